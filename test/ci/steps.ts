@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import type { ReleaseName } from '../compatibility/upgrade/releases.ts'
-import { withDirectory } from '../support/broker-process.ts'
+import { withDirectory } from '../support/temp-directory.ts'
 import { type Stage, type TestList, toolsDirectory } from './stage.ts'
 
 export interface Counts {

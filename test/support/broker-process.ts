@@ -1,8 +1,6 @@
 // Runs a broker as users do: through the CLI, in its own process and data directory.
 
 import { spawn } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type BrokerProcess, type LaunchOptions, launchBroker } from '../../bench/launch/broker.ts'
 import { rootDirectory } from '../repo/sources.ts'
@@ -52,14 +50,4 @@ export async function runCli(
   }
   child.stdin.end()
   return { code: await exited, stdout, stderr }
-}
-
-/** Runs `work` in a fresh directory that is removed afterwards. */
-export async function withDirectory<T>(work: (directory: string) => Promise<T>): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-'))
-  try {
-    return await work(directory)
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
 }

@@ -5,10 +5,11 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
-import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
+import { type BrokerProcess, cliPath, startBrokerProcess } from './broker-process.ts'
 import { pauseProcess } from './pause-process.ts'
 import { syncCalls } from './slow-disk.ts'
 import { TcpProxy } from './tcp-proxy.ts'
+import { withDirectory } from './temp-directory.ts'
 
 export interface ClusterProcessOptions {
   /** Puts the last node's data on a small disk that can be filled (needs root). */

@@ -2,12 +2,12 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../bench/free-port.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { TestCa } from './broker/security/certificates.ts'
+import { createDirectory, removeDirectorySync } from './temp-directory.ts'
 import { until } from './until.ts'
 
 const program = ['/usr/sbin/nginx', '/usr/bin/nginx', '/usr/local/bin/nginx'].find(existsSync)
@@ -27,7 +27,7 @@ export interface Nginx {
 
 /** `site` is added to the `server` block, for the paths outside the prefix. */
 export async function startNginx(brokerPort: number, site = ''): Promise<Nginx> {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-nginx-'))
+  const directory = createDirectory()
   const [port, plainPort] = [await freePort(), await freePort()]
   const authority = new TestCa()
   const { cert, key } = authority.issue({ names: ['localhost'] })
@@ -58,7 +58,7 @@ export async function startNginx(brokerPort: number, site = ''): Promise<Nginx> 
   const close = async (): Promise<void> => {
     child.kill('SIGKILL')
     await exited
-    rmSync(directory, { recursive: true })
+    removeDirectorySync(directory)
   }
   return { port, plainPort, ca: authority.cert, close }
 }

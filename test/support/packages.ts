@@ -1,19 +1,11 @@
 // Packs and installs the packages as users get them. Requires a build.
 
 import { execFile } from 'node:child_process'
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { rootDirectory } from '../repo/sources.ts'
+import { createDirectory, removeDirectorySync } from './temp-directory.ts'
 import { until } from './until.ts'
 
 const execute = promisify(execFile)
@@ -29,9 +21,9 @@ export interface Packed {
 
 /** Vitest's global setup: creates the directory in which one run shares its tarball. @returns the teardown function */
 export function setup(): () => void {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-packages-'))
+  const directory = createDirectory()
   process.env['LOGLOOM_TEST_PACKAGES'] = directory
-  return () => rmSync(directory, { recursive: true, force: true })
+  return () => removeDirectorySync(directory)
 }
 
 /** Packs `logloom`. That takes most of a minute, so the test files of a run share the result; others get their own. */

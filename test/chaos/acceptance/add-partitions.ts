@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { type Ack, type Client, connect } from '../../../client/index.ts'
-import { withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
 import { type Latency, latencyOf } from '../../support/measure.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { option } from './options.ts'
 
 const producersCount = 3

@@ -7,7 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../../client/index.ts'
 import { encodeBatch, openSocket, packFrame, RequestChannel } from '../../../wire/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 interface Memory {
   readonly rssAnonMb: number

@@ -13,7 +13,8 @@ import {
   openSocket,
   RequestChannel,
 } from '../../../wire/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 export interface DiskFullReport {
   readonly ackedBefore: number

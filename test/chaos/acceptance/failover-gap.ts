@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../../client/index.ts'
-import { withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 export interface GapReport {
   readonly kills: number

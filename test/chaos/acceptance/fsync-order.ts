@@ -4,8 +4,9 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from '../../../client/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { syncCalls } from '../../support/slow-disk.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 export interface FsyncOrderReport {
   readonly requests: number

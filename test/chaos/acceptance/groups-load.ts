@@ -10,13 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { WebSocket } from 'ws'
 import { encodeBatch, type Frame, type RequestChannel } from '../../../wire/index.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { type Latency, latencyOf, openChannel } from '../../support/measure.ts'
 import { scrape, valueOf } from '../../support/metrics-page.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { option } from './options.ts'
 

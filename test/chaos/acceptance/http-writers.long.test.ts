@@ -4,7 +4,8 @@
 import { expect, it } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 const writers = 4
 const kills = 4

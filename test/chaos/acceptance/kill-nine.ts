@@ -7,11 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { freePort } from '../../../bench/free-port.ts'
 import { type Client, connect } from '../../../client/index.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 export interface KillReport {
   readonly kills: number

@@ -8,10 +8,10 @@ import { parseArgs } from 'node:util'
 import { freePorts } from '../../../bench/free-port.ts'
 import { check, checkEqual } from '../../simulation/service/checks.ts'
 import { Rng } from '../../simulation/world.ts'
-import { withDirectory } from '../../support/broker-process.ts'
 import { Operator, type Task, tasks } from '../../support/operator/operator.ts'
 import { ProcessDeployment } from '../../support/operator/process-deployment.ts'
 import { ProcessLoad } from '../../support/operator/process-load.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 const { values } = parseArgs({ options: { seed: { type: 'string' }, tasks: { type: 'string' } } })
 const rng = new Rng(Number(values.seed ?? 1))

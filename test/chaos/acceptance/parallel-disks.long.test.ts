@@ -7,9 +7,10 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { nodeEnv } from '../../../broker/cli/start/node-flags.ts'
 import { connect } from '../../../client/index.ts'
-import { launcherPath, temporaryDirectory } from '../../support/broker/cli/cli-process.ts'
+import { launcherPath } from '../../support/broker/cli/cli-process.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { hasStrace, syncCalls } from '../../support/slow-disk.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 it.skipIf(!hasStrace)('syncs 16 directories at once, 12 of them added while it runs', async () => {
   const root = temporaryDirectory()

@@ -9,13 +9,8 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-import {
-  cliPath,
-  flightsPath,
-  runCli,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { cliPath, flightsPath, runCli, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 export interface RealInputReport {
   readonly produced: number

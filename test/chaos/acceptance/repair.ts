@@ -13,13 +13,9 @@ import { parseArgs } from 'node:util'
 import { freePorts } from '../../../bench/free-port.ts'
 import { anonymousBytesOf, samplePeak } from '../../../bench/process-usage.ts'
 import { type Client, connect } from '../../../client/index.ts'
-import {
-  type BrokerProcess,
-  cliPath,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, cliPath, startBrokerProcess } from '../../support/broker-process.ts'
 import { type Latency, latencyOf } from '../../support/measure.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 const { values } = parseArgs({
   options: { mb: { type: 'string', default: '1000' }, from: { type: 'string' } },

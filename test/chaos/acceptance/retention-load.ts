@@ -11,14 +11,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../../client/index.ts'
 import { encodeBatch, type RequestChannel } from '../../../wire/index.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { filesBelow } from '../../support/files-below.ts'
 import { type Latency, latencyOf, openChannel } from '../../support/measure.ts'
 import { scrape, sumOf } from '../../support/metrics-page.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { option } from './options.ts'
 
 export interface RetentionLoadOptions {

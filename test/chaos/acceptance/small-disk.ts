@@ -1,20 +1,17 @@
 // Brokers on a small tmpfs (needs root), which end with the current test.
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 export type Target = Pick<RunningBroker, 'url'>
 
 export function mountDisk(mib: number): string {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-full-'))
+  const path = temporaryDirectory()
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m,mode=750`, 'tmpfs', path])
   onTestFinished(() => {
     execFileSync('umount', ['-l', path])
-    rmSync(path, { recursive: true })
   })
   return path
 }

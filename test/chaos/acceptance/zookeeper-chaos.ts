@@ -15,8 +15,8 @@ import {
   ZooKeeperClient,
 } from '../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../support/broker/applications/zookeeper/requests.ts'
-import { withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { option } from './options.ts'
 import { illegalGroups, withStaleRead } from './porcupine.ts'
 import { Tally } from './table-workload.ts'

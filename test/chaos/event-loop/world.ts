@@ -1,8 +1,5 @@
 // A broker with a large state, to exercise the worst case of each command.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
@@ -12,6 +9,7 @@ import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
 import { batchesRequest, type Span } from '../../support/broker/snapshot/imports.ts'
+import { createDirectory, removeDirectory } from '../../support/temp-directory.ts'
 
 export interface Sizes {
   /** Topics of one partition. */
@@ -53,7 +51,7 @@ export class World {
   static async make(sizes: Sizes): Promise<World> {
     // The same flags as the CLI sets.
     setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
-    const directory = await mkdtemp(join(tmpdir(), 'logloom-turns-'))
+    const directory = createDirectory()
     const running = await startBroker({
       data: directory,
       port: 0,
@@ -181,7 +179,7 @@ export class World {
   async close(): Promise<void> {
     this.raw?.ws.terminate()
     await this.running.close()
-    await rm(this.directory, { recursive: true, force: true })
+    await removeDirectory(this.directory)
   }
 
   private async fill(): Promise<void> {

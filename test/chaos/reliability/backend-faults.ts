@@ -12,8 +12,9 @@ import {
   type FaultyBackend,
   faultyBackends,
 } from '../../support/backends/faulty-backend.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { violations } from '../acceptance/chaos.ts'
 import { CheckedLoad, type LoadReport } from '../acceptance/checked-load.ts'
 import { type Suite, type SuiteOptions, type SuiteResult, suiteMain } from './suite.ts'

@@ -6,9 +6,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../client/index.ts'
 import { encodeBatch, LogloomError, openSocket, RequestChannel } from '../../../wire/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { latencyOf } from '../../support/measure.ts'
 import { slowDisk, slowLog } from '../../support/slow-disk.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { type Suite, suiteMain } from './suite.ts'
 
 const greedyConnections = 100

@@ -11,11 +11,8 @@
 // `--each` prints the cost of each attack to stderr.
 
 import { join } from 'node:path'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { memoryOf } from '../acceptance/bounded.ts'
 import { type Attack, attacks } from './attacks.ts'
 import { type Ping, startBystander } from './bystander.ts'

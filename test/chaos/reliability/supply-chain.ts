@@ -7,7 +7,7 @@ import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { rootDirectory } from '../../repo/sources.ts'
-import { withDirectory } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { packageRun } from './package-run.ts'
 import { type Suite, suiteMain } from './suite.ts'
 import {

@@ -8,7 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../../client/index.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { type Suite, suiteMain } from './suite.ts'
 
 const mibOf = { short: 300, long: 20_480 } as const

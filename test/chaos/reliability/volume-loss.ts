@@ -11,11 +11,8 @@ import { connect } from '../../../client/index.ts'
 import { Rng } from '../../simulation/world.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { startMinio } from '../../support/backends/minio-server.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { type Suite, type SuiteOptions, suiteMain } from './suite.ts'
 import { CrashProxy, type Step, steps, type Timing, timings } from './volume-loss/crash-proxy.ts'
 import { Workload } from './volume-loss/workload.ts'

@@ -2,12 +2,12 @@
 // The way back has the settings of the guide, and an aborted record.
 
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { rootDirectory } from '../../repo/sources.ts'
+import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 import { run } from './process.ts'
 import { startRealKafka } from './real-kafka.ts'
 
@@ -22,7 +22,7 @@ export async function mirror(
   java: Java,
 ): Promise<string> {
   const kafka = await startRealKafka(env.tools)
-  const folder = mkdtempSync(join(tmpdir(), 'logloom-mirror-'))
+  const folder = createDirectory()
   const file = join(folder, 'mirror.properties')
   const lines = [
     propertiesOfGuide()
@@ -66,7 +66,7 @@ export async function mirror(
   } finally {
     mirrorMaker?.kill('SIGKILL')
     await kafka.stop()
-    rmSync(folder, { recursive: true, force: true })
+    removeDirectorySync(folder)
   }
   return `${count} records and the offsets of a group from Kafka, and as many back`
 }

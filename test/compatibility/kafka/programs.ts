@@ -1,14 +1,17 @@
 // Kafka clients and tools, each with its checks. `tools` is the directory that setup.sh has filled.
 
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { quickStartOptions } from '../../../bench/kafka/kafka-server.ts'
-import { withDirectory } from '../../support/broker-process.ts'
 import { type GroupProtocol, groupProtocols } from '../../support/kafka/members.ts'
+import {
+  createDirectory,
+  removeDirectorySync,
+  withDirectory,
+} from '../../support/temp-directory.ts'
 import { checkOutput } from './check-output.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { migration } from './migration.ts'
@@ -218,7 +221,7 @@ const positions: Program = async env => {
 const wordCount: Program = async env => {
   const { bootstrap } = env
   const name = `words-${process.pid}`
-  const state = mkdtempSync(join(tmpdir(), 'logloom-streams-'))
+  const state = createDirectory()
   const lines = Array.from({ length: 3000 }, (_, i) => `w${i % 7} all\n`)
   const send = async (some: readonly string[]): Promise<void> => {
     const kcat = [
@@ -265,7 +268,7 @@ const wordCount: Program = async env => {
     await reached(lines.length)
   } finally {
     streams?.kill('SIGKILL')
-    rmSync(state, { recursive: true, force: true })
+    removeDirectorySync(state)
   }
   const last = new Map<string, number>()
   for (const [word = '', count] of await counted()) {
@@ -280,7 +283,7 @@ const wordCount: Program = async env => {
 const connectFiles =
   (protocol: GroupProtocol): Program =>
   async env => {
-    const folder = mkdtempSync(join(tmpdir(), 'logloom-connect-'))
+    const folder = createDirectory()
     const file = (name: string): string => join(folder, name)
     const write = (name: string, settings: Readonly<Record<string, string>>): string => {
       const text = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
@@ -337,7 +340,7 @@ const connectFiles =
       }
     } finally {
       worker.kill('SIGKILL')
-      rmSync(folder, { recursive: true, force: true })
+      removeDirectorySync(folder)
     }
     return '500 lines from file to topic to file'
   }
@@ -368,9 +371,8 @@ const compare: Program = async ({ bootstrap, tools }) => {
 }
 
 /** A smoke test of the benchmarks against Kafka; their figures are ignored. */
-const speed: Program = async ({ tools }) => {
-  const folder = mkdtempSync(join(tmpdir(), 'logloom-speed-'))
-  try {
+const speed: Program = ({ tools }) =>
+  withDirectory(async folder => {
     const program = fileURLToPath(new URL('../../../bench/main.js', import.meta.url))
     const where = ['--results', join(folder, 'results'), '--docs', join(folder, 'docs')]
     const names = ['workloads', 'workloads-settings', 'replicated', 'kafka']
@@ -401,10 +403,7 @@ const speed: Program = async ({ tools }) => {
       page.match(/^\| `[\w:-]+` \| [\d,]+( \| [\d.,]+ \(\S+\)){3} \| .* \|$/gm) ?? []
     must(workloadRows.length === 6, 'the table of workloads is incomplete', ended)
     return `${rows.length + workloadRows.length} rows of figures`
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
-}
+  })
 
 /** kcat writes a table with each codec and its default batch size, and reads the changelog. */
 const tables: Program = async env => {

@@ -1,9 +1,7 @@
 // A single-node Kafka from the jars that setup.sh has fetched, for response comparisons and MirrorMaker.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { startKafka } from '../../../bench/kafka/kafka-server.ts'
+import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 
 export interface RealKafka {
   readonly bootstrap: string
@@ -14,13 +12,13 @@ export async function startRealKafka(
   tools: string,
   settings: Readonly<Record<string, string>> = {},
 ): Promise<RealKafka> {
-  const folder = mkdtempSync(join(tmpdir(), 'real-kafka-'))
+  const folder = createDirectory()
   const server = await startKafka(`${tools}/server/*`, folder, settings)
   return {
     bootstrap: server.bootstrap,
     stop: async () => {
       await server.stop()
-      rmSync(folder, { recursive: true, force: true })
+      removeDirectorySync(folder)
     },
   }
 }

@@ -1,10 +1,9 @@
 // The broker that all cases of one step share. Steps may restart or replace it, so cases must not cache its address.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
+import { createDirectory, removeDirectory } from '../../support/temp-directory.ts'
 
 const settings = {
   port: 0,
@@ -28,7 +27,7 @@ export class TestBroker {
   }
 
   static async start(): Promise<TestBroker> {
-    const root = await mkdtemp(join(tmpdir(), 'logloom-compatibility-'))
+    const root = createDirectory()
     const running = await startBroker({ ...settings, data: join(root, 'data') })
     return new TestBroker(root, running, await connect(running.url))
   }
@@ -47,7 +46,7 @@ export class TestBroker {
 
   async close(): Promise<void> {
     await this.stop()
-    await rm(this.root, { recursive: true, force: true })
+    await removeDirectory(this.root)
   }
 
   private async stop(): Promise<void> {

@@ -1,7 +1,7 @@
 // Takes clients through one occurrence of an event (types.ts). A client that fails does not stop the others.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { withDirectory } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { type Build, Deployment } from './deployment.ts'
 import { checkDocumented } from './guarantees.ts'
 import type { ClientContext, RecoveryClient, RecoveryEvent, RunningClient } from './types.ts'

@@ -3,8 +3,9 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { connect } from '../../../client/index.ts'
-import { cliPath, withDirectory } from '../../support/broker-process.ts'
+import { cliPath } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { clockAt } from './fixture-clock.ts'
 import { withRelease } from './releases.ts'
 

@@ -13,8 +13,9 @@ import {
   storageBrokers,
   withClient,
 } from '../../support/broker/cluster/storage-brokers.ts'
-import { copyAfterPowerCut, temporaryDirectory } from '../../support/broker/data-copies.ts'
+import { copyAfterPowerCut } from '../../support/broker/data-copies.ts'
 import { untilMirrored } from '../../support/broker/start/mirrored.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { importFrom } from './release.ts'
 import { buildRelease } from './releases.ts'
 

@@ -9,8 +9,9 @@ import { ScopedTokens } from '../../../broker/security/scoped-tokens.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { cliPath } from '../../support/broker/cli/cli-process.ts'
 import { chat, rejected } from '../../support/broker/security/end-users.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { withRelease } from './releases.ts'
 
 const unsupported = { code: 'UNSUPPORTED_VERSION' }

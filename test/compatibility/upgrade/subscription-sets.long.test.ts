@@ -2,8 +2,9 @@
 
 import { expect, it } from 'vitest'
 import * as current from '../../../client/index.ts'
-import { cliPath, withDirectory } from '../../support/broker-process.ts'
+import { cliPath } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { withRelease } from './releases.ts'
 

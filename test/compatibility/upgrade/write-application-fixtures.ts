@@ -10,7 +10,8 @@ import { freePort } from '../../../bench/free-port.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op, perms } from '../../support/broker/applications/zookeeper/requests.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import {
   type ApplicationFixture,

@@ -5,8 +5,9 @@
 
 import { writeFile } from 'node:fs/promises'
 import { gzipSync } from 'node:zlib'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { bucket, type FakeS3, fakeS3Env, startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { dumpOf } from './backend-dump.ts'
 import { contentsOf } from './contents.ts'

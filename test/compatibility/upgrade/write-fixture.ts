@@ -10,11 +10,8 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { sqlColumnsKey } from '../../../wire/sql.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { contentsOf } from './contents.ts'
 import type { Expected } from './fixture.ts'
 import { forgetMachine, pastClock, tarOptions, writtenAt } from './fixture-clock.ts'

@@ -13,7 +13,8 @@ import {
   commitRequest,
   importRequest,
 } from '../../support/broker/snapshot/imports.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { forgetMachine, pastClock, tarOptions } from './fixture-clock.ts'
 import { releaseIn } from './release.ts'
 

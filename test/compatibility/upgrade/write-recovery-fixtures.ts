@@ -11,12 +11,9 @@ import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { freePort } from '../../../bench/free-port.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { bucket, fakeS3Env, startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { dumpOf } from './backend-dump.ts'
 import { contentsOf } from './contents.ts'

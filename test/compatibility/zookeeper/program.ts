@@ -2,25 +2,23 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 
 /** For short runs, in which the optimizing compiler only costs CPU time. */
 export const java = ['java', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
 
 const outputLengthMax = 4000
 
-const root = mkdtempSync(join(tmpdir(), 'logloom-zookeeper-'))
+const root = createDirectory()
 const running = new Set<ChildProcess>()
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL')
-  rmSync(root, { recursive: true, force: true, maxRetries: 5 })
+  removeDirectorySync(root)
 })
 
 /** Creates a directory that is removed when this process exits. */
-export const makeDirectory = (): string => mkdtempSync(join(root, 'data-'))
+export const makeDirectory = (): string => createDirectory(root)
 
 export interface Program {
   /** Receives the lines of stdout and stderr. */

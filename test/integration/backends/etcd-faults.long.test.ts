@@ -1,8 +1,5 @@
 // etcd faults: a leader that dies or hangs, a full database, missing permissions, certificate errors.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { EtcdServersOptions } from '../../../bench/launch/etcd.ts'
 import { StoreError } from '../../../loglets/block/block-store.ts'
@@ -14,6 +11,7 @@ import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { type EtcdServers, startEtcd } from '../../support/backends/etcd-server.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { TestCa, writeCertificate } from '../../support/broker/security/certificates.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const program = backendProgram('etcd')
 const open: { close(): Promise<void> }[] = []
@@ -200,8 +198,7 @@ describe.skipIf('skip' in program)('etcd with users', () => {
 
 describe.skipIf('skip' in program)('etcd with certificates', () => {
   it('uses mutual TLS', async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'logloom-etcd-tls-'))
-    open.push({ close: async () => rmSync(directory, { recursive: true }) })
+    const directory = temporaryDirectory()
     const [authority, anonymous] = [new TestCa('etcd'), new TestCa('stranger')]
     const files = writeCertificate(directory, 'server', authority.issue({ names: ['127.0.0.1'] }))
     const { certFile: caFile } = writeCertificate(directory, 'ca', {

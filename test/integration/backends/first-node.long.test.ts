@@ -10,12 +10,8 @@ import { freePort } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { startZooKeeper, type ZooKeeperServers } from '../../support/backends/zookeeper-server.ts'
-import {
-  type BrokerProcess,
-  cliPath,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, cliPath, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 const program = backendProgram('zookeeper')
 let servers: ZooKeeperServers

@@ -10,12 +10,8 @@ import { type Client, connect } from '../../../client/index.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { startMinio } from '../../support/backends/minio-server.ts'
 import { startZooKeeper } from '../../support/backends/zookeeper-server.ts'
-import {
-  type BrokerProcess,
-  runCli,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, runCli, startBrokerProcess } from '../../support/broker-process.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 
 const minio = backendProgram('minio')

@@ -1,8 +1,7 @@
 // The Kafka loglet and a broker on one real Kafka node, with TLS, SASL and ACLs.
 
 import { pbkdf2Sync } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
@@ -34,6 +33,7 @@ import { KafkaServers } from '../../support/backends/kafka-server.ts'
 import { storageBrokers, withClient } from '../../support/broker/cluster/storage-brokers.ts'
 import { TestCa, writeCertificate } from '../../support/broker/security/certificates.ts'
 import { kafkaFixture, paramsOf } from '../../support/loglets/kafka/fixture.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { useFileBroker } from '../broker/file-broker.ts'
 
@@ -312,8 +312,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     })
 
     it('switches to Kafka with credentials from files, restarts, and moves back', async () => {
-      const directory = mkdtempSync(join(tmpdir(), 'logloom-kafka-files-'))
-      onTestFinished(() => rmSync(directory, { recursive: true }))
+      const directory = temporaryDirectory()
       const kafkaTlsCaFile = writeCertificate(directory, 'ca', { cert: ca.cert, key: '' }).certFile
       const kafkaAuthFile = join(directory, 'auth')
       writeFileSync(kafkaAuthFile, `${auth()}\n`, { mode: 0o600 })

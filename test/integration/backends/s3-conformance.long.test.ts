@@ -1,8 +1,5 @@
 // The store and loglet conformance suites on a real MinIO server, with and without the disk cache.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { openDiskCache } from '../../../loglets/block/disk-cache.ts'
 import { isBlockKey } from '../../../loglets/block/keys.ts'
@@ -13,20 +10,17 @@ import { openS3Store, type S3Store } from '../../../loglets/s3/s3-store.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
 import { runStoreConformance } from '../../support/loglets/block/store-conformance.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 
 const minio = backendProgram('minio')
 
 describe.skipIf('skip' in minio)('on MinIO', () => {
   let server: MinioServer
-  let directory: string
+  const directory = suiteDirectory()
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'logloom-cache-'))
     if ('path' in minio) server = await startMinio(minio.path)
   })
-  afterAll(async () => {
-    await server.close()
-    await rm(directory, { recursive: true })
-  })
+  afterAll(() => server.close())
 
   const open = (root: string): S3Store =>
     openS3Store({

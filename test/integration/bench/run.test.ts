@@ -1,7 +1,6 @@
 // The scenario runner isolates failures and cleans up.
 
-import { existsSync, mkdtempSync, readdirSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { BenchContext } from '../../../bench/context.ts'
@@ -9,6 +8,7 @@ import { startProgram } from '../../../bench/processes.ts'
 import { type Run, readResults } from '../../../bench/results.ts'
 import { runScenarios } from '../../../bench/run.ts'
 import { NotRunError, type Scenario, scenario } from '../../../bench/scenario.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const run: Run = {
   begun: '2026-01-01T10:00:00.000Z',
@@ -50,7 +50,7 @@ describe('running scenarios', () => {
   })
 
   beforeEach(() => {
-    const root = mkdtempSync(join(tmpdir(), 'bench-test-'))
+    const root = temporaryDirectory()
     process.env.BENCH_DIR = root
     results = join(root, 'results')
     output = ''

@@ -1,16 +1,16 @@
 // Runs each scenario with `--tiny` and checks its section of the report.
 
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { argumentsOf } from '../../../bench/arguments.ts'
 import { findSandboxProblem } from '../../../bench/lab/sandbox.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { cliPath } from '../../support/broker/cli/cli-process.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { sqlToolsDirectory } from '../sql/installed.ts'
 
 const main = fileURLToPath(new URL('../../../dist/bench/main.js', import.meta.url))
@@ -49,11 +49,7 @@ async function bench(
 }
 
 describe('npm run bench', () => {
-  let root = ''
-  beforeAll(() => {
-    root = mkdtempSync(join(tmpdir(), 'bench-test-'))
-  })
-  afterAll(() => rmSync(root, { recursive: true, force: true }))
+  const root = suiteDirectory()
 
   // `node dist/test/compatibility/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
   const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka', 'import']

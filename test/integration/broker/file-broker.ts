@@ -1,12 +1,11 @@
 // Gives each test a client and a broker with small segment files, which can be restarted on the same directory.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { filesBelow } from '../../support/files-below.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 export interface FileBroker {
   /** The broker of the current test. */
@@ -24,7 +23,7 @@ export function useFileBroker(settings: Partial<StartBrokerOptions>): FileBroker
   let client: Client | undefined
   let directory: string | undefined
   const start = async (options: Partial<StartBrokerOptions> = {}): Promise<Client> => {
-    directory ??= await mkdtemp(join(tmpdir(), 'logloom-files-'))
+    directory ??= temporaryDirectory()
     const own = { data: directory, port: 0, loglet: 'file,segment.bytes=65536' }
     broker = await startBroker({ ...own, ...settings, ...options })
     client = await connect(broker.url)
@@ -38,7 +37,6 @@ export function useFileBroker(settings: Partial<StartBrokerOptions>): FileBroker
   }
   afterEach(async () => {
     await stop()
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true })
     directory = undefined
   })
   return {

@@ -1,11 +1,9 @@
 // The SDK in a real browser: the page in page/ against a broker that restarts.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 import { type PageServer, servePage } from './page-server.ts'
 
@@ -13,7 +11,7 @@ const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
 describe('a page in Chromium', () => {
   const cleanUps: (() => unknown)[] = []
-  let data: string
+  const data = suiteDirectory()
   let broker: RunningBroker
   let server: PageServer
   let browser: Browser
@@ -26,8 +24,6 @@ describe('a page in Chromium', () => {
       return
     }
     expect(hasChromium, `${chromiumPath} is missing: apt-get install chromium`).toBe(true)
-    data = await mkdtemp(join(tmpdir(), 'logloom-browser-'))
-    cleanUps.push(() => rm(data, { recursive: true, force: true }))
     broker = await startBroker({ data, port: await freePort(), loglet: 'file' })
     cleanUps.push(() => broker.close())
     server = await servePage()

@@ -3,14 +3,15 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { type Client, connect, type LogloomError } from '../../../client/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { createDirectory } from '../../support/temp-directory.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, hasChromium, openBrowser } from './chromium.ts'
@@ -19,17 +20,13 @@ const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 const denied = 'AUTHORIZATION_FAILED'
 
 let browser: Browser
-let directory: string
+const directory = suiteDirectory()
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-chat-test-'))
   if (!isSkipped) browser = await openBrowser()
 })
 
-afterAll(async () => {
-  await browser?.close()
-  await rm(directory, { recursive: true, force: true })
-})
+afterAll(() => browser?.close())
 
 describe.skipIf(isSkipped)('the chat on three nodes', () => {
   const cleanUps: (() => unknown)[] = []
@@ -381,7 +378,7 @@ describe.skipIf(isSkipped)('the chat on three nodes', () => {
 })
 
 it.skipIf(isSkipped)('starts with one command, and cleans up after Ctrl-C', async () => {
-  const temporary = await mkdtemp(join(directory, 'tmp-'))
+  const temporary = createDirectory(directory)
   const env = { ...process.env, CHAT_PORT: '0', TMPDIR: temporary }
   const npm = spawn('npm', ['run', 'example:chat'], { cwd: rootDirectory, env, detached: true })
   const closed = once(npm, 'close')

@@ -1,10 +1,8 @@
 // Debian's Chromium, driven by playwright-core, with its background networking turned off.
 
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { chromium, type Page } from 'playwright-core'
+import { createDirectory, removeDirectory } from '../../support/temp-directory.ts'
 
 /** Debian's path, or LOGLOOM_CHROMIUM. */
 export const chromiumPath = process.env['LOGLOOM_CHROMIUM'] ?? '/usr/bin/chromium'
@@ -20,7 +18,7 @@ export interface Browser {
 
 /** Opens a fresh browser with one page. `args` are extra Chromium flags. */
 export async function openBrowser(args: readonly string[] = []): Promise<Browser> {
-  const profile = await mkdtemp(join(tmpdir(), 'logloom-chromium-'))
+  const profile = createDirectory()
   const context = await chromium.launchPersistentContext(profile, {
     executablePath: chromiumPath,
     headless: true,
@@ -50,7 +48,7 @@ export async function openBrowser(args: readonly string[] = []): Promise<Browser
     errors,
     close: async () => {
       await context.close()
-      await rm(profile, { recursive: true, force: true })
+      await removeDirectory(profile)
     },
   }
 }

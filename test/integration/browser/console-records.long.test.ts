@@ -1,8 +1,6 @@
 // The console's record browser in a real browser, with real flight records.
 
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFile } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { gunzipSync } from 'node:zlib'
 import type { Locator } from 'playwright-core'
@@ -15,6 +13,7 @@ import {
   startMockRegistry,
 } from '../../support/broker/schemas/mock-registry.ts'
 import { flightsPath, runCli } from '../../support/broker-process.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
@@ -40,6 +39,7 @@ describe.skipIf(isSkipped)(
   `the record browser (needs ${chromiumPath})`,
   { timeout: 300_000 },
   () => {
+    const data = suiteDirectory()
     const cleanUps: (() => unknown)[] = []
     let broker: RunningBroker
     let client: Client
@@ -69,8 +69,6 @@ describe.skipIf(isSkipped)(
     }
 
     beforeAll(async () => {
-      const data = await mkdtemp(join(tmpdir(), 'logloom-records-'))
-      cleanUps.push(() => rm(data, { recursive: true, force: true }))
       const registry = await startMockRegistry()
       cleanUps.push(() => registry.close())
       broker = await startBroker({ data, port: 0, schemaRegistryUrl: registry.url })

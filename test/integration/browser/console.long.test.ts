@@ -1,12 +1,10 @@
 // The console in a real browser, against a broker under load.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 import { ConsolePage } from './console-page.ts'
@@ -15,6 +13,7 @@ const views = ['overview', 'topics', 'groups', 'log', 'connections']
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
 describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
+  const data = suiteDirectory()
   const cleanUps: (() => unknown)[] = []
   let broker: RunningBroker
   let client: Client
@@ -22,8 +21,6 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
 
   beforeAll(async () => {
     expect(hasChromium, `${chromiumPath} is missing: apt-get install chromium`).toBe(true)
-    const data = await mkdtemp(join(tmpdir(), 'logloom-console-'))
-    cleanUps.push(() => rm(data, { recursive: true, force: true }))
     broker = await startBroker({ data, port: await freePort(), loglet: 'file' })
     cleanUps.push(() => broker.close())
     client = await connect(broker.url)

@@ -1,9 +1,8 @@
 // A plain `EventSource` in a real browser receives every record, and every value of a stream, once and in order.
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
@@ -11,6 +10,7 @@ import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect, type Stream } from '../../../client/index.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
@@ -20,12 +20,11 @@ const perLife = 50
 let browser: Browser
 let broker: RunningBroker
 let server: Server
-let directory: string
+const directory = suiteDirectory()
 let start: () => Promise<RunningBroker>
 
 beforeAll(async () => {
   if (isSkipped) return
-  directory = mkdtempSync(join(tmpdir(), 'logloom-events-'))
   const port = await freePort()
   start = () => startBroker({ data: directory, port, numPartitions: 3 })
   broker = await start()
@@ -40,7 +39,6 @@ afterAll(async () => {
   await browser?.close()
   await broker?.close()
   server?.close()
-  if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
 })
 
 async function produce(from: number): Promise<void> {

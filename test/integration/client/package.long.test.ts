@@ -1,46 +1,33 @@
 // The package `logloom-client` as users get it: packed, and installed by npm in an empty project.
 
 import { execFile } from 'node:child_process'
-import {
-  cpSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import * as sdk from '../../../client/index.ts'
 import * as hooks from '../../../client/react/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
 import { framings, topicWith } from '../../support/client/reader/kafka-batches.ts'
 import { npm, packClient } from '../../support/packages.ts'
+import { suiteDirectory, temporaryDirectory } from '../../support/test-directory.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../broker/kafka/start-kafka-broker.ts'
 
 const execute = promisify(execFile)
-let project: string
+const project = suiteDirectory()
 let tarball: string
 let kafka: KafkaTestBroker
 
 beforeAll(async () => {
-  project = mkdtempSync(join(tmpdir(), 'logloom-client-package-'))
   kafka = await startKafkaBroker()
   writeFileSync(join(project, 'package.json'), '{"private":true,"type":"module"}')
   tarball = await packClient(project)
   await npm(project, ['install', tarball])
 })
 
-afterAll(async () => {
-  await kafka.close()
-  rmSync(project, { recursive: true, force: true })
-})
+afterAll(() => kafka.close())
 
 /** Runs a module in the project. @returns the JSON that it prints */
 async function run(code: string, flags: readonly string[] = []): Promise<unknown> {
@@ -191,8 +178,7 @@ it.each([
   ['node', ['jest@30.5.2']],
   ['jsdom', ['jest@29.7.0', 'jest-environment-jsdom@29.7.0']],
 ])("works in a CommonJS project in Jest's %s environment, with %j", async (name, packages) => {
-  const cwd = mkdtempSync(join(tmpdir(), 'logloom-jest-'))
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const cwd = temporaryDirectory()
   writeFileSync(join(cwd, 'package.json'), '{"private":true}')
   await npm(cwd, ['install', tarball, ...packages, 'react@19.3.1'])
   symlinkSync(rootDirectory, join(cwd, 'node_modules/logloom'))

@@ -1,14 +1,12 @@
 // The SDK against a real broker, including connections cut at arbitrary bytes.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Ack, connect, type Ticket, topic } from '../../../client/index.ts'
 import { encodeBatch } from '../../../wire/index.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 let broker: RunningBroker
 let names = 0
@@ -17,9 +15,7 @@ beforeAll(async () => {
   broker = await startBroker({ loglet: 'memory', port: 0 })
 })
 
-afterAll(async () => {
-  await broker.close()
-})
+afterAll(() => broker.close())
 
 const newName = (): string => `t${names++}`
 const quick = { retryBackoffMs: 1, retryBackoffMaxMs: 10 }
@@ -194,7 +190,7 @@ describe('the client with a real broker', () => {
   })
 
   it('keeps producing across restarts of a broker with a data directory', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'logloom-client-'))
+    const data = temporaryDirectory()
     let durable = await startBroker({ data, port: 0 })
     const { port, url } = durable
     const client = await connect(url, quick)
@@ -212,6 +208,5 @@ describe('the client with a real broker', () => {
     expect(await readAll(url, 't')).toEqual([tickets.map((_, i) => String(i))])
     await client.close()
     await durable.close()
-    await rm(data, { recursive: true })
   })
 })

@@ -1,12 +1,12 @@
 // A typed topic is accepted wherever a name is.
 
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'
 import { connect as connectTo, topic } from '../../../client/index.ts'
 import { encodeBatch } from '../../../wire/index.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { client: connect } = useMemoryBroker()
@@ -62,8 +62,7 @@ it('as a dead-letter topic', async () => {
 })
 
 it('in ACLs and token grants', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'logloom-typed-'))
-  onTestFinished(() => rm(data, { recursive: true }))
+  const data = temporaryDirectory()
   const broker = await startBroker({ data, port: 0, authentication: 'required' })
   const token = (await readFile(join(data, 'admin.token'), 'utf8')).trim()
   const client = await connectTo(broker.url, { token })

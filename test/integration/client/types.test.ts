@@ -1,16 +1,14 @@
 // The SDK's types as seen by an application that has installed only the package.
 
 import { execFile } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
-const home = mkdtempSync(join(tmpdir(), 'logloom-types-'))
-afterAll(() => rmSync(home, { recursive: true }))
 
 const program = `
 import { connect, connectReader, type Row, type Table, topic } from 'logloom/client'
@@ -104,7 +102,7 @@ it.each([
   ['a new page', { lib: ['esnext', 'dom'], types: [] }],
   ['a program for Node', { lib: ['es2022'], types: ['node'] }],
 ])('type-check in %s, including the declarations', async (_, { lib, types }) => {
-  const directory = mkdtempSync(join(home, 'program-'))
+  const directory = temporaryDirectory()
   const packages = join(directory, 'node_modules')
   const installed = join(packages, 'logloom')
   mkdirSync(join(installed, 'dist'), { recursive: true })

@@ -2,10 +2,10 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { WebSocket } from 'ws'
+import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { openBrowser } from '../browser/chromium.ts'
 import { siteHost } from './deployment.ts'
@@ -43,7 +43,7 @@ interface BidiMessage {
 
 /** Drives Debian's Firefox with WebDriver BiDi, because Playwright needs its own build. */
 export async function openFirefox(): Promise<Tab> {
-  const profile = mkdtempSync(join(tmpdir(), 'logloom-firefox-'))
+  const profile = createDirectory()
   const preferences = Object.entries({
     'network.dns.disabled': true,
     'network.dns.localDomains': siteHost,
@@ -95,7 +95,7 @@ export async function openFirefox(): Promise<Tab> {
     close: async () => {
       await call('browser.close', {})
       await exited
-      rmSync(profile, { recursive: true, maxRetries: 5 })
+      removeDirectorySync(profile)
     },
   }
 }

@@ -2,13 +2,13 @@
 // anything from its node_modules.
 
 import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type BuildOptions, build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { openChromium, openFirefox, type Tab } from './browsers.ts'
 import {
   createProject,
@@ -73,12 +73,11 @@ describe.skipIf(lacksTools).each(['logloom-client', 'logloom'] as const)(
   'bundles of %s (needs nginx, Firefox and setup.sh)',
   packageName => {
     const tabs: Tab[] = []
-    let site: string
+    const site = suiteDirectory()
     let deployment: Deployment
     let project: string
 
     beforeAll(async () => {
-      site = mkdtempSync(join(tmpdir(), 'logloom-bundles-'))
       deployment = await startDeployment(
         `location / { root ${site}; types { text/html html; text/javascript js; } }`,
       )
@@ -90,7 +89,6 @@ describe.skipIf(lacksTools).each(['logloom-client', 'logloom'] as const)(
       for (const tab of tabs) await tab.close()
       await deployment?.close()
       removeProject(project)
-      rmSync(site, { recursive: true })
     })
 
     async function bundle(name: string, bundler: Bundler, statement: string): Promise<string> {

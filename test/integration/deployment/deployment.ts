@@ -1,14 +1,6 @@
 // What the deployment tests share: a project with a packed package installed, and a broker behind the manual's nginx.
 
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { toolsDirectory } from '../../ci/stage.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
@@ -18,6 +10,7 @@ import { readPages } from '../../support/docs/pages.ts'
 import { projectPathOf } from '../../support/docs/samples.ts'
 import { lacksNginx, type Nginx, prefix, startNginx } from '../../support/nginx.ts'
 import { npm, packClient, packLogloom } from '../../support/packages.ts'
+import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 
 export type PackageName = 'logloom' | 'logloom-client'
 
@@ -45,7 +38,7 @@ export const exercised = {
 
 /** Creates a project from project/ and the guide's Next.js samples, and installs the package. @returns its directory */
 export async function createProject(name: PackageName): Promise<string> {
-  const directory = mkdtempSync(join(webTools, 'project-'))
+  const directory = createDirectory(webTools)
   cpSync(join(import.meta.dirname, 'project'), directory, { recursive: true })
   const own = ['lib/exercise.js', 'app/hooks.jsx'].map(path => ({
     path,
@@ -105,5 +98,5 @@ export async function startDeployment(site: string): Promise<Deployment> {
 }
 
 export function removeProject(directory: string | undefined): void {
-  if (directory !== undefined) rmSync(directory, { recursive: true })
+  if (directory !== undefined) removeDirectorySync(directory)
 }

@@ -16,7 +16,8 @@ import { type BuildOptions, build } from 'esbuild'
 import { expect, it } from 'vitest'
 import { readEntryPoints } from '../../compatibility/upgrade/programs/entry-points.ts'
 import { rootDirectory } from '../../repo/sources.ts'
-import { launcherPath, temporaryDirectory } from '../../support/broker/cli/cli-process.ts'
+import { launcherPath } from '../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const bundle = join(rootDirectory, 'dist/broker/bundle')
 const entryPoints = readEntryPoints(rootDirectory)

@@ -3,23 +3,15 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { toolsDirectory } from '../../ci/stage.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { packLogloom } from '../../support/packages.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 
 const pins = 'npm@12.2.3 pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0 bun@1.5.0'
 const managers = [
@@ -36,7 +28,7 @@ const managers = [
 const nodeBin = join(toolsDirectory, 'node24/node_modules/.bin')
 
 describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarball', () => {
-  let directory: string
+  const directory = suiteDirectory()
   let tarball: string
   let env: NodeJS.ProcessEnv
 
@@ -50,7 +42,6 @@ describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarba
   }
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'logloom-managers-'))
     env = {
       ...process.env,
       PATH: `${directory}/tools/node_modules/.bin:${nodeBin}:${process.env['PATH']}`,
@@ -65,7 +56,6 @@ describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarba
     await run(directory, `npm install --no-audit --prefix tools ${pins}`)
     tarball = (await packLogloom(directory)).tarball
   })
-  afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
   describe.each(managers)('with $name', ({ name, add, node, cli }) => {
     let cwd: string

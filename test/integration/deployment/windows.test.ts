@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
-import { temporaryDirectory } from '../../support/broker/cli/cli-process.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const cli = join(rootDirectory, 'broker/cli/logloom-win.cjs')
 const fakeWindows = join(import.meta.dirname, 'fake-windows.cjs')

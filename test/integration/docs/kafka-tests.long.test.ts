@@ -5,12 +5,9 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import {
-  launcherPath,
-  rootDirectory,
-  temporaryDirectory,
-} from '../../support/broker/cli/cli-process.ts'
+import { launcherPath, rootDirectory } from '../../support/broker/cli/cli-process.ts'
 import { readPages } from '../../support/docs/pages.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const tools = process.env['LOGLOOM_TEST_DOCS']
 const isSkipped = tools === undefined && process.env['CI'] !== 'true'

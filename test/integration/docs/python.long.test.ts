@@ -7,8 +7,9 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
-import { startBrokerProcess, withDirectory } from '../../support/broker-process.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { readPages } from '../../support/docs/pages.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 
 const tools = process.env['LOGLOOM_TEST_DOCS']

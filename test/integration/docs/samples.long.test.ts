@@ -9,8 +9,7 @@
 // only type-checked here: sessions.long.test.ts runs it with the page's commands.
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -19,6 +18,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { readPages } from '../../support/docs/pages.ts'
 import { sampleCompilerOptions, sampleFileName, samplesOf } from '../../support/docs/samples.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const address = 'localhost:5640'
@@ -38,10 +38,9 @@ function printedBy(text: string): readonly RegExp[] {
 }
 
 const running = new Set<ChildProcess>()
-let project: string
+const project = suiteDirectory()
 
 beforeAll(() => {
-  project = mkdtempSync(join(tmpdir(), 'logloom-samples-'))
   mkdirSync(join(project, 'node_modules', '@opentelemetry'), { recursive: true })
   mkdirSync(join(project, 'node_modules', '@types'))
   symlinkSync(root, join(project, 'node_modules', 'logloom'))
@@ -56,7 +55,6 @@ beforeAll(() => {
 
 afterAll(() => {
   for (const child of running) child.kill('SIGKILL')
-  rmSync(project, { recursive: true, force: true })
 })
 
 /** Runs a module until it exits, or has printed the expected output and reached its end or an endless loop. */

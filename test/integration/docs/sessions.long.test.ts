@@ -6,8 +6,6 @@
 // commands that cannot run here (root, systemd, other machines); only their syntax is checked.
 
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { describe, expect, it, type TestContext, vi } from 'vitest'
@@ -15,6 +13,7 @@ import { freePort } from '../../../bench/free-port.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { type Page, readPages } from '../../support/docs/pages.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { hasChromium, openBrowser } from '../browser/chromium.ts'
 import { Shell } from './shell.ts'
 
@@ -71,8 +70,7 @@ async function shellFor(
   { onTestFinished }: TestContext,
   startsBroker: boolean,
 ): Promise<{ shell: Shell; port: number }> {
-  const folder = mkdtempSync(join(tmpdir(), 'logloom-sessions-'))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const folder = temporaryDirectory({ onTestFinished })
   // In this process, a broker would wait for vitest to transform the modules that it loads on demand.
   const broker = startsBroker ? undefined : await startBrokerProcess({ data: join(folder, 'data') })
   onTestFinished(async () => void (await broker?.kill('SIGKILL')))

@@ -6,8 +6,9 @@ import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../bench/free-port.ts'
 import { rootDirectory } from '../../repo/sources.ts'
-import { start, temporaryDirectory } from '../../support/broker/cli/cli-process.ts'
+import { start } from '../../support/broker/cli/cli-process.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { withAdmin } from '../broker/kafka/start-kafka-broker.ts'
 
 it('the host and the containers each keep to their own network', async () => {

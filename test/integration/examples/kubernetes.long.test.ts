@@ -7,15 +7,11 @@ import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort, freePorts } from '../../../bench/free-port.ts'
-import {
-  type RunningCommand,
-  run,
-  start,
-  temporaryDirectory,
-} from '../../support/broker/cli/cli-process.ts'
+import { type RunningCommand, run, start } from '../../support/broker/cli/cli-process.ts'
 import { TestCa } from '../../support/broker/security/certificates.ts'
 import { startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { roleArn, startFakeAws } from '../broker/backends/fake-aws.ts'
 import { withAdmin } from '../broker/kafka/start-kafka-broker.ts'
 import { type Manifest, manifestArguments, manifestEnv, manifestProbes } from './manifest.ts'

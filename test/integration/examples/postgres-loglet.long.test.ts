@@ -16,13 +16,9 @@ import type { Loglet, LogletProvider } from '../../../loglets/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { type Postgres, startPostgres } from '../../support/backends/postgres.ts'
 import { read } from '../../support/broker/start/bucket.ts'
-import {
-  type BrokerProcess,
-  runCli,
-  startBrokerProcess,
-  withDirectory,
-} from '../../support/broker-process.ts'
+import { type BrokerProcess, runCli, startBrokerProcess } from '../../support/broker-process.ts'
 import { ProxyConnection, TcpProxy } from '../../support/tcp-proxy.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 
 const example = join(rootDirectory, 'examples/postgres-loglet/index.js')

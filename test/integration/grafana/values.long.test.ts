@@ -1,8 +1,7 @@
 // Checks what the panels show after known events on a standalone broker. The tests are steps of one scenario.
 // Its job is not named `logloom` and also has another program, and a second job has another broker.
 
-import { mkdtemp, realpath, rename, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
@@ -13,6 +12,7 @@ import {
   type SwitchComparison,
 } from '../../../client/index.ts'
 import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { DashboardView } from './dashboard.ts'
 import { eventually, hasPrometheus, Prometheus } from './prometheus.ts'
@@ -25,6 +25,7 @@ describe.skipIf(!hasPrometheus)(
   'the panels of a standalone broker (needs Prometheus)',
   { timeout: 90_000 },
   () => {
+    const temporary = suiteDirectory()
     let directory: string
     let broker: BrokerProcess
     let neighbor: BrokerProcess
@@ -46,7 +47,7 @@ describe.skipIf(!hasPrometheus)(
     }
 
     beforeAll(async () => {
-      directory = await realpath(await mkdtemp(join(tmpdir(), 'logloom-')))
+      directory = await realpath(temporary)
       ;[broker, neighbor] = await Promise.all([
         start(await freePort()),
         startBrokerProcess({ data: join(directory, 'neighbor') }),
@@ -66,7 +67,6 @@ describe.skipIf(!hasPrometheus)(
     afterAll(async () => {
       await client.close()
       await Promise.all([prometheus.close(), broker.kill('SIGTERM'), neighbor.kill('SIGTERM')])
-      await rm(directory, { recursive: true })
     })
 
     it('show neither another program nor another cluster', async () => {

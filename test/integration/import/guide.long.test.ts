@@ -6,12 +6,9 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { createAcls } from '../../../wire/kafka/messages/security.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { KafkaServers } from '../../support/backends/kafka-server.ts'
-import {
-  rootDirectory,
-  startBroker,
-  temporaryDirectory,
-} from '../../support/broker/cli/cli-process.ts'
+import { rootDirectory, startBroker } from '../../support/broker/cli/cli-process.ts'
 import { TestCa } from '../../support/broker/security/certificates.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { Shell } from '../docs/shell.ts'
 import { expectFailure, expectSame, hostOf, Source, sourceProperties } from './source.ts'

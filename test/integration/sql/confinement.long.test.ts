@@ -1,26 +1,20 @@
 // Each guard of the broker's engine, tried through the broker on files and a server that the test owns.
 
 import { once } from 'node:events'
-import {
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { getPriority, tmpdir } from 'node:os'
+import { getPriority } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 import { untilMetric } from '../broker/gateway/scrape.ts'
 import { endless, enginesOf, pagesOf, processes, query, rawClient } from './server.ts'
 
 const sqlMemoryBytes = 129 << 20
-const directory = mkdtempSync(join(tmpdir(), 'logloom-confinement-'))
+const directory = suiteDirectory()
 let connections = 0
 const server = createServer(socket => {
   connections++
@@ -38,7 +32,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await broker.close()
   server.close()
-  rmSync(directory, { recursive: true })
 })
 
 const expectServing = async (): Promise<void> =>

@@ -2,8 +2,7 @@
 // and rows as DuckDB on the generated Parquet files, and the answer that Trino's TPC-H package publishes.
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -11,19 +10,19 @@ import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import type { SqlCell } from '../../../wire/sql.ts'
 import { openSql, type TestSql } from '../../support/sql/harness.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { sqlToolsDirectory } from './installed.ts'
 
 const tools = sqlToolsDirectory()
 const partitions = 4
 
 describe.skipIf(tools === undefined)('TPC-H (needs LOGLOOM_TEST_SQL)', () => {
-  let directory: string
+  const directory = suiteDirectory()
   let broker: RunningBroker
   let sql: TestSql
   let duckdb: DuckDBConnection
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'logloom-tpch-'))
     execFileSync(`${tools}/venv/bin/tpchgen-cli`, ['parquet', '-s', '0.01', '-o', directory])
     broker = await startBroker({ loglet: 'memory', port: 0 })
     sql = await openSql(broker.url)
@@ -36,7 +35,6 @@ describe.skipIf(tools === undefined)('TPC-H (needs LOGLOOM_TEST_SQL)', () => {
     duckdb.closeSync()
     await sql.close()
     await broker.close()
-    rmSync(directory, { recursive: true })
   })
 
   /** Produces the rows as JSON, keyed by their first column. */

@@ -2,17 +2,14 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { plantedLeaks } from '../mutations/aging-leaks.ts'
 import { programWith } from '../mutations/plant.ts'
 
 it('finds each planted leak', { timeout: 1_200_000 }, async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-leaks-'))
-  onTestFinished(() => rm(directory, { recursive: true }))
+  const directory = temporaryDirectory()
   const launcher = await programWith(plantedLeaks, 'dist/test/simulation/aging/run.js', directory)
   const child = spawn(process.execPath, [launcher, '--rounds', '2'], {
     stdio: ['ignore', 'pipe', 'inherit'],

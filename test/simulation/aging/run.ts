@@ -5,9 +5,9 @@
 // After a warm-up it compares periods of N rounds: 6 by default, or 2 for a short run. It exits with 1 after a leak, or
 // if a command was never applied.
 
-import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
+import { removeDirectorySync } from '../../support/temp-directory.ts'
 import { commandTypes, withAppliedCommands } from '../applied-commands.ts'
 import { withLoweredLimits } from '../lowered-limits.ts'
 import { boundedOwners } from './census/bounded.ts'
@@ -37,7 +37,7 @@ const agingSamples = { nodes: [] as Counts[][], heap: [] as Counts[][] }
 
 installProcessClock()
 const nodes = await ThreeNodes.prepare()
-process.on('exit', () => rmSync(nodes.root, { recursive: true, force: true, maxRetries: 5 }))
+process.on('exit', () => removeDirectorySync(nodes.root))
 // Each restart adds a timeline, and the test has too few to reach the default limit.
 const { states } = await withLoweredLimits({ 'history.timelines': 12 }, () =>
   withAppliedCommands(age),

@@ -2,8 +2,7 @@
 // records, a tree must never shrink, and in the end it must cover all records although retention deletes them.
 
 import { createPrivateKey } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { applications } from '../../../broker/applications/index.ts'
 import { extendTree } from '../../../broker/applications/verifiable/extend-tree.ts'
@@ -23,6 +22,7 @@ import {
 } from '../../../broker/applications/verifiable/tlog/merkle.ts'
 import { latin1Of } from '../../../broker/batches/latin1.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { cleaningSettings } from '../sim-broker.ts'
 import { check, checkEqual } from './checks.ts'
@@ -43,23 +43,20 @@ const withoutThread = verifiableWith(broker => ({
   stop: () => {},
 }))
 
-export async function verifiableScenario(seed: number): Promise<RunResult> {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-simulation-'))
-  try {
+export function verifiableScenario(seed: number): Promise<RunResult> {
+  return withDirectory(path => {
     const key = createPrivateKey({ key: signingKey, format: 'der', type: 'pkcs8' })
     writeFileSync(join(path, 'proof.key'), key.export({ format: 'pem', type: 'pkcs8' }), {
       mode: 0o600,
     })
-    return await simulateServices(seed, {
+    return simulateServices(seed, {
       settings: cleaningSettings,
       directory: { path, copyId: seed % 2 === 0 ? undefined : 'copy' },
       applications: applications.map(each => (each === verifiable ? withoutThread : each)),
       hasLaggingBroker: seed % 4 < 2,
       workload: cluster => new Auditor(cluster),
     })
-  } finally {
-    rmSync(path, { recursive: true })
-  }
+  })
 }
 
 class Auditor implements Workload {

@@ -1,7 +1,6 @@
 // One node of Kafka 2.8 with a ZooKeeper: the oldest source of `logloom import`.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../../bench/free-port.ts'
 import {
@@ -10,6 +9,7 @@ import {
   launchKafka,
   quickStartOptions,
 } from '../../../bench/kafka/kafka-server.ts'
+import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 import { backendProgram } from './installed.ts'
 import { startZooKeeper } from './zookeeper-server.ts'
 
@@ -23,7 +23,7 @@ export async function startOldKafka(properties: KafkaProperties): Promise<OldKaf
   const program = backendProgram('kafka-2.8')
   if ('skip' in program) throw new Error(program.skip)
   const zookeeper = await startZooKeeper()
-  const root = mkdtempSync(join(tmpdir(), 'logloom-kafka-'))
+  const root = createDirectory()
   const host = `127.0.0.1:${await freePort()}`
   const settings = {
     'zookeeper.connect': zookeeper.hosts.join(),
@@ -42,7 +42,7 @@ export async function startOldKafka(properties: KafkaProperties): Promise<OldKaf
   const close = async (): Promise<void> => {
     await server.stop('SIGKILL')
     await zookeeper.close()
-    rmSync(root, { recursive: true, force: true })
+    removeDirectorySync(root)
   }
   await server.ready.catch((error: unknown) => close().then(() => Promise.reject(error)))
   return { hosts: [host], close }

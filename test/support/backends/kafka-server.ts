@@ -1,8 +1,7 @@
 // One Kafka node or a cluster of three (KRaft, each node broker and controller), on the loopback address with data in a
 // temporary directory. A node's id equals its index. Timeouts are short, so a failover takes a few seconds.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../../bench/free-port.ts'
 import {
@@ -18,6 +17,7 @@ import type { Api, RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.t
 import { metadata } from '../../../wire/kafka/messages/cluster.ts'
 import { RawClient } from '../kafka/raw-client.ts'
 import { pauseProcess } from '../pause-process.ts'
+import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 import { until } from '../until.ts'
 import { backendProgram } from './installed.ts'
 import { KafkaNetwork, type Link } from './kafka-network.ts'
@@ -93,7 +93,7 @@ export class KafkaServers {
   static async start(options: KafkaServersOptions = {}): Promise<KafkaServers> {
     const program = backendProgram('kafka')
     if ('skip' in program) throw new Error(program.skip)
-    const root = mkdtempSync(join(tmpdir(), 'logloom-kafka-'))
+    const root = createDirectory()
     const servers = new KafkaServers(jarsOf(program.path), root, await makeNodes(root, options))
     try {
       await servers.boot(options)
@@ -220,7 +220,7 @@ export class KafkaServers {
 
   private readonly abandon = (): void => {
     for (const node of this.nodes) node.process?.child.kill('SIGKILL')
-    rmSync(this.root, { recursive: true, force: true, maxRetries: 3 })
+    removeDirectorySync(this.root)
   }
 
   private async boot({ properties }: KafkaServersOptions): Promise<void> {

@@ -2,11 +2,11 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chownSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chownSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { freePort } from '../../../bench/free-port.ts'
+import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 
 const root = '/usr/lib/postgresql'
 /** PostgreSQL does not run as root. */
@@ -23,7 +23,7 @@ export interface Postgres {
 export async function startPostgres(): Promise<Postgres> {
   const versions = readdirSync(root)
   const bin = join(root, versions.includes('15') ? '15' : (versions.at(-1) ?? ''), 'bin')
-  const cwd = mkdtempSync(join(tmpdir(), 'logloom-postgres-'))
+  const cwd = createDirectory()
   const isRoot = process.getuid?.() === 0
   if (isRoot) chownSync(cwd, nobody, nobody)
   const options = { cwd, env: {}, ...(isRoot && { uid: nobody, gid: nobody }) }
@@ -57,7 +57,7 @@ export async function startPostgres(): Promise<Postgres> {
     },
     close: async () => {
       await stop()
-      rmSync(cwd, { recursive: true })
+      removeDirectorySync(cwd)
     },
   }
 }

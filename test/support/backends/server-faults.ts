@@ -1,10 +1,8 @@
 // Runs a storage backend in a temporary directory, and injects faults into its processes.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { ServerGroup } from '../../../bench/launch/server-group.ts'
 import { pauseProcess } from '../pause-process.ts'
+import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 
 /** `index` selects the server, by default the first. */
 export interface ServerFaults {
@@ -22,8 +20,8 @@ export interface ServerFaults {
 export async function launchWithFaults<T extends { readonly group: ServerGroup }>(
   launch: (directory: string) => Promise<T>,
 ): Promise<T & ServerFaults> {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-backend-'))
-  const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
+  const directory = createDirectory()
+  const remove = (): void => removeDirectorySync(directory)
   process.once('exit', remove)
   const launched = await launch(directory)
   const { group } = launched

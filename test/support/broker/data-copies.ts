@@ -1,21 +1,14 @@
 // Brokers on data directories that a test takes through a power failure or an upgrade.
 
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { onTestFinished } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import type { Release } from '../../compatibility/upgrade/release.ts'
+import { temporaryDirectory } from '../test-directory.ts'
 
 export type StoredBroker = RunningBroker & { readonly data: string }
-
-/** A directory that is removed after the test. */
-export function temporaryDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-data-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-  return directory
-}
 
 /** Starts a broker of this build or of `release`, by default with `sync=`; it is closed after the test. */
 export async function storedBroker({

@@ -1,8 +1,5 @@
 // Creates loglets of any spec for the conformance suite, each with its own directory or memory provider.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { LogletFixture } from '../../../loglets/conformance/index.ts'
 import type { Loglet } from '../../../loglets/contract.ts'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
@@ -10,13 +7,14 @@ import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
+import { createDirectory, removeDirectory } from '../temp-directory.ts'
 
 export const ports = { clock: nodeClock, random: nodeRandom }
 
 /** Loglets of `spec`, composed by the registry. */
 export function fixtureOf(spec: string): LogletFixture {
   return async () => {
-    const dir = await mkdtemp(join(tmpdir(), 'logloom-conformance-'))
+    const dir = createDirectory()
     const disk = nodeDisk(dir)
     await disk.mkdir('loglets')
     const memory = new MemoryLogletProvider()
@@ -45,7 +43,7 @@ export function fixtureOf(spec: string): LogletFixture {
       openAbsent: () => registry().open('000099-abcdef', spec, ports),
       cleanup: async () => {
         for (const loglet of opened) await loglet.close()
-        await rm(dir, { recursive: true })
+        await removeDirectory(dir)
       },
     }
   }

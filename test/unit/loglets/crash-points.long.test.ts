@@ -2,8 +2,7 @@
 // is missing, the log continues, and no store is leaked (architecture.md 4.2, 9.1, 9.2). The operating system keeps
 // what was written; the file loglet's tests cover power failures.
 
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { lastSegment } from '../../../loglets/chain.ts'
@@ -17,6 +16,7 @@ import { LogletRegistry } from '../../../loglets/registry.ts'
 import { isStriped, type LogletSpec, parseSpec } from '../../../loglets/spec.ts'
 import { AppendError, VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { ports } from '../../support/loglets/fixture.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
 
 interface CrashingDisk {
   readonly disk: Disk
@@ -150,9 +150,8 @@ async function check(dir: string, { acked, trimmed }: Observed): Promise<void> {
   await again.close()
 }
 
-async function run(last: number): Promise<number> {
-  const dir = await mkdtemp(join(tmpdir(), 'logloom-crash-'))
-  try {
+function run(last: number): Promise<number> {
+  return withDirectory(async dir => {
     const real = nodeDisk(dir)
     await real.mkdir('loglets')
     const { disk, dead, operations, reap } = crashingAt(real, last)
@@ -161,9 +160,7 @@ async function run(last: number): Promise<number> {
     await reap()
     await check(dir, known)
     return operations()
-  } finally {
-    await rm(dir, { recursive: true, force: true })
-  }
+  })
 }
 
 describe('a process that dies at any disk operation', () => {

@@ -1,9 +1,8 @@
 // The metastore: compare-and-set, durability, and detection of corruption (architecture.md 4.3).
 
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
@@ -12,13 +11,13 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
 import { said, testMetaStoreContract, text } from '../../support/loglets/metastore-contract.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { type PaxosNode, paxosNodes } from './paxos-nodes.ts'
 
 let dir: string
-beforeEach(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'logloom-metastore-'))
+beforeEach(() => {
+  dir = temporaryDirectory()
 })
-afterEach(() => rm(dir, { recursive: true }))
 
 const fileStore = (disk: Disk = nodeDisk(dir)): FileMetaStore =>
   new FileMetaStore({ disk, dir: 'a/metastore' })

@@ -1,8 +1,7 @@
 // The VirtualLog on real files: restarts, interrupted reconfigurations, missing stores, and switches between kinds
 // under load.
 
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { lastSegment } from '../../../loglets/chain.ts'
@@ -19,16 +18,16 @@ import {
   type VirtualLogOptions,
 } from '../../../loglets/virtual-log/virtual-log.ts'
 import { ports } from '../../support/loglets/fixture.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 let dir: string
 let open: VirtualLog[]
-beforeEach(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'logloom-virtual-log-'))
+beforeEach(() => {
+  dir = temporaryDirectory()
   open = []
 })
 afterEach(async () => {
   for (const log of open) await log.close()
-  await rm(dir, { recursive: true })
 })
 
 function registryOf(): LogletRegistry {

@@ -1,16 +1,15 @@
 // The error for a missing or wrong DuckDB names the command that fits the installation.
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { requireDuckDb } from '../../../broker/applications/sql/session/installation.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const logloom = { peerDependencies: { '@duckdb/node-api': '9.0.0' } }
 
 function directoryWith(manifests: Readonly<Record<string, object>>): string {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-installation-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = temporaryDirectory()
   for (const [path, manifest] of Object.entries(manifests)) {
     mkdirSync(join(directory, path), { recursive: true })
     writeFileSync(join(directory, path, 'package.json'), JSON.stringify(manifest))

@@ -4,8 +4,7 @@
 // a round trip; each offset of each partition occurs once; time is proportional to the size.
 
 import { createHash } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { ArchiveReader } from '../../../../broker/snapshot/archive-reader.ts'
@@ -47,6 +46,7 @@ import {
 import { MsgpackGenerator } from '../../../support/fuzz/msgpack-generator.ts'
 import { Mutator } from '../../../support/fuzz/mutator.ts'
 import type { FuzzRandom } from '../../../support/fuzz/random.ts'
+import { createDirectory, removeDirectorySync } from '../../../support/temp-directory.ts'
 import { inTime } from '../in-time.ts'
 import { must, rejectedWith, type Target } from '../target.ts'
 
@@ -67,14 +67,14 @@ export const snapshots: Target = {
   reseal,
   run: input => inTime(input, () => read(input)),
   close: () => {
-    if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
+    if (directory !== undefined) removeDirectorySync(directory)
     directory = undefined
     return Promise.resolve()
   },
 }
 
 async function read(input: Uint8Array): Promise<boolean> {
-  directory ??= mkdtempSync(join(tmpdir(), 'logloom-fuzz-'))
+  directory ??= createDirectory()
   const path = join(directory, 'a.snapshot')
   writeFileSync(path, input)
   let checked: Awaited<ReturnType<typeof checkArchive>>

@@ -4,9 +4,8 @@
 // encoding of the same bytes. A token maps to the principal that it was issued to. Nothing throws.
 
 import { createHmac, generateKeyPairSync, type KeyObject, sign } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
@@ -27,6 +26,7 @@ import { hasSecret } from '../../../../broker/security/url-secrets.ts'
 import { nodeClock, nodeRandom } from '../../../../loglets/ports/node-clock.ts'
 import { formatApiKey, parseApiKey } from '../../../../wire/api-key.ts'
 import type { FuzzRandom } from '../../../support/fuzz/random.ts'
+import { createDirectory, removeDirectorySync } from '../../../support/temp-directory.ts'
 import { inTime } from '../in-time.ts'
 import { must, type Target } from '../target.ts'
 
@@ -93,7 +93,7 @@ class Fixture {
   readonly all: readonly Issued[]
   /** Well-formed tokens that must be rejected. */
   readonly refused: readonly string[]
-  private readonly directory = mkdtempSync(join(tmpdir(), 'logloom-fuzz-'))
+  private readonly directory = createDirectory()
   private readonly check: Check
   private readonly rsa = generateKeyPairSync('rsa', { modulusLength: 2048 })
   private readonly untrusted = generateKeyPairSync('ec', { namedCurve: 'P-256' })
@@ -327,7 +327,7 @@ class Fixture {
   }
 
   close(): void {
-    rmSync(this.directory, { recursive: true, force: true })
+    removeDirectorySync(this.directory)
   }
 }
 

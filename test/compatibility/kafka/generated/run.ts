@@ -8,7 +8,8 @@
 // threads. It must be a single node with the id 1 and `group.initial.rebalance.delay.ms=0`.
 
 import { parseArgs } from 'node:util'
-import { startBrokerProcess, withDirectory } from '../../../support/broker-process.ts'
+import { startBrokerProcess } from '../../../support/broker-process.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import { startRealKafka } from '../real-kafka.ts'
 import { kafkaSettings } from './barriers.ts'
 import { findPlantedFaults, replay, runSeeds } from './modes.ts'

@@ -2,7 +2,7 @@
 // examples, and its own SDK, HTTP and CLI tests.
 
 import { realpathSync } from 'node:fs'
-import { withDirectory } from '../../../support/broker-process.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import { buildRelease, type ReleaseName } from '../releases.ts'
 import { acceptedDifferences } from './accepted-differences.ts'
 import { isCandidate } from './candidates.ts'

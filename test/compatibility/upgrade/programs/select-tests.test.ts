@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { selectTests } from './select-tests.ts'
 
 const release: Readonly<Record<string, string>> = {

@@ -1,7 +1,6 @@
 // An application needs no change outside its own folder and the list of applications.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
@@ -10,6 +9,7 @@ import { type StartBrokerOptions, startBrokerWith } from '../../../../broker/sta
 import { counter, counterState, countMax } from '../../../support/broker/applications/counter.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { httpUrl, metric } from '../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 async function start(options: StartBrokerOptions = { loglet: 'memory' }, added = counter) {
@@ -65,8 +65,7 @@ describe('an application', () => {
   })
 
   it('gets its state back from the store, and from a checkpoint once the log is trimmed', async () => {
-    const data = mkdtempSync(join(tmpdir(), 'logloom-counter-'))
-    onTestFinished(() => rmSync(data, { recursive: true }))
+    const data = temporaryDirectory()
     for (const count of [1, 2, 3]) {
       const { running, client, stop } = await start({ data })
       expect(await client.call('increment', { name: 'a', by: 1 })).toMatchObject({ count })

@@ -10,7 +10,6 @@ import { AwsEnvironment } from '../../../../broker/backends/aws-environment.ts'
 import { nodeClock, nodeRandom } from '../../../../loglets/ports/node-clock.ts'
 import { parseS3Address } from '../../../../loglets/s3/s3-address.ts'
 import { openS3Store } from '../../../../loglets/s3/s3-store.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { TestCa } from '../../../support/broker/security/certificates.ts'
 import {
   errorResponse,
@@ -18,6 +17,7 @@ import {
   fakeS3Env,
   startFakeS3,
 } from '../../../support/loglets/s3/fake-s3.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 import { ManualClock } from '../../loglets/etcd/manual-clock.ts'
 import { baseKeyId, type FakeAws, roleArn, startFakeAws } from './fake-aws.ts'

@@ -1,8 +1,7 @@
 // `logletModules`: how modules are found, checked and closed, and what happens without one that the log needs.
 
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -22,6 +21,7 @@ import {
 import { rootDirectory } from '../../../repo/sources.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { read, startBucket, write } from '../../../support/broker/start/bucket.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 /** A storage backend whose data lives as long as the module. */
@@ -47,8 +47,7 @@ let data: string
 let logletModules: string[]
 let logged: string[]
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'logloom-modules-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
+  root = temporaryDirectory()
   data = join(root, 'data')
   logletModules = [save('remote.mjs', `export default ${factory()}`)]
   logged = []

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { type Client, connect } from '../../../../client/index.ts'
 import { withRelease } from '../../../compatibility/upgrade/releases.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { cliPath, runCli, startBrokerProcess } from '../../../support/broker-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const dayMs = 86_400_000
 const records = 20

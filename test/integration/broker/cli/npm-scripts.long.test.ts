@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isProcessAlive, processStartId } from '../../../../broker/host/process-liveness.ts'
-import { launcherPath, temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
+import { launcherPath } from '../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 interface Script {
   readonly npm: ChildProcess

@@ -4,9 +4,9 @@ import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Client, type ClientOptions, connect } from '../../../../client/index.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
 import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 async function startCluster(

@@ -1,23 +1,21 @@
 // Fatal configuration errors are detected before a node contacts its peers. No peer responds here, and it does not
 // wait.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const token = `lla_${'a'.repeat(43)}\n`
 const clusterSecret = 'a secret that the tests share'
 let directory: string
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'logloom-before-'))
+  directory = temporaryDirectory()
 })
-
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 /** The startup error of the first of three nodes. */
 async function failureWith(options: StartBrokerOptions): Promise<unknown> {

@@ -1,22 +1,20 @@
 // A data directory's owner is recorded at the first start, and checked at every later one before anything is changed.
 
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { verifyOffline } from '../../../../broker/cli/admin/verify-offline.ts'
 import { type Membership, noCluster, readOnlyOwner } from '../../../../broker/host/cluster-file.ts'
 import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import { startBroker } from '../../../../broker/index.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { failureOf } from './rpc/net-contract.ts'
 
 let path = ''
 
 beforeEach(() => {
-  path = mkdtempSync(join(tmpdir(), 'logloom-cluster-'))
+  path = temporaryDirectory()
 })
-
-afterEach(() => rmSync(path, { recursive: true, force: true }))
 
 const memberA: Membership = { clusterId: 'c1', nodeId: 'a' }
 

@@ -1,24 +1,18 @@
 // Invalid cluster settings are rejected before anything is opened, with a remedy.
 
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { clusterConfigOf } from '../../../../broker/cluster/cluster-settings.ts'
 import { PeerListener } from '../../../../broker/cluster/rpc/peer-listener.ts'
 import type { LogloomError } from '../../../../wire/errors.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const secret = 'a secret that the tests share'
 const cluster = { node: 'n1', peers: ['n1=ws://127.0.0.1:5740'], clusterSecret: secret }
-let directory: string
-
-beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'logloom-settings-'))
-})
-
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = suiteDirectory()
 
 function configError(flags: Readonly<Record<string, unknown>>): LogloomError {
   try {

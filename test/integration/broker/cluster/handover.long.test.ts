@@ -1,9 +1,7 @@
 // A broker that cannot write sends its clients away, on each protocol, but only if another broker can.
 
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createConnection } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { BrokerHealth } from '../../../../broker/index.ts'
@@ -19,6 +17,7 @@ import { startBrokerProcess } from '../../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
 import { kafkaFrame, kafkaRequest } from '../../../support/kafka/kafka-request.ts'
 import { errorResponse, fakeS3Env } from '../../../support/loglets/s3/fake-s3.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 const get = (url: string, path: string): Promise<Response> =>
@@ -29,12 +28,11 @@ const untilStalled = (url: string) =>
 const portOf = (url: string): number => Number(new URL(url).port)
 
 async function startCluster(): Promise<ClusterOfProcesses> {
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-handover-'))
+  const directory = temporaryDirectory()
   const cluster = await ClusterOfProcesses.start(directory, 3, { zookeeper: true, args: ['--sql'] })
   onTestFinished(async () => {
     await Promise.all(cluster.names.map((_, i) => cluster.kill(i)))
     await cluster.close()
-    await rm(directory, { recursive: true })
   })
   await until(() => cluster.isHealthy())
   return cluster

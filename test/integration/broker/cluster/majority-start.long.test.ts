@@ -1,8 +1,7 @@
 // Starting a cluster with a majority of its nodes, and losing a majority of its data directories.
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
@@ -17,6 +16,7 @@ import {
   start as startCommand,
 } from '../../../support/broker/cli/cli-process.ts'
 import { send } from '../../../support/broker/cluster/storage-brokers.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 const names = ['n1', 'n2', 'n3']
@@ -25,15 +25,11 @@ let peers: readonly string[]
 const running: RunningBroker[] = []
 
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-majority-'))
+  directory = temporaryDirectory()
   peers = await Promise.all(names.map(async name => `${name}=ws://127.0.0.1:${await freePort()}`))
 })
 
-afterEach(async () => {
-  await stopAll()
-  // A node without a majority may still be deleting a loglet.
-  await rm(directory, { recursive: true, force: true, maxRetries: 5 })
-})
+afterEach(() => stopAll())
 
 async function stopAll(): Promise<void> {
   await Promise.all(running.splice(0).map(broker => broker.close()))

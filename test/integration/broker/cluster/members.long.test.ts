@@ -1,19 +1,19 @@
 // Membership changes on complete in-process nodes: a node joins, one leaves, and one comes back with a new disk.
 
-import { mkdtemp, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { type BrokerHealth, type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 const names = ['n1', 'n2', 'n3', 'n4'] as const
 type Name = (typeof names)[number]
 
-let directory: string
+const directory = suiteDirectory()
 const peerUrls = new Map<string, string>()
 const running = new Map<string, RunningBroker>()
 /** Codes of the errors that each node logged. */
@@ -91,7 +91,6 @@ const untilUnplaced = (text: string): Promise<true> =>
   })
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-members-'))
   for (const name of names) peerUrls.set(name, `ws://127.0.0.1:${await freePort()}`)
   await Promise.all(['n1', 'n2', 'n3'].map(node => start(node as Name, ['n1', 'n2', 'n3'])))
   client = await connect([...running.values()].map(({ url }) => url))
@@ -102,7 +101,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await client?.close()
   await Promise.all([...running.keys()].map(node => stop(node as Name)))
-  await rm(directory, { recursive: true, force: true })
 })
 
 describe('a cluster of three nodes', () => {

@@ -5,8 +5,9 @@ import { expect, it } from 'vitest'
 import { type Admin, type Client, connect } from '../../../../client/index.ts'
 import { nativePlacements } from '../../../../loglets/native/placement.ts'
 import { quorumShortfall } from '../../../support/broker/cluster/rack-model.ts'
-import { runCli, withDirectory } from '../../../support/broker-process.ts'
+import { runCli } from '../../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import { until } from '../../../support/until.ts'
 
 /** Neighbors by name share a rack, so a placement by name would put a majority into one. */

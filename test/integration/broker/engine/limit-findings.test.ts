@@ -8,7 +8,7 @@ import { connect } from '../../../../client/index.ts'
 import { lowerLimits } from '../../../simulation/lowered-limits.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
 import { read, write } from '../../../support/broker/start/bucket.ts'
-import { withDirectory } from '../../../support/broker-process.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import { until } from '../../../support/until.ts'
 
 it('warns of a long chain, rejects a switch at the limit, and recovers with a rewrite', () =>

@@ -1,21 +1,18 @@
 // When one client reads many partitions from disk, reads that complete together must not overflow its send buffer.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Frame, RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const mib = 1 << 20
 const partitions = 24
 const batchesEach = 10
 
-let directory = ''
+const directory = suiteDirectory()
 let broker: RunningBroker
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-cold-'))
   broker = await startBroker({
     loglet: 'file',
     data: directory,
@@ -26,10 +23,7 @@ beforeAll(async () => {
   })
 })
 
-afterAll(async () => {
-  await broker.close()
-  await rm(directory, { recursive: true, force: true })
-})
+afterAll(() => broker.close())
 
 it('a client that reads many partitions from disk gets all records over one connection', async () => {
   const client = await RawClient.connect(broker.url)

@@ -1,8 +1,7 @@
 // Old records are read from disk with read-ahead. In each protocol, they arrive once and in order, and corruption is
 // reported.
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
@@ -10,6 +9,7 @@ import { connect } from '../../../../client/index.ts'
 import { fetch as kafkaFetch } from '../../../../wire/kafka/messages/records.ts'
 import { RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const batches = 120
 const recordsPerBatch = 4
@@ -26,11 +26,10 @@ const whole = Array.from({ length: total }, (_, i) => i).filter(
 )
 const mark = 'corrupt the bytes here'
 
-let data: string
+const data = suiteDirectory()
 let broker: RunningBroker
 
 beforeAll(async () => {
-  data = mkdtempSync(join(tmpdir(), 'logloom-cold-'))
   const first = await startBroker({ data, port: 0, loglet: 'striped:2:file' })
   const client = await RawClient.connect(first.url)
   // One at a time: a busy broker would throttle them all at once, and this client does not retry.
@@ -45,10 +44,7 @@ beforeAll(async () => {
   broker = await startBroker({ data, port: 0 })
 })
 
-afterAll(async () => {
-  await broker.close()
-  rmSync(data, { recursive: true, force: true })
-})
+afterAll(() => broker.close())
 
 function corrupt(folder: string): void {
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })

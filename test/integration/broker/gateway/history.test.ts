@@ -7,8 +7,8 @@ import {
   copyAfterPowerCut,
   type StoredBroker,
   storedBroker,
-  temporaryDirectory,
 } from '../../../support/broker/data-copies.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 it('a delivery that has only a gap advances seen', async () => {

@@ -1,6 +1,7 @@
 // The HTTP API has the same records, permissions, limits and errors as the SDK. test/integration/docs runs the samples
 // of docs/reference/http.md.
 
+import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ProducerOrder } from '../../../../broker/applications/streams/http/producer-order.ts'
 import { ProducerRetries } from '../../../../broker/applications/streams/http/producer-retries.ts'
@@ -10,6 +11,7 @@ import { routes } from '../../../../broker/gateway/http/routes.ts'
 import { packageVersion } from '../../../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let broker: RunningBroker
 let client: Client
@@ -182,8 +184,7 @@ describe('the HTTP API', () => {
 
 describe('with authentication', () => {
   it('a token is required, and a session cookie may read but not write', async () => {
-    const { mkdtempSync, readFileSync, rmSync } = await import('node:fs')
-    const data = mkdtempSync('/tmp/logloom-http-')
+    const data = temporaryDirectory()
     const own = await startBroker({ data, port: 0, authentication: 'required' })
     try {
       const token = readFileSync(`${data}/admin.token`, 'utf8').trim()
@@ -207,7 +208,6 @@ describe('with authentication', () => {
       expect((await write({ cookie })).status).toBe(401)
     } finally {
       await own.close()
-      rmSync(data, { recursive: true, force: true })
     }
   })
 })

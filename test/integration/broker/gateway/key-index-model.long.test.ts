@@ -17,7 +17,6 @@ import {
   corrupt,
   type StoredBroker,
   storedBroker,
-  temporaryDirectory,
 } from '../../../support/broker/data-copies.ts'
 import { RawClient, withCrc } from '../../../support/broker/gateway/raw-client.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
@@ -26,6 +25,7 @@ import type { Codec } from '../../../support/kafka/codecs.ts'
 import type { Side } from '../../../support/kafka/side.ts'
 import { begin, end, type Producer, transactional, write } from '../../../support/kafka/steps.ts'
 import { testSeed } from '../../../support/seed.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const topic = 't'
 const setting = 'logloom.key.index'

@@ -1,11 +1,9 @@
 // Integers on the wire: any width, float64 when integral, exact up to 2^53 (protocol.md 1.1).
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Frame, pack, RawClient } from '../../../support/broker/gateway/raw-client.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let broker: RunningBroker
 let client: RawClient
@@ -71,39 +69,35 @@ describe('numbers', () => {
 
 describe('offsets from 2^32 up', () => {
   it('are sent as 64-bit integers, and accepted as such or as float64', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'logloom-numbers-'))
-    try {
-      // Losing a volatile range raises the offsets by 2^32 (protocol.md 7.3).
-      const first = await startBroker({ data, port: 0, loglet: 'memory' })
-      const before = await RawClient.connect(first.url)
-      await before.call('publish', { records: [{ topic: 'jump', value: 'forgotten' }] })
-      await before.close()
-      await first.close()
-      const second = await startBroker({ data, port: 0, loglet: 'memory' })
-      const after = await RawClient.connect(second.url)
-      const { offsets } = await after.call('publish', {
-        records: [{ topic: 'jump', value: 'kept' }],
+    const data = temporaryDirectory()
+    // Losing a volatile range raises the offsets by 2^32 (protocol.md 7.3).
+    const first = await startBroker({ data, port: 0, loglet: 'memory' })
+    const before = await RawClient.connect(first.url)
+    await before.call('publish', { records: [{ topic: 'jump', value: 'forgotten' }] })
+    await before.close()
+    await first.close()
+    const second = await startBroker({ data, port: 0, loglet: 'memory' })
+    const after = await RawClient.connect(second.url)
+    const { offsets } = await after.call('publish', {
+      records: [{ topic: 'jump', value: 'kept' }],
+    })
+    const offset = (offsets as Frame[])[0]?.['offset'] as number
+    expect(offset).toBeGreaterThanOrEqual(2 ** 32)
+    // msgpackr encodes a number of this size as float64 and a bigint as int64. Other libraries do either.
+    for (const from of [offset, BigInt(offset)]) {
+      const message = new Promise<Buffer>(resolve => {
+        after.ws.once('message', data => resolve(data as Buffer))
       })
-      const offset = (offsets as Frame[])[0]?.['offset'] as number
-      expect(offset).toBeGreaterThanOrEqual(2 ** 32)
-      // msgpackr encodes a number of this size as float64 and a bigint as int64. Other libraries do either.
-      for (const from of [offset, BigInt(offset)]) {
-        const message = new Promise<Buffer>(resolve => {
-          after.ws.once('message', data => resolve(data as Buffer))
-        })
-        const reply = await after.call('fetch', { topic: 'jump', partition: 0, from })
-        expect(reply).toMatchObject({ items: [{ offset }], next: offset + 1, end: offset + 1 })
-        const bytes = await message
-        const isInt64 = [uint64, int64].some(encode =>
-          bytes.includes(Buffer.concat([pack('next'), encode(offset + 1)])),
-        )
-        expect(isInt64).toBe(true)
-        expect(bytes.includes(float64(offset + 1))).toBe(false)
-      }
-      await after.close()
-      await second.close()
-    } finally {
-      await rm(data, { recursive: true, force: true })
+      const reply = await after.call('fetch', { topic: 'jump', partition: 0, from })
+      expect(reply).toMatchObject({ items: [{ offset }], next: offset + 1, end: offset + 1 })
+      const bytes = await message
+      const isInt64 = [uint64, int64].some(encode =>
+        bytes.includes(Buffer.concat([pack('next'), encode(offset + 1)])),
+      )
+      expect(isInt64).toBe(true)
+      expect(bytes.includes(float64(offset + 1))).toBe(false)
     }
+    await after.close()
+    await second.close()
   })
 })

@@ -1,8 +1,5 @@
 // The protocol as docs/reference/protocol.md describes it, tested with a raw client.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import {
@@ -11,6 +8,7 @@ import {
   rawBatch,
   valuesOf,
 } from '../../../support/broker/gateway/raw-client.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let broker: RunningBroker
 let client: RawClient
@@ -255,7 +253,7 @@ describe('subscribe', () => {
 
 describe('offsets beyond 2^32', () => {
   it('are sent as integers after a memory loglet was lost', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'logloom-raw-'))
+    const data = temporaryDirectory()
     const started: RunningBroker[] = []
     try {
       const first = await startBroker({ data, port: 0, loglet: 'memory' })
@@ -288,7 +286,6 @@ describe('offsets beyond 2^32', () => {
       await after.close()
     } finally {
       for (const each of started) await each.close()
-      await rm(data, { recursive: true, force: true })
     }
   })
 })

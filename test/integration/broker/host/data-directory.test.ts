@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import {
   chmodSync,
   existsSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -13,26 +12,18 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate, setTimeout } from 'node:timers/promises'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
-const made: string[] = []
 const children: ChildProcess[] = []
 
 afterEach(() => {
   vi.useRealTimers()
   for (const child of children.splice(0)) child.kill('SIGKILL')
-  for (const path of made.splice(0)) rmSync(path, { recursive: true, force: true })
 })
-
-function newDirectory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-data-'))
-  made.push(path)
-  return path
-}
 
 const codeOf = (opening: Promise<unknown>): Promise<unknown> =>
   opening.then(
@@ -88,7 +79,7 @@ function writeLock(path: string, pid: number, nonce: string): void {
 
 describe('a data directory', () => {
   it('is created with a version and a stable node id', async () => {
-    const path = join(newDirectory(), 'deep', 'down')
+    const path = join(temporaryDirectory(), 'deep', 'down')
     const first = await openDataDirectory(path)
     expect(first).toMatchObject({ path, nodeId: expect.stringMatching(/^n-[0-9a-f]{8}$/) })
     expect(readFileSync(join(path, 'VERSION'), 'utf8')).toBe('1\n')
@@ -102,7 +93,7 @@ describe('a data directory', () => {
   it.skipIf(process.platform === 'win32')(
     'is closed to other users when it is new, and keeps its mode when it is not',
     async () => {
-      const parent = newDirectory()
+      const parent = temporaryDirectory()
       const modeOf = (path: string): number => statSync(path).mode & 0o777
       const umask = process.umask(0o022)
       try {
@@ -119,7 +110,7 @@ describe('a data directory', () => {
   )
 
   it('stays locked until it is released', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const first = await openDataDirectory(path)
     expect(await codeOf(openDataDirectory(path))).toBe('DATA_DIR_LOCKED')
     first.release()
@@ -128,14 +119,14 @@ describe('a data directory', () => {
   })
 
   it('from a newer version is rejected and left unchanged', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     writeFileSync(join(path, 'VERSION'), '99\n')
     expect(await codeOf(openDataDirectory(path))).toBe('DATA_DIR_NEWER')
     expect(readdirSync(path)).toEqual(['VERSION'])
   })
 
   it('that cannot be created is rejected', async () => {
-    const file = join(newDirectory(), 'file')
+    const file = join(temporaryDirectory(), 'file')
     writeFileSync(file, '')
     expect(await codeOf(openDataDirectory(join(file, 'below')))).toBe('DATA_DIR_UNWRITABLE')
   })
@@ -143,14 +134,14 @@ describe('a data directory', () => {
 
 describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   it('held by a live process is respected', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const { pid } = await idleProcess()
     writeLock(path, pid, 'aa')
     expect(await codeOf(openDataDirectory(path))).toBe('DATA_DIR_LOCKED')
   })
 
   it('held by a zombie process is taken over', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     // The shell execs a program that never reaps its child, so the killed child becomes a zombie.
     const shell = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 61'], {
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -168,7 +159,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('held by a killed process is taken over', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const child = await idleProcess()
     writeLock(path, child.pid, 'aa')
     child.kill('SIGKILL')
@@ -181,7 +172,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
 
   it('whose pid was reused, or that predates a reboot, is taken over', async () => {
     for (const started of ['1@', '0@some-other-boot', 'unknown', '']) {
-      const path = newDirectory()
+      const path = temporaryDirectory()
       writeFileSync(join(path, 'LOCK'), `${process.pid} ${started} aa\n`)
       ;(await openDataDirectory(path)).release()
     }
@@ -189,14 +180,14 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
 
   it('that was only partly written is taken over', async () => {
     for (const content of ['', '\n', 'x', '12', '-5 0 0', '9'.repeat(400)]) {
-      const path = newDirectory()
+      const path = temporaryDirectory()
       writeFileSync(join(path, 'LOCK'), content)
       ;(await openDataDirectory(path)).release()
     }
   })
 
   it('is taken over from a process that died during its own takeover', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     writeFileSync(join(path, 'LOCK'), '999999999 1@ aa\n')
     writeFileSync(join(path, 'LOCK.after.aa'), '999999998 1@ bb\n')
     const taken = await openDataDirectory(path)
@@ -206,7 +197,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('is respected while another process is taking it over', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const { pid } = await idleProcess()
     writeLock(path, pid, 'bb')
     const own = readFileSync(join(path, 'LOCK'))
@@ -216,7 +207,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('held by a live process in another pid namespace is respected until that process dies', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const holder = await holderOn(path)
     // From another pid namespace, the pid is either unused or belongs to a different process.
     const [, , ...rest] = holderOf(path)
@@ -234,7 +225,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('works across pid namespaces, as with two containers on one volume', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const apart = ['-r', '-m', '-p', '-f', '--mount-proc', '--kill-child', process.execPath]
     const first = await holderOn(path, 'unshare', apart)
     expect(holderOf(path)[0]).toBe('1')
@@ -253,7 +244,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('works in a directory whose path is too long for a socket address', async () => {
-    const path = join(newDirectory(), 'd'.repeat(120), 'e'.repeat(120))
+    const path = join(temporaryDirectory(), 'd'.repeat(120), 'e'.repeat(120))
     const first = await openDataDirectory(path)
     expect(await codeOf(openDataDirectory(path))).toBe('DATA_DIR_LOCKED')
     first.release()
@@ -262,7 +253,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('held by another machine is respected while its heartbeat continues', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const lock = join(path, 'LOCK')
     writeFileSync(lock, '7 1@another-boot aa socket elsewhere\n')
     const opening = codeOf(openDataDirectory(path))
@@ -275,7 +266,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('that is taken over anyway is reported to its previous holder', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const lost = new Promise<Error>(resolve => {
       void openDataDirectory(path, { onLost: resolve }).then(() =>
         writeFileSync(join(path, 'LOCK'), '7 1@another-boot aa socket elsewhere\n'),
@@ -286,7 +277,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
 
   it('is not overwritten by an in-flight heartbeat of the previous holder', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
-    const path = newDirectory()
+    const path = temporaryDirectory()
     const lock = join(path, 'LOCK')
     for (let i = 0; i < 100; i++) {
       const directory = await openDataDirectory(path)
@@ -300,7 +291,7 @@ describe.skipIf(!existsSync('/proc/self/stat'))('a lock', () => {
   })
 
   it('has one holder at a time when many processes race for a stale lock', async () => {
-    const path = newDirectory()
+    const path = temporaryDirectory()
     // Each process locks the directory repeatedly and creates an exclusive file while it holds the lock.
     const racer = `
       import { closeSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,5 @@
 // The health of a standalone broker: entering and leaving each status.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { diskFindings } from '../../../../broker/host/disk-space.ts'
@@ -9,15 +7,12 @@ import { finding, summarizeHealth } from '../../../../broker/host/health.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
 import { metric, scrape, sumOf } from '../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 let broker: RunningBroker | undefined
-let directory: string | undefined
 
-afterEach(async () => {
-  await broker?.close()
-  if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
-})
+afterEach(() => broker?.close())
 
 const statusOf = (running: RunningBroker): string => running.broker.health().status
 
@@ -65,7 +60,7 @@ describe('a broker', { timeout: 20_000 }, () => {
   })
 
   it('with a directory is degraded while records are in memory only', async () => {
-    directory = mkdtempSync(join(tmpdir(), 'logloom-health-'))
+    const directory = temporaryDirectory()
     const running = await startBroker({ data: join(directory, 'data'), loglet: 'file', port: 0 })
     broker = running
     expect(statusOf(running)).toBe('ok')

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { withPacedRemoval } from '../../../../broker/host/paced-removal.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 const mib = 1 << 20

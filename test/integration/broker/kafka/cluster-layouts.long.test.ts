@@ -7,9 +7,10 @@ import { silentLogger } from '../../../../broker/host/logger.ts'
 import { startLogServer } from '../../../../broker/start/start-log-server.ts'
 import { lastRelease, withRelease } from '../../../compatibility/upgrade/releases.ts'
 import { clusterSecret, storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
-import { cliPath, withDirectory } from '../../../support/broker-process.ts'
+import { cliPath } from '../../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
 import { makeTopic, write } from '../../../support/kafka/steps.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import {
   addressesAt,
   configsOf,

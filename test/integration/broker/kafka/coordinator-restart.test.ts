@@ -1,6 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import { consumerGroupHeartbeat } from '../../../../wire/kafka/messages/consumer-groups.ts'
@@ -8,17 +5,17 @@ import { ConsumerMember } from '../../../compatibility/kafka/compare/cases/migra
 import { requestOnce, sideOf, withSide } from '../../../support/broker/kafka/side-of.ts'
 import { beatOf } from '../../../support/kafka/members.ts'
 import { makeTopic } from '../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 it('asks once for a full heartbeat if a member may never have got its revoked partitions', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'logloom-'))
+  const data = temporaryDirectory()
   let server = await startKafkaBroker({ data, loglet: 'file' })
   const full = await withSide(server.broker.url, admin => makeTopic(admin, 'full', 4))
   let side = sideOf(server, { full })
   onTestFinished(async () => {
     side.close()
     await server.close()
-    await rm(data, { recursive: true })
   })
   const [leaving, unaware, waiting] = [
     new ConsumerMember(side, 'A'),

@@ -1,8 +1,6 @@
 // Fetch sessions (KIP-227): incremental requests and responses, their errors, and the bounds of the cache.
 
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
@@ -13,6 +11,7 @@ import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { batchOf } from '../../../support/kafka/batches.ts'
 import type { Side } from '../../../support/kafka/side.ts'
 import { begin, end, makeTopic, transactional, write } from '../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { type FetchOptions, fetchFrom, fromStart, SessionClient } from './raw-fetch.ts'
 import { type KafkaTestBroker, startKafkaBroker } from './start-kafka-broker.ts'
 
@@ -153,9 +152,9 @@ describe('a session', () => {
   })
 
   it('belongs to its principal, and reports a revoked permission', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'logloom-'))
+    const data = temporaryDirectory()
     const secured = await startKafkaBroker({ data, authentication: 'required' })
-    onTestFinished(() => secured.close().then(() => rm(data, { recursive: true })))
+    onTestFinished(() => secured.close())
     const token = readFileSync(join(data, 'admin.token'), 'utf8').trim()
     const authenticated = async (secret: string): Promise<Side> => {
       const side = connectTo(secured)

@@ -1,9 +1,6 @@
 // Running groups that change their protocol, and static members. test/compatibility/kafka/migration.ts does it with
 // real clients.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import type { GroupDescription } from '../../../../client/index.ts'
@@ -20,6 +17,7 @@ import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
 import type { Side, Topic } from '../../../support/kafka/side.ts'
 import { makeTopic, transactional } from '../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { type KafkaTestBroker, startKafkaBroker } from './start-kafka-broker.ts'
 
 const { fencedInstanceId, groupIdNotFound, illegalGeneration, rebalanceInProgress } = kafkaError
@@ -157,13 +155,12 @@ it('shares a group between classic and SDK members, and shows their clients', as
 })
 
 it('keeps a mixed group and its static members through a restart', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'logloom-migration-'))
+  const data = temporaryDirectory()
   const start = () => startKafkaBroker({ ...settings, loglet: 'file', data })
   let own = await start()
   onTestFinished(async () => {
     side.close()
     await own.close()
-    await rm(data, { recursive: true, force: true })
   })
   const admin = sideOf(own)
   const topic = await makeTopic(admin, 'full', 4)

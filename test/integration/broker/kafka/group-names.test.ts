@@ -1,7 +1,5 @@
 // Any name that Kafka accepts identifies the same group in all protocols.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -13,6 +11,7 @@ import { offsetCommit } from '../../../../wire/kafka/messages/offsets.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
 import { makeTopic, member, write } from '../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 const longest = 'x'.repeat(groupNameBytesMax)
@@ -20,13 +19,10 @@ const short = ['a b', 'a%20b', ' ', 'größe/订单?#', '"\\\n\0\u001b[2J', '�
 const names = [...short, '', `\uFEFF${'é'.repeat(200)}`, longest, `${longest.slice(1)}y`]
 
 it('keeps the names through Kafka, the SDK, HTTP, metrics, a restart and a snapshot', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-group-names-'))
+  const directory = temporaryDirectory()
   const options = { loglet: 'file', data: join(directory, 'data'), groupInitialRebalanceDelayMs: 0 }
   let server = await startKafkaBroker(options)
-  onTestFinished(async () => {
-    await server.close()
-    await rm(directory, { recursive: true, force: true })
-  })
+  onTestFinished(() => server.close())
   const side = sideOf(server)
   const { name } = await makeTopic(side, 'orders')
   await write(side, { name, index: 0 }, { count: names.length })

@@ -1,8 +1,6 @@
 // Commits, transactions and group administration, with each group protocol. test/compatibility/kafka/compare checks the
 // same error codes against Kafka.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -36,6 +34,7 @@ import {
 } from '../../../support/kafka/members.ts'
 import type { Side, Topic } from '../../../support/kafka/side.ts'
 import { end, joinOf, makeTopic, transactional, write } from '../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { type KafkaTestBroker, startKafkaBroker } from './start-kafka-broker.ts'
 
 let server: KafkaTestBroker
@@ -289,13 +288,12 @@ describe.each(groupProtocols)('a group with group.protocol=%s', protocol => {
   it('is restored from a snapshot with its leader epochs, and with offsets within their partitions', async () => {
     const member = await joinWith(side, protocol)
     await commit(member, [...offsets(999), ...offsets(-1, [0], other)])
-    const folder = await mkdtemp(join(tmpdir(), 'logloom-epochs-'))
+    const folder = temporaryDirectory()
     const target = await startKafkaBroker()
     const restored = sideOf(target)
     onTestFinished(async () => {
       restored.close()
       await target.close()
-      await rm(folder, { recursive: true })
     })
     const file = join(folder, 'one.snapshot')
     await connected(server.broker.url, connection => createSnapshot(connection, file, {}))

@@ -1,6 +1,4 @@
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import {
   AclOperationTypes,
@@ -27,6 +25,7 @@ import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { beatOf, groupProtocols, joinWith } from '../../../support/kafka/members.ts'
 import type { Side, Topic } from '../../../support/kafka/side.ts'
 import { makeTopic, write } from '../../../support/kafka/steps.ts'
+import { suiteDirectory, temporaryDirectory } from '../../../support/test-directory.ts'
 import { type KafkaTestBroker, startKafkaBroker, withAdmin } from './start-kafka-broker.ts'
 
 async function authenticate(side: Side, token: string): Promise<void> {
@@ -37,12 +36,11 @@ async function authenticate(side: Side, token: string): Promise<void> {
 
 describe('a Kafka client with authentication required', () => {
   let listener: KafkaTestBroker
-  let folder: string
+  const folder = suiteDirectory()
   let adminToken: string
   let key: { readonly tokenId: string; readonly token: string }
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'logloom-'))
     listener = await startKafkaBroker({ data: folder, loglet: 'file', authentication: 'required' })
     adminToken = readFileSync(join(folder, 'admin.token'), 'utf8').trim()
     const client = await connect(listener.broker.url, { token: adminToken })
@@ -66,10 +64,7 @@ describe('a Kafka client with authentication required', () => {
     await client.close()
   })
 
-  afterAll(async () => {
-    await listener.close()
-    await rm(folder, { recursive: true })
-  })
+  afterAll(() => listener.close())
 
   async function authenticated(token: string, own: string, full?: Topic): Promise<Side> {
     const side = sideOf(listener, { own, ...(full && { full }) })
@@ -150,7 +145,7 @@ describe('a Kafka client with authentication required', () => {
 
 describe('an authenticated producer', () => {
   it('continues with its id after the id has expired', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'logloom-'))
+    const folder = temporaryDirectory()
     const listener = await startKafkaBroker({ data: folder, authentication: 'required' })
     const token = readFileSync(join(folder, 'admin.token'), 'utf8').trim()
     const sides = Array.from({ length: 4 }, () => sideOf(listener))
@@ -177,7 +172,6 @@ describe('an authenticated producer', () => {
     } finally {
       for (const each of sides) each.close()
       await listener.close()
-      await rm(folder, { recursive: true })
     }
   })
 })

@@ -1,7 +1,5 @@
 // Transactions in a cluster: requests spread over several brokers, a broker failure, and snapshots.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Kafka, logLevel, type Producer } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -11,23 +9,19 @@ import { startBroker } from '../../../../broker/index.ts'
 import { connect, type ReadGap } from '../../../../client/index.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 let nodes: ThreeNodes
-let directory: string
+const directory = suiteDirectory()
 let kafka: Kafka
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-transactions-'))
   nodes = await ThreeNodes.prepare()
   await nodes.startAll(() => ({ loglet: 'native', numPartitions: 3 }))
   const brokers = [...nodes.running.values()].map(({ url }) => new URL(url).host)
   kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, retry: { retries: 10 } })
 })
-afterAll(async () => {
-  await nodes.stopAll()
-  await rm(nodes.root, { recursive: true, force: true })
-  await rm(directory, { recursive: true, force: true })
-})
+afterAll(() => nodes.close())
 
 const topic = 'spread'
 

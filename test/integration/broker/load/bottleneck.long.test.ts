@@ -8,8 +8,9 @@ import { OpenLoad, SaturatingLoad } from '../../../../broker/cli/bench/bench-loa
 import { silentLogger } from '../../../../broker/host/logger.ts'
 import { startLogServer } from '../../../../broker/start/start-log-server.ts'
 import { connect } from '../../../../client/index.ts'
-import { startBroker, temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
+import { startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { nodeNames, ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const topic = 'load'
 const polling = { timeout: 60_000, interval: 500 }

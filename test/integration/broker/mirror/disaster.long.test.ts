@@ -8,9 +8,9 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, connect } from '../../../../client/index.ts'
 import { backendProgram } from '../../../support/backends/installed.ts'
 import { startMinio } from '../../../support/backends/minio-server.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { type BrokerProcess, runCli, startBrokerProcess } from '../../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 interface Primary {

@@ -10,9 +10,9 @@ import { freePorts } from '../../../../bench/free-port.ts'
 import { rootDirectory } from '../../../repo/sources.ts'
 import { backendProgram } from '../../../support/backends/installed.ts'
 import { startMinio } from '../../../support/backends/minio-server.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { readAll, withClient } from '../../../support/broker/cluster/storage-brokers.ts'
 import { cliPath } from '../../../support/broker-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 /** Runs one line at a time, and keeps its exports. */
 class Shell {

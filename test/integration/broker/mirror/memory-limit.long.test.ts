@@ -2,9 +2,6 @@
 // the broker sees it, and the test compares the peak resident size with it, including pages that the kernel could drop.
 
 import { randomBytes } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { launchBroker } from '../../../../bench/launch/broker.ts'
 import { KafkaClient } from '../../../../bench/mixed/kafka-client.ts'
@@ -16,6 +13,7 @@ import { connect } from '../../../../client/index.ts'
 import { encodeBatch } from '../../../../wire/batches/batch.ts'
 import { cliPath } from '../../../support/broker-process.ts'
 import { bucket, fakeS3Env, startFakeS3 } from '../../../support/loglets/s3/fake-s3.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const limitBytes = 512e6
 const partitions = 8
@@ -31,8 +29,7 @@ it.runIf(process.platform === 'linux')(
   async () => {
     const s3 = await startFakeS3()
     onTestFinished(() => s3.close())
-    const data = await mkdtemp(join(tmpdir(), 'logloom-memory-'))
-    onTestFinished(() => rm(data, { recursive: true, force: true }))
+    const data = temporaryDirectory()
     const broker = await launchBroker({
       cli: cliPath,
       data,

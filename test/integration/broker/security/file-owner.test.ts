@@ -1,9 +1,8 @@
 // A secret file must belong to the process's user or to root. Tests that need chown are skipped unless run as root.
 
-import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chownSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { clusterConfigOf } from '../../../../broker/cluster/cluster-settings.ts'
 import { Certificate } from '../../../../broker/security/certificate.ts'
@@ -12,18 +11,11 @@ import { standaloneTokenKey } from '../../../../broker/security/scoped-tokens.ts
 import { forbiddenModeBits } from '../../../../broker/security/secret-file.ts'
 import { TestCa } from '../../../support/broker/security/certificates.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const nobody = 65_534
 const isRoot = process.geteuid?.() === 0
-let root: string
-
-beforeAll(() => {
-  root = mkdtempSync(join(tmpdir(), 'logloom-owner-'))
-})
-
-afterAll(() => {
-  rmSync(root, { recursive: true, force: true })
-})
+const root = suiteDirectory()
 
 it('the error names an untrusted owner and both remedies', () => {
   expect(foreignOwner('/s', 1000, 1000)).toBeUndefined()

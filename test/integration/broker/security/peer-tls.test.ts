@@ -1,11 +1,9 @@
 // Mutual TLS between nodes: in addition to the shared secret, each side presents a certificate for its node name signed
 // by the cluster's CA.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
-import { afterAll, afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import type { PeerNet } from '../../../../broker/cluster/rpc/peer-net.ts'
 import { silentLogger } from '../../../../broker/host/logger.ts'
@@ -13,18 +11,17 @@ import { startBroker } from '../../../../broker/index.ts'
 import { Certificate } from '../../../../broker/security/certificate.ts'
 import { connect } from '../../../../client/index.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 import { openNode, proxyTo } from '../cluster/nodes.ts'
 
 const ca = new TestCa('cluster')
-const directory = mkdtempSync(join(tmpdir(), 'logloom-peer-tls-'))
+const directory = suiteDirectory()
 const open: { close(): unknown }[] = []
 const timeoutMs = 5000
 
 afterEach(async () => {
   for (const each of open.splice(0).reverse()) await each.close()
 })
-
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 function filesOf(name: string, issuer: TestCa = ca, file = name) {
   const { certFile, keyFile } = writeCertificate(directory, file, issuer.issue({ names: [name] }))

@@ -7,9 +7,9 @@ import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect, type LogloomError } from '../../../../client/index.ts'
-import { temporaryDirectory } from '../../../support/broker/data-copies.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { cliPath } from '../../../support/broker-process.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const grants = [{ resource: 'topic', pattern: 'literal', name: 'a', operations: ['read'] }] as const
 

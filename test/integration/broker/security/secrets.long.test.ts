@@ -5,9 +5,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { WebSocket } from 'ws'
-import { run, start, temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
+import { run, start } from '../../../support/broker/cli/cli-process.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { JwtIssuer } from '../../../support/broker/security/jwt-issuer.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 it('no token, key or secret appears in a log, response, output or file', async () => {
   const directory = temporaryDirectory()

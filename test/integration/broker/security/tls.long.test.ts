@@ -1,12 +1,11 @@
 // Client TLS: trust, plaintext clients, and certificate rotation under load.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { connect as connectTcp } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
-import { afterAll, afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import {
   type RunningBroker,
   type StartBrokerOptions,
@@ -19,18 +18,17 @@ import {
   TestCa,
   writeCertificate,
 } from '../../../support/broker/security/certificates.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const ca = new TestCa()
 const names = ['localhost', '127.0.0.1']
-const directory = mkdtempSync(join(tmpdir(), 'logloom-tls-'))
+const directory = suiteDirectory()
 const running: RunningBroker[] = []
 const tls = { ca: ca.cert }
 
 afterEach(async () => {
   for (const broker of running.splice(0)) await broker.close()
 })
-
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 async function start(
   issued: Issued = ca.issue({ names }),

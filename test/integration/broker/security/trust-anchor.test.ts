@@ -1,8 +1,7 @@
 // Anyone who can modify a JWKS or CA file can authenticate as any principal, so such a file is rejected at startup and
 // on reload.
 
-import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, chownSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Certificate } from '../../../../broker/security/certificate.ts'
@@ -11,10 +10,11 @@ import { run } from '../../../support/broker/cli/cli-process.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
 import { JwtIssuer } from '../../../support/broker/security/jwt-issuer.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const nobody = 65_534
 const isRoot = process.geteuid?.() === 0
-const directory = mkdtempSync(join(tmpdir(), 'logloom-anchor-'))
+const directory = suiteDirectory()
 const jwks = join(directory, 'jwks.json')
 const authority = new TestCa('cluster')
 let issuer: JwtIssuer
@@ -29,10 +29,7 @@ afterEach(() => {
   if (isRoot) chownSync(jwks, 0, 0)
 })
 
-afterAll(async () => {
-  await issuer.close()
-  rmSync(directory, { recursive: true, force: true })
-})
+afterAll(() => issuer.close())
 
 /** Ways to make a file modifiable by other users, with the expected message and hint. */
 const ways: readonly (readonly [string, (file: string) => void, RegExp, RegExp])[] = [

@@ -16,7 +16,8 @@ import '../../../../broker/kafka/adapter.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
-import { runCli, withDirectory } from '../../../support/broker-process.ts'
+import { runCli } from '../../../support/broker-process.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 
 const mib = 1 << 20
 const config = { 'max.message.bytes': `${10 * mib}` }

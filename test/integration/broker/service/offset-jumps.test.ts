@@ -7,13 +7,9 @@ import type { Client, ReadOptions } from '../../../../client/index.ts'
 import { Rng } from '../../../simulation/world.ts'
 import { run } from '../../../support/broker/cli/cli-process.ts'
 import { withClient } from '../../../support/broker/cluster/storage-brokers.ts'
-import {
-  cutPower,
-  type StoredBroker,
-  storedBroker,
-  temporaryDirectory,
-} from '../../../support/broker/data-copies.ts'
+import { cutPower, type StoredBroker, storedBroker } from '../../../support/broker/data-copies.ts'
 import { testSeed } from '../../../support/seed.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const jumpSizes = [1, 3, 1000, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32]
 

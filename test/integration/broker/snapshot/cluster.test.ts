@@ -1,7 +1,5 @@
 // Snapshots from a three-node cluster to a standalone broker and back, while a node goes down.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -10,20 +8,16 @@ import { startBroker } from '../../../../broker/index.ts'
 import { encodeBatch } from '../../../../wire/batches/batch.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { connected, dump } from '../../../support/broker/snapshot/dump.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 let nodes: ThreeNodes
-let directory: string
+const directory = suiteDirectory()
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-three-'))
   nodes = await ThreeNodes.prepare()
   await nodes.startAll(() => ({ loglet: 'native' }))
 })
-afterAll(async () => {
-  await nodes.stopAll()
-  await rm(nodes.root, { recursive: true, force: true })
-  await rm(directory, { recursive: true, force: true })
-})
+afterAll(() => nodes.close())
 
 function urls(): string {
   return [...nodes.running.values()].map(({ url }) => url).join(',')

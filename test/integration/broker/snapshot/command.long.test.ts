@@ -3,13 +3,9 @@
 import { readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import {
-  run,
-  start,
-  startBroker,
-  temporaryDirectory,
-} from '../../../support/broker/cli/cli-process.ts'
+import { run, start, startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { connected, dump } from '../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const line = 'x'.repeat(1000)
 

@@ -1,10 +1,9 @@
 // Any corrupt byte in an archive is detected before anything is written.
 
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { assert, asyncProperty, integer, nat, uint8Array } from 'fast-check'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { listSnapshots } from '../../../../broker/cli/snapshot/snapshot-list.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { startBroker } from '../../../../broker/index.ts'
@@ -18,16 +17,16 @@ import {
   writeArchive,
 } from '../../../support/broker/snapshot/archives.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let directory: string
 let good: Buffer
 
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-damage-'))
+  directory = temporaryDirectory()
   await writeArchive(path('good'), goodParts())
   good = await readFile(path('good'))
 })
-afterEach(() => rm(directory, { recursive: true, force: true }))
 
 function path(name: string): string {
   return join(directory, `${name}.snapshot`)

@@ -2,8 +2,7 @@
 // other file is read.
 
 import { execFileSync } from 'node:child_process'
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { assert, constantFrom, nat, oneof, property, tuple, uint8Array } from 'fast-check'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -39,18 +38,16 @@ import {
   writeArchive,
 } from '../../../support/broker/snapshot/archives.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let directory: string
 let broker: RunningBroker
 
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-hostile-'))
+  directory = temporaryDirectory()
   broker = await startBroker({ loglet: 'memory', port: 0 })
 })
-afterEach(async () => {
-  await broker.close()
-  await rm(directory, { recursive: true, force: true })
-})
+afterEach(() => broker.close())
 
 /** The valid archive with one part replaced. */
 function withPart(type: Part[0], payload: Uint8Array): Part[] {

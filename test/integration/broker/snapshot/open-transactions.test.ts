@@ -1,13 +1,11 @@
 // Views of one log position while a Kafka transaction is open: a snapshot, and a read with `asOf`.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { type Client, connect, type ReadOptions } from '../../../../client/index.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { startKafkaBroker } from '../kafka/start-kafka-broker.ts'
 
 async function start() {
@@ -55,8 +53,7 @@ const committed = ['plain', 'quick credits', 'quick debits']
 
 it('a snapshot has the committed transactions with their offsets, and nothing of the open one', async () => {
   const { url } = await startWorkers()
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-open-'))
-  onTestFinished(() => rm(directory, { recursive: true }))
+  const directory = temporaryDirectory()
   const { path, openForMs } = await connected(url, to => createSnapshot(to, directory))
   expect(openForMs).toBe(0)
   const copy = await start()

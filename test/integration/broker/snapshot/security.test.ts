@@ -1,7 +1,6 @@
 // Security and snapshots: the permissions needed, and how API keys, ACLs and quotas are saved and restored.
 
-import { mkdtemp, readFile, rm, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -11,18 +10,18 @@ import { openConnection } from '../../../../client/connection/open-connection.ts
 import { parseApiKey } from '../../../../wire/api-key.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let directory: string
 let snapshot: string
 const brokers: SecureBroker[] = []
 
-beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'logloom-rights-'))
+beforeEach(() => {
+  directory = temporaryDirectory()
   snapshot = join(directory, 'one.snapshot')
 })
 afterEach(async () => {
   for (const broker of brokers.splice(0)) await broker.close()
-  await rm(directory, { recursive: true, force: true })
 })
 
 async function secure(): Promise<SecureBroker> {

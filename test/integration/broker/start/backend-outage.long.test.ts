@@ -19,11 +19,11 @@ import { SimZooKeeper } from '../../../simulation/sim-zookeeper.ts'
 import { clusterSecret } from '../../../support/broker/cluster/storage-brokers.ts'
 import { read, write } from '../../../support/broker/start/bucket.ts'
 import { takeOver } from '../../../support/broker/start/take-over.ts'
-import { withDirectory } from '../../../support/broker-process.ts'
 import { FakeEtcd } from '../../../support/loglets/etcd/fake-etcd.ts'
 import { FakeKafka } from '../../../support/loglets/kafka/fake-kafka.ts'
 import { realTime } from '../../../support/loglets/zookeeper/sim-loglets.ts'
 import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 
 const failuresPerOutage = 6
 /** The number of requests between the points at which an outage begins. */

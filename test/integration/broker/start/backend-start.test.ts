@@ -1,14 +1,13 @@
 // Starting a broker whose storage backend is down, or whose credentials are invalid.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { startBroker } from '../../../../broker/start/start-broker.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
-const dir = mkdtempSync(join(tmpdir(), 'logloom-engine-'))
-afterAll(() => rmSync(dir, { recursive: true, force: true }))
+const dir = suiteDirectory()
 
 describe('a broker with a storage backend', () => {
   it('fails immediately if the backend of a new log is unreachable', async () => {

@@ -4,8 +4,9 @@ import { spawnSync } from 'node:child_process'
 import { expect, it } from 'vitest'
 import { startBroker } from '../../../../broker/index.ts'
 import { startBucket } from '../../../support/broker/start/bucket.ts'
-import { cliPath, withDirectory } from '../../../support/broker-process.ts'
+import { cliPath } from '../../../support/broker-process.ts'
 import { canMount } from '../../../support/can-mount.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 
 it.each(['port', 'kafkaPort', 'zookeeperPort'])(
   'does not access the bucket if %s is in use',

@@ -1,7 +1,6 @@
 // Log directories as an operator sees them: in health, the metrics, the segment list and Kafka's DescribeLogDirs.
 
-import { mkdtemp, readdir, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, realpath, rename, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import {
@@ -12,18 +11,18 @@ import {
 import { type Client, connect } from '../../../../client/index.ts'
 import { describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let root = ''
 const at = (name: string): string => join(root, name)
 const cleanups: (() => Promise<void>)[] = []
 
 beforeEach(async () => {
-  root = await realpath(await mkdtemp(join(tmpdir(), 'logloom-reports-')))
+  root = await realpath(temporaryDirectory())
 })
 
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
-  await rm(root, { recursive: true, force: true })
 })
 
 async function start(options: StartBrokerOptions): Promise<RunningBroker> {

@@ -1,26 +1,22 @@
 // A broker without a data directory leaves nothing behind.
 
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readdir } from 'node:fs/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 describe('an in-memory broker', () => {
   const home = process.cwd()
   let directory: string
 
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'logloom-memory-'))
+  beforeEach(() => {
+    directory = temporaryDirectory()
     process.chdir(directory)
   })
 
-  afterEach(async () => {
-    process.chdir(home)
-    await rm(directory, { recursive: true, force: true })
-  })
+  afterEach(() => process.chdir(home))
 
   it('writes no file, not even when its log is trimmed, and the next one starts empty', async () => {
     for (let round = 0; round < 2; round++) {

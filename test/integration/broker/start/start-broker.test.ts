@@ -1,9 +1,8 @@
 // Embedding a broker: its requirements, its startup errors and its cleanup.
 
 import { execFile } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import { existsSync, rmSync, statSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -19,20 +18,13 @@ import {
   valuesOf,
 } from '../../../support/broker/gateway/raw-client.ts'
 import { scrape } from '../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
-const directories: string[] = []
 const started: RunningBroker[] = []
 
 afterEach(async () => {
   await Promise.all(started.splice(0).map(broker => broker.close()))
-  for (const path of directories.splice(0)) rmSync(path, { recursive: true, force: true })
 })
-
-function newDirectory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-start-'))
-  directories.push(path)
-  return path
-}
 
 async function start(options: StartBrokerOptions): Promise<RunningBroker> {
   const broker = await startBroker({ port: 0, ...options })
@@ -133,7 +125,7 @@ describe('an in-memory broker', () => {
 
 describe('a broker with a directory', () => {
   it('keeps its data across a restart', async () => {
-    const data = newDirectory()
+    const data = temporaryDirectory()
     const first = await start({ data, loglet: 'striped:2:file' })
     expect(first).toMatchObject({ data, loglet: 'striped:2:file' })
     for (const value of ['a', 'b', 'c']) await produce(first.url, 't', value)
@@ -146,7 +138,7 @@ describe('a broker with a directory', () => {
   })
 
   it('gives records after a lost range the same offsets when its state is rebuilt', async () => {
-    const data = newDirectory()
+    const data = temporaryDirectory()
     const first = await start({ data, loglet: 'file' })
     await first.broker.switchLog('memory')
     await produce(first.url, 't', 'lost')
@@ -161,7 +153,7 @@ describe('a broker with a directory', () => {
   })
 
   it('locks out a second broker until it is closed', async () => {
-    const data = newDirectory()
+    const data = temporaryDirectory()
     const first = await start({ data, loglet: 'file' })
     expect(await startError({ data })).toMatchObject({ code: 'DATA_DIR_LOCKED' })
     await first.close()
@@ -169,7 +161,7 @@ describe('a broker with a directory', () => {
   })
 
   it('leaves no lock behind when it cannot start', async () => {
-    const data = newDirectory()
+    const data = temporaryDirectory()
     expect(await startError({ data, loglet: 'no-such' })).toMatchObject({ code: 'INVALID_SPEC' })
     const blocker: Server = createServer()
     await new Promise<void>(resolve => blocker.listen(0, '127.0.0.1', resolve))
@@ -208,7 +200,9 @@ describe('startup', () => {
     expect(await startError({ loglet: 'memory', appendsInFlightMax: 0 })).toMatchObject({
       code: 'INVALID_CONFIG',
     })
-    expect(await startError({ loglet: 'striped:65:memory', data: newDirectory() })).toMatchObject({
+    expect(
+      await startError({ loglet: 'striped:65:memory', data: temporaryDirectory() }),
+    ).toMatchObject({
       code: 'INVALID_SPEC',
     })
     expect(await startError({ loglet: 'memory,size=x' })).toMatchObject({ code: 'INVALID_SPEC' })

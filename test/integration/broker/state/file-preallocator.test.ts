@@ -1,8 +1,7 @@
 // LMDB never hits a full disk, because its file is preallocated for each commit.
 
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { array, assert, asyncProperty, constantFrom, integer, record } from 'fast-check'
 import { open, type RootDatabase } from 'lmdb'
@@ -15,15 +14,12 @@ import {
 import { allKeys } from '../../../../broker/state/store/keys.ts'
 import { openLmdbStore, opsPerTransactionMax } from '../../../../broker/state/store/lmdb-store.ts'
 import { canMount } from '../../../support/can-mount.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 let directory: string
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'logloom-room-'))
-})
-
-afterEach(() => {
-  rmSync(directory, { recursive: true, force: true })
+  directory = temporaryDirectory()
 })
 
 const keyOf = (n: number, length = 12): Buffer => Buffer.from(String(n).padStart(length, 'k'))

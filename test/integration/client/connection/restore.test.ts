@@ -6,8 +6,9 @@ import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { type Client, connect, type Transaction } from '../../../../client/index.ts'
 import { withClient } from '../../../support/broker/cluster/storage-brokers.ts'
-import { storedBroker, temporaryDirectory } from '../../../support/broker/data-copies.ts'
+import { storedBroker } from '../../../support/broker/data-copies.ts'
 import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 interface Restorable {

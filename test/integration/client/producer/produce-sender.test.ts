@@ -1,13 +1,11 @@
 // The producer joins the small batches of one turn into one request, if the broker supports it.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { type Ack, type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
 import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 async function start(options: StartBrokerOptions = {}) {
@@ -119,8 +117,7 @@ describe('a producer', () => {
 
   it('reports a switch of the log in the acks of joined batches', async () => {
     // Batches meet the seal while the new chain is written to disk.
-    const data = await mkdtemp(join(tmpdir(), 'logloom-joined-'))
-    onTestFinished(() => rm(data, { recursive: true, force: true }))
+    const data = temporaryDirectory()
     const { client, requests } = await start({ loglet: 'file', data })
     const producer = client.producer()
     let delayed: readonly Ack[] = []

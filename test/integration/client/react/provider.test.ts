@@ -15,8 +15,8 @@ import {
   useRows,
   useStatus,
 } from '../../../../client/react/index.ts'
-import { withDirectory } from '../../../support/broker-process.ts'
 import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { withDirectory } from '../../../support/temp-directory.ts'
 import { until } from '../../../support/until.ts'
 import { mount, newContainer, newName, options, probe, strict, World } from './setup.ts'
 

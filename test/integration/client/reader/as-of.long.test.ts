@@ -1,8 +1,5 @@
 // Reads as of a log position see the topics as they were then, regardless of later changes.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import {
   array,
   assert,
@@ -16,6 +13,7 @@ import {
 import { describe, expect, it } from 'vitest'
 import { startBroker } from '../../../../broker/index.ts'
 import { type Client, connect, type ReadGap } from '../../../../client/index.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { client } = useMemoryBroker()
@@ -209,36 +207,32 @@ describe('a read as of a log position', () => {
   })
 
   it('returns the same after a restart', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'as-of-'))
-    try {
-      let broker = await startBroker({ data, port: 0 })
-      let one = await connect(broker.url)
-      const history = new History(one, '')
-      await history.create()
-      const kinds = [
-        'send',
-        'publish',
-        'snapshot',
-        'add',
-        'send',
-        'snapshot',
-        'trim',
-        'send',
-      ] as const
-      for (const kind of kinds) await history.run({ kind, topic: 'a', count: 4, keep: 1 })
-      await one.close()
-      await broker.close()
-      broker = await startBroker({ data, port: 0 })
-      one = await connect(broker.url)
-      for (const snapshot of history.snapshots)
-        expect(filled(await readAt(one, history.topics, snapshot.position))).toEqual(
-          filled(history.expected(snapshot)),
-        )
-      await one.close()
-      await broker.close()
-    } finally {
-      await rm(data, { recursive: true })
-    }
+    const data = temporaryDirectory()
+    let broker = await startBroker({ data, port: 0 })
+    let one = await connect(broker.url)
+    const history = new History(one, '')
+    await history.create()
+    const kinds = [
+      'send',
+      'publish',
+      'snapshot',
+      'add',
+      'send',
+      'snapshot',
+      'trim',
+      'send',
+    ] as const
+    for (const kind of kinds) await history.run({ kind, topic: 'a', count: 4, keep: 1 })
+    await one.close()
+    await broker.close()
+    broker = await startBroker({ data, port: 0 })
+    one = await connect(broker.url)
+    for (const snapshot of history.snapshots)
+      expect(filled(await readAt(one, history.topics, snapshot.position))).toEqual(
+        filled(history.expected(snapshot)),
+      )
+    await one.close()
+    await broker.close()
   })
 
   it('is rejected beyond the end of the log, and for topics and partitions created later', async () => {

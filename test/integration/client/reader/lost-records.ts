@@ -7,13 +7,9 @@ import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { type Client, connect, type ReadOptions } from '../../../../client/index.ts'
 import type { Release } from '../../../compatibility/upgrade/release.ts'
-import {
-  cutPower,
-  type StoredBroker,
-  storedBroker,
-  temporaryDirectory,
-} from '../../../support/broker/data-copies.ts'
+import { cutPower, type StoredBroker, storedBroker } from '../../../support/broker/data-copies.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 type Options = Pick<ReadOptions, 'onLost' | 'onGap'>
 type Values = AsyncIterable<{ readonly value: string | null; ack?: () => Promise<void> }>

@@ -9,8 +9,8 @@ import {
   cutPower,
   type StoredBroker,
   storedBroker,
-  temporaryDirectory,
 } from '../../../support/broker/data-copies.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 async function collect(records: AsyncIterable<{ value: unknown }>): Promise<readonly unknown[]> {

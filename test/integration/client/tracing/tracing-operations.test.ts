@@ -1,12 +1,10 @@
 // Spans and metrics for log switches, atomic batches, read batches, commits and transactions.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import * as opentelemetry from '@opentelemetry/api'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../../../broker/index.ts'
 import { type Client, connect, type TracingOptions } from '../../../../client/index.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { type Exported, useMeter, useOpenTelemetry } from './open-telemetry.ts'
 
@@ -22,8 +20,7 @@ const idsOf = (name: string) => named(name).map(span => span.spanContext().spanI
 
 describe('a log switch', () => {
   it('is an event on exactly the spans that it delayed', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'logloom-tracing-'))
-    onTestFinished(() => rm(data, { recursive: true, force: true }))
+    const data = temporaryDirectory()
     const onDisk = await startBroker({ data, port: 0, loglet: 'file' })
     onTestFinished(() => onDisk.close())
     const one = await connect(onDisk.url, { tracing: { api: opentelemetry } })

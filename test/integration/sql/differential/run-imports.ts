@@ -1,7 +1,6 @@
 // Imports random files, and compares the stored records with the model. A warning does not excuse a changed value.
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
 import { SqlSession } from '../../../../broker/applications/sql/session/session.ts'
@@ -10,6 +9,7 @@ import { startBroker } from '../../../../broker/index.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { openSql, resultsOf } from '../../../support/sql/harness.ts'
+import { createDirectory, removeDirectory } from '../../../support/temp-directory.ts'
 import { randomFile, rowCount } from './file-contents.ts'
 import { type Import, isUnchanged, randomImport } from './file-imports.ts'
 
@@ -24,7 +24,7 @@ export interface ImportResult {
 
 export async function* runImports(count: number, seed: number): AsyncGenerator<ImportResult> {
   const random = new FuzzRandom(seed)
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-imports-'))
+  const directory = createDirectory()
   const broker = await startBroker({ loglet: 'memory', port: 0 })
   const sql = await openSql(broker.url)
   const engine = new EngineProcess({ isConfined: false, threads: 1 })
@@ -54,7 +54,7 @@ export async function* runImports(count: number, seed: number): AsyncGenerator<I
     engine.close()
     await sql.close()
     await broker.close()
-    await rm(directory, { recursive: true })
+    await removeDirectory(directory)
   }
 }
 

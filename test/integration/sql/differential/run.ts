@@ -1,8 +1,7 @@
 // Runs random queries on random events in a topic, a table and a file, and compares the rows with those of a model.
 // Usage: node run.js [QUERIES=100000] [SEED=1]
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
@@ -14,6 +13,7 @@ import type { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlColumn } from '../../../../wire/sql.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { openSql, type Result, resultsOf } from '../../../support/sql/harness.ts'
+import { createDirectory, removeDirectory } from '../../../support/temp-directory.ts'
 import { type Event, eventsOf, jsonOf, parseJson, specsOf, type Value } from './events.ts'
 import { keyOf, type Query, queryOf } from './queries.ts'
 import { instantsByText } from './times.ts'
@@ -37,7 +37,7 @@ const examplesMax = 20
 export async function runQueries(count: number, seed: number, perDataset = 100): Promise<Report> {
   const broker = await startBroker({ loglet: 'memory', port: 0 })
   const [client, sql] = [await connect(broker.url), await openSql(broker.url)]
-  const directory = await mkdtemp(join(tmpdir(), 'logloom-differential-'))
+  const directory = createDirectory()
   const engine = new EngineProcess({ isConfined: false, threads: 1 })
   const files = new FileEngine(engine, { warn: () => {} })
   const session = new SqlSession(sql.request, files)
@@ -82,12 +82,7 @@ export async function runQueries(count: number, seed: number, perDataset = 100):
     return report
   } finally {
     engine.close()
-    await Promise.all([
-      files.reset(),
-      sql.close(),
-      client.close(),
-      rm(directory, { recursive: true }),
-    ])
+    await Promise.all([files.reset(), sql.close(), client.close(), removeDirectory(directory)])
     await broker.close()
   }
 }

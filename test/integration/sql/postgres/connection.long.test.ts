@@ -1,9 +1,6 @@
 // PostgreSQL connections: negotiation, TLS, authentication, cancellation, limits and shutdown.
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import {
   idleTransactionMsMax,
@@ -16,6 +13,7 @@ import {
 } from '../../../../broker/index.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 import { untilMetric } from '../../broker/gateway/scrape.ts'
 import { endless, endlessRows } from '../server.ts'
@@ -224,7 +222,7 @@ describe('with authentication', () => {
 describe('a TLS port', () => {
   const authority = new TestCa()
   const tls = { ca: authority.cert }
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-postgres-'))
+  const directory = suiteDirectory()
   const issue = () =>
     writeCertificate(directory, 'broker', authority.issue({ names: ['127.0.0.1'] }))
   let broker: SecureBroker
@@ -239,10 +237,7 @@ describe('a TLS port', () => {
     })
     port = broker.running?.port ?? 0
   })
-  afterAll(async () => {
-    await broker.close()
-    rmSync(directory, { recursive: true })
-  })
+  afterAll(() => broker.close())
 
   async function upgrade() {
     const client = new RawPostgres(port)

@@ -4,12 +4,12 @@
 // inherited.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
+import { temporaryDirectory } from '../../test-directory.ts'
 
 export const rootDirectory = fileURLToPath(new URL('../../../../', import.meta.url))
 /** The launcher that users run. */
@@ -38,13 +38,6 @@ export interface RunningCommand {
   stderr(): string
   /** Resolves once the output so far satisfies `found`. @throws with the output if the command exits first */
   until(found: (stdout: string, stderr: string) => boolean): Promise<void>
-}
-
-/** A fresh directory, removed after the test. */
-export function temporaryDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-cli-'))
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
-  return directory
 }
 
 /** Starts `logloom` and leaves it running. */

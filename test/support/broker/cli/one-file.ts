@@ -6,12 +6,12 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { nodeFlags } from '../../../../broker/cli/start/node-flags.ts'
+import { createDirectory, removeDirectorySync } from '../../temp-directory.ts'
 
 /** Vitest loads this file from its source, and other programs from `dist/`. */
 const root = fileURLToPath(
@@ -34,7 +34,7 @@ export async function setup(): Promise<() => void> {
   execFileSync(process.execPath, [join(root, 'broker/bundle.mjs'), '--if-stale'])
   // The tests report a missing build themselves.
   if (!existsSync(main)) return () => {}
-  const folder = mkdtempSync(join(tmpdir(), 'logloom-one-file-'))
+  const folder = createDirectory()
   const modules = join(folder, 'modules.js')
   const command = join(folder, 'logloom.cjs')
   await build({
@@ -57,7 +57,7 @@ export async function setup(): Promise<() => void> {
   writeFileSync(command, `${head}\n${loader(modules)}`)
   for (const flags of [[], nodeFlags]) await warmCache(flags, command, join(folder, 'data'))
   process.env['LOGLOOM_TEST_CLI'] = command
-  return () => rmSync(folder, { recursive: true, force: true })
+  return () => removeDirectorySync(folder)
 }
 
 const ownUrls: Plugin = {

@@ -1,7 +1,6 @@
 // Brokers with `storage` in this process, on an S3 mock. Everything is removed when the test ends.
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import {
@@ -11,6 +10,8 @@ import {
 } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { type FakeS3, fakeS3Env, startFakeS3 } from '../../loglets/s3/fake-s3.ts'
+import { createDirectory } from '../../temp-directory.ts'
+import { temporaryDirectory } from '../../test-directory.ts'
 
 export interface StorageBroker extends RunningBroker {
   /** The errors passed to `onFatal`. */
@@ -33,12 +34,11 @@ export const clusterSecret = 'a secret for the storage tests'
 export async function storageBrokers(): Promise<StorageBrokers> {
   for (const [name, value] of Object.entries(fakeS3Env)) vi.stubEnv(name, value)
   const s3 = await startFakeS3()
-  const root = await mkdtemp(join(tmpdir(), 'logloom-storage-'))
+  const root = temporaryDirectory()
   const started: RunningBroker[] = []
   onTestFinished(async () => {
     await Promise.all(started.map(broker => broker.close()))
     await s3.close()
-    await rm(root, { recursive: true })
     vi.unstubAllEnvs()
   })
   const spec = (prefix = 'log'): string => `s3://logs/${prefix}?endpoint=${s3.endpoint}`
@@ -48,7 +48,7 @@ export async function storageBrokers(): Promise<StorageBrokers> {
     spec,
     start: async options => {
       const fatal: Error[] = []
-      const data = await mkdtemp(join(root, 'data-'))
+      const data = createDirectory(root)
       const onFatal = (error: Error): void => void fatal.push(error)
       const broker = await startBroker({ storage: spec(), port: 0, data, onFatal, ...options })
       started.push(broker)

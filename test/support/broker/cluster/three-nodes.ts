@@ -1,7 +1,5 @@
 // Complete in-process nodes, usually three, each with its own directory under a temporary root.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePort } from '../../../../bench/free-port.ts'
 import {
@@ -10,6 +8,7 @@ import {
   startBroker,
 } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { createDirectory, removeDirectory } from '../../temp-directory.ts'
 
 export const nodeNames = ['n1', 'n2', 'n3'] as const
 export type NodeName = (typeof nodeNames)[number]
@@ -31,7 +30,7 @@ export class LocalNodes<Name extends string> {
 
   /** Nothing is started yet. */
   static async prepare<Name extends string>(names: readonly Name[]): Promise<LocalNodes<Name>> {
-    const root = await mkdtemp(join(tmpdir(), 'logloom-nodes-'))
+    const root = createDirectory()
     const peers = await Promise.all(
       names.map(async node => `${node}=ws://127.0.0.1:${await freePort()}`),
     )
@@ -92,7 +91,7 @@ export class LocalNodes<Name extends string> {
 
   async close(): Promise<void> {
     await this.stopAll()
-    await rm(this.root, { recursive: true, force: true })
+    await removeDirectory(this.root)
   }
 }
 

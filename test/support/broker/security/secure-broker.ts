@@ -1,7 +1,6 @@
 // A broker that requires authentication, with its captured log and helpers for every kind of token.
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   type RunningBroker,
@@ -9,9 +8,10 @@ import {
   startBroker,
 } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { createDirectory, removeDirectorySync } from '../../temp-directory.ts'
 
 export class SecureBroker {
-  readonly root = mkdtempSync(join(tmpdir(), 'logloom-security-'))
+  readonly root = createDirectory()
   /** Everything that the broker logged, as text. */
   readonly logged: string[] = []
   running: RunningBroker | undefined
@@ -59,6 +59,6 @@ export class SecureBroker {
   async close(): Promise<void> {
     await Promise.all(this.clients.map(client => client.close({ timeoutMs: 0 })))
     await this.running?.close()
-    rmSync(this.root, { recursive: true, force: true })
+    removeDirectorySync(this.root)
   }
 }

@@ -1,7 +1,5 @@
 // The fixture for snapshot tests: brokers, clients and a temporary directory, cleaned up after each test.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach } from 'vitest'
 import {
@@ -10,6 +8,7 @@ import {
   startBroker,
 } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { temporaryDirectory } from '../../test-directory.ts'
 
 export interface SnapshotFixture {
   readonly directory: string
@@ -25,12 +24,11 @@ export interface SnapshotFixture {
 export function useSnapshotFixture(): SnapshotFixture {
   const open: SnapshotFixture['open'] = []
   let directory = ''
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'logloom-snapshot-'))
+  beforeEach(() => {
+    directory = temporaryDirectory()
   })
   afterEach(async () => {
     for (const each of open.splice(0).reverse()) await each.close()
-    await rm(directory, { recursive: true, force: true })
   })
   return {
     get directory() {

@@ -1,9 +1,8 @@
 // Certificates are checked as peers will check them, at startup and before a reload takes effect.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { silentLogger } from '../../../../broker/host/logger.ts'
 import {
   Certificate,
@@ -15,10 +14,10 @@ import {
   TestCa,
   writeCertificate,
 } from '../../../support/broker/security/certificates.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'logloom-chain-'))
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = suiteDirectory()
 
 const startedAt = Math.floor(Date.now() / 1000) * 1000
 const inDays = (days: number): Date => new Date(startedAt + days * 86_400_000)

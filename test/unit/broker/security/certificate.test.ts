@@ -1,19 +1,17 @@
 // Certificate expiry warnings, and how soon an unusable certificate is reported.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { silentLogger } from '../../../../broker/host/logger.ts'
 import { Certificate } from '../../../../broker/security/certificate.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const authority = new TestCa()
-const directory = mkdtempSync(join(tmpdir(), 'logloom-certificate-'))
+const directory = suiteDirectory()
 const hourMs = 3_600_000
 const reloadMs = 10_000
-
-afterAll(() => rmSync(directory, { recursive: true }))
 
 function open(times: object = {}, errors: string[] = []): Certificate {
   const issued = authority.issue({ names: ['localhost'], ...times })

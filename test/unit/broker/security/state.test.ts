@@ -1,8 +1,6 @@
 // API keys, ACLs and quotas in the state machine: identical after a replay, store load or checkpoint, idempotent under
 // retries, and bounded.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -21,6 +19,7 @@ import { openLmdbStore } from '../../../../broker/state/store/lmdb-store.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const id = (n: number): string => `key${n}`.padEnd(16, '0')
 const hash = (n: number): Uint8Array => new Uint8Array(32).fill(n)
@@ -175,12 +174,11 @@ describe('API keys, ACLs and quotas', () => {
         quota: { producerByteRate: 3 },
       },
     ])
-    const directory = mkdtempSync(join(tmpdir(), 'logloom-security-'))
+    const directory = temporaryDirectory()
     const store = await openLmdbStore(join(directory, 'state'))
     await store.commit(log.machine.takeChanges().ops)
     expect(content(new StateMachine(store))).toEqual(content(log.machine))
     await store.close()
-    rmSync(directory, { recursive: true, force: true })
   })
 
   it('survive a lost range of the log', () => {

@@ -2,23 +2,11 @@
 // could forge a super user token.
 
 import { createHmac } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { ScopedTokens, standaloneTokenKey } from '../../../../broker/security/scoped-tokens.ts'
-
-const directories: string[] = []
-
-afterEach(() => {
-  for (const path of directories.splice(0)) rmSync(path, { recursive: true, force: true })
-})
-
-function directory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-token-key-'))
-  directories.push(path)
-  return path
-}
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 /** A token forged with a guessed key. */
 function forged(key: Uint8Array): string {
@@ -35,7 +23,7 @@ describe('the signing key for scoped tokens', () => {
     ['of a byte less', Buffer.alloc(31).toString('base64url')],
     ['no base64url', '!'.repeat(43)],
   ])('is not read from a file that is %s', (_, content) => {
-    const path = directory()
+    const path = temporaryDirectory()
     const file = join(path, 'token.key')
     writeFileSync(file, content, { mode: 0o600 })
     const open = (): Uint8Array => standaloneTokenKey(path)
@@ -49,7 +37,7 @@ describe('the signing key for scoped tokens', () => {
   })
 
   it('is written completely with mode 0600, and reused after a restart', () => {
-    const path = directory()
+    const path = temporaryDirectory()
     const key = standaloneTokenKey(path)
     expect(key.length).toBe(32)
     expect(readdirSync(path)).toEqual(['token.key'])
@@ -61,7 +49,7 @@ describe('the signing key for scoped tokens', () => {
   })
 
   it('cannot be empty, so a token forged with an empty key is rejected', () => {
-    const tokens = new ScopedTokens(standaloneTokenKey(directory()))
+    const tokens = new ScopedTokens(standaloneTokenKey(temporaryDirectory()))
     expect(tokens.check(forged(new Uint8Array(0)), Date.now())).toEqual(expect.any(String))
   })
 })

@@ -1,8 +1,7 @@
 // A commit that is too large for one LMDB transaction yields to the event loop between parts, and is atomic across
 // restarts.
 
-import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { open } from 'lmdb'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -10,6 +9,7 @@ import { journalOf } from '../../../../broker/state/store/commit-journal.ts'
 import { allKeys, journalKey, metaKey, prefixRange } from '../../../../broker/state/store/keys.ts'
 import { openLmdbStore, opsPerTransactionMax } from '../../../../broker/state/store/lmdb-store.ts'
 import type { StateStore, StoreOp } from '../../../../broker/state/store/store.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const old = 1.5 * opsPerTransactionMax
 const added = opsPerTransactionMax
@@ -41,15 +41,12 @@ let path: string
 let store: StateStore
 
 beforeEach(async () => {
-  path = join(mkdtempSync(join(tmpdir(), 'logloom-large-')), 'state')
+  path = join(temporaryDirectory(), 'state')
   store = await openLmdbStore(path)
   await store.commit([...numbers(old).map(n => put(n, 1)), meta(1)])
 })
 
-afterEach(async () => {
-  await store.close()
-  rmSync(join(path, '..'), { recursive: true, force: true })
-})
+afterEach(() => store.close())
 
 function expectChanged(): void {
   const rows = store.range(prefixRange(2))

@@ -1,8 +1,5 @@
 // An application's rows behave like a sorted map, whatever part of them is stored.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type RowsRange, rowsKeyBytesMax, StoredRows } from '../../../../broker/state/rows/rows.ts'
@@ -14,6 +11,7 @@ import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StateStore, StoreOp, StorePair } from '../../../../broker/state/store/store.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import type { KeyRange } from '../../../../wire/bytes/key-range.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const prefix = 40
 const everything = { from: new Uint8Array(), limit: Infinity }
@@ -25,12 +23,9 @@ const rowsOver = (store: StateStore, hash = new StateHash()): StoredRows =>
 
 async function openStore(kind: 'lmdb' | 'memory'): Promise<StateStore> {
   if (kind === 'memory') return new MemoryStore()
-  const directory = mkdtempSync(join(tmpdir(), 'logloom-rows-'))
+  const directory = temporaryDirectory()
   const store = await openLmdbStore(directory)
-  onTestFinished(async () => {
-    await store.close()
-    rmSync(directory, { recursive: true })
-  })
+  onTestFinished(() => store.close())
   return store
 }
 

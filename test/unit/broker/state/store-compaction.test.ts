@@ -1,7 +1,6 @@
 // The state store returns the space of deleted rows while it is in use.
 
-import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { allKeys } from '../../../../broker/state/store/keys.ts'
@@ -9,20 +8,19 @@ import { openLmdbStore } from '../../../../broker/state/store/lmdb-store.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StateStore, StoreOp } from '../../../../broker/state/store/store.ts'
 import { World } from '../../../simulation/world.ts'
+import { createDirectory } from '../../../support/temp-directory.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const keyOf = (n: number): Buffer => Buffer.from(String(n).padStart(8, '0'))
 const contentOf = (store: StateStore): Buffer => Buffer.concat(store.range(allKeys).flat())
 
 /** A store from which 4,500 of 9,000 rows were deleted, and its model. */
 async function prepare() {
-  const root = mkdtempSync(join(tmpdir(), 'logloom-compaction-'))
+  const root = temporaryDirectory()
   const path = join(root, 'store')
   const { rng } = new World(Number(process.env.LOGLOOM_TEST_SEED ?? 1))
   const [store, model] = [await openLmdbStore(path), new MemoryStore()]
-  onTestFinished(async () => {
-    await store.close()
-    rmSync(root, { recursive: true })
-  })
+  onTestFinished(() => store.close())
   const commit = (ops: readonly StoreOp[]): Promise<unknown> =>
     Promise.all([store.commit(ops), model.commit(ops)])
   const put = (n: number): StoreOp => ({
@@ -36,7 +34,7 @@ async function prepare() {
     rng.chance(0.5) ? put(rng.int(9500)) : { type: 'delete', key: keyOf(rng.int(9000)) }
   const change = (): Promise<unknown> => commit(Array.from({ length: 100 }, randomOp))
   const expectRecovery = async (alter: (crashed: string) => void = () => {}): Promise<void> => {
-    const crashed = mkdtempSync(join(root, 'crashed-'))
+    const crashed = createDirectory(root)
     cpSync(path, crashed, { recursive: true })
     alter(crashed)
     const recovered = await openLmdbStore(crashed)

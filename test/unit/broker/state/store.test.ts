@@ -1,12 +1,11 @@
 // The LMDB store and the memory store implement the same contract.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { openLmdbStore } from '../../../../broker/state/store/lmdb-store.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StateStore, StoreOp } from '../../../../broker/state/store/store.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const key = (n: number): Uint8Array => Uint8Array.of(1, n)
 const put = (n: number, value: number): StoreOp => ({
@@ -21,14 +20,11 @@ describe.each(['lmdb', 'memory'] as const)('the %s store', kind => {
   let store: StateStore
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'logloom-store-'))
+    directory = temporaryDirectory()
     store = kind === 'lmdb' ? await openLmdbStore(join(directory, 'state')) : new MemoryStore()
   })
 
-  afterEach(async () => {
-    await store.close()
-    rmSync(directory, { recursive: true, force: true })
-  })
+  afterEach(() => store.close())
 
   const content = (): readonly (readonly number[])[] =>
     store.range({ low: key(0), high: key(255) }).map(([k, v]) => [k[1] as number, v[0] as number])

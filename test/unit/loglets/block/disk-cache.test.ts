@@ -1,6 +1,5 @@
 import { readdirSync, statSync } from 'node:fs'
-import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -16,6 +15,7 @@ import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
 import type { Disk } from '../../../../loglets/ports/ports.ts'
 import { SimBlockStore } from '../../../simulation/sim-block-store.ts'
 import { runStoreConformance } from '../../../support/loglets/block/store-conformance.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 const objectOf = (i: number, length = 100_000): Buffer => Buffer.alloc(length, `object ${i}.`)
@@ -29,8 +29,8 @@ let behind: SimBlockStore
 let requests: string[]
 let caches: DiskCache[]
 
-beforeEach(async () => {
-  root = await mkdtemp(join(tmpdir(), 'logloom-cache-'))
+beforeEach(() => {
+  root = temporaryDirectory()
   directory = join(root, 'cache')
   behind = new SimBlockStore()
   requests = []
@@ -38,7 +38,6 @@ beforeEach(async () => {
 })
 afterEach(async () => {
   await Promise.all(caches.map(cache => cache.close()))
-  await rm(root, { recursive: true })
 })
 
 function open(options: Partial<DiskCacheOptions> = {}): DiskCache {

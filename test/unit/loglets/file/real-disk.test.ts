@@ -1,9 +1,8 @@
 // The file loglet on a real disk: size limits, entries with many buffers, group commit, and concurrent readers.
 
-import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import {
   entryBytesMax,
   type Loglet,
@@ -15,6 +14,7 @@ import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
 import { OpenFiles } from '../../../../loglets/file/open-files.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const id = '000001-abcdef'
 const params = (segmentBytes = 64 << 20): { kind: string; options: Record<string, string> } => ({
@@ -27,7 +27,7 @@ let syncs: SyncReport[]
 let provider: FileLogletProvider
 
 beforeEach(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'logloom-file-'))
+  dir = temporaryDirectory()
   syncs = []
   const disk = nodeDisk(dir)
   await disk.mkdir('loglets')
@@ -43,8 +43,6 @@ function providerWith(openFiles: OpenFiles): FileLogletProvider {
     openFiles,
   })
 }
-
-afterEach(() => rm(dir, { recursive: true }))
 
 /** Bytes that encode their entry number and their offset in it. */
 function entry(n: number, length: number): Uint8Array {

@@ -1,7 +1,6 @@
 // A disk that is unmounted while its loglets are open. Renaming the directory has the same effect on their paths.
 
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { position } from '../../../../loglets/contract.ts'
@@ -11,11 +10,11 @@ import { OpenFiles } from '../../../../loglets/file/open-files.ts'
 import { nodeClock as clock } from '../../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { logDirsOn } from './sized-disk.ts'
 
 it('makes reads fail until it is back, instead of reporting its entries as lost', async () => {
-  const root = mkdtempSync(join(tmpdir(), 'logloom-unmounted-'))
-  onTestFinished(() => rmSync(root, { recursive: true }))
+  const root = temporaryDirectory()
   const [path, unmounted] = [join(root, 'a'), join(root, 'unmounted')]
   mkdirSync(join(path, logletsRoot), { recursive: true })
   const dirs = await logDirsOn(new SimDisk(), {})

@@ -1,8 +1,7 @@
 // Scattered reads on the real disk, where many ranges go to a worker thread, and on a file that has only `read`.
 
 import { once } from 'node:events'
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Worker } from 'node:worker_threads'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -10,6 +9,7 @@ import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
 import type { DiskFile, FileRange } from '../../../../loglets/ports/ports.ts'
 import { readRanges } from '../../../../loglets/ports/read-ranges.ts'
 import { ReadWorker } from '../../../../loglets/ports/read-worker.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 const content = Buffer.from(Array.from({ length: 100_000 }, (_, i) => (i * i + (i >> 8)) % 251))
 const rangesOf = (count: number, from: number): FileRange[] =>
@@ -17,17 +17,13 @@ const rangesOf = (count: number, from: number): FileRange[] =>
 const expected = (ranges: readonly FileRange[]): Buffer =>
   Buffer.concat(ranges.map(({ at, length }) => content.subarray(at, at + length)))
 
-let dir: string
+const dir = suiteDirectory()
 let file: DiskFile
 beforeAll(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'logloom-ranges-'))
   await writeFile(join(dir, 'data'), content)
   file = await nodeDisk(dir).open('data')
 })
-afterAll(async () => {
-  await file.close()
-  await rm(dir, { recursive: true })
-})
+afterAll(() => file.close())
 
 describe.each([
   ['the Node disk', (): DiskFile => file],

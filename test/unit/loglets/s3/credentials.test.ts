@@ -1,9 +1,9 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
 import { type Environment, readS3Credentials } from '../../../../loglets/s3/credentials.ts'
 import type { S3Credentials } from '../../../../loglets/s3/signature.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
 /** A source of temporary credentials shows in `accessKeyId`. */
 function read(env: Environment, warnings: string[] = []): Promise<S3Credentials> {
@@ -36,10 +36,9 @@ aws_secret_access_key = config-secret
 `
 
 describe('S3 credentials', () => {
-  let directory: string
+  const directory = suiteDirectory()
   let files: Record<string, string>
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'logloom-aws-'))
     files = {
       AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
       AWS_CONFIG_FILE: join(directory, 'config'),
@@ -47,7 +46,6 @@ describe('S3 credentials', () => {
     await writeFile(join(directory, 'credentials'), credentialsText)
     await writeFile(join(directory, 'config'), configText)
   })
-  afterAll(() => rm(directory, { recursive: true }))
 
   it('come from the environment first', async () => {
     const env = { AWS_ACCESS_KEY_ID: 'I', AWS_SECRET_ACCESS_KEY: 'S', AWS_SESSION_TOKEN: 'T' }

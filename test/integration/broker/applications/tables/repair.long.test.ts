@@ -9,8 +9,9 @@ import {
   createSnapshot,
 } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
-import { copyAfterPowerCut, temporaryDirectory } from '../../../../support/broker/data-copies.ts'
+import { copyAfterPowerCut } from '../../../../support/broker/data-copies.ts'
 import { connected } from '../../../../support/broker/snapshot/dump.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 import {
   brokerAndClient,

@@ -14,10 +14,10 @@ import {
   expectTree,
   numbered,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
-import { temporaryDirectory } from '../../../../support/broker/data-copies.ts'
 import { connected } from '../../../../support/broker/snapshot/dump.ts'
 import { ClusterOfProcesses } from '../../../../support/cluster.ts'
 import { httpUrl, metric } from '../../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 import { verifyWithGo } from './sumdb.ts'
 

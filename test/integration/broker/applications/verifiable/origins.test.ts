@@ -28,7 +28,8 @@ import {
   numbered,
   startLedger,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
-import { corrupt, temporaryDirectory } from '../../../../support/broker/data-copies.ts'
+import { corrupt } from '../../../../support/broker/data-copies.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 const reset = ({ connection }: Ledger, discard = false): Promise<unknown> =>
   connection.call('resetOrigin', { topic: 'audit', partition: 0, discard })

@@ -18,7 +18,7 @@ import {
   timestamp,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
 import { run } from '../../../../support/broker/cli/cli-process.ts'
-import { temporaryDirectory } from '../../../../support/broker/data-copies.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { verifyWithGo } from './sumdb.ts'
 
 /** Runs `logloom` for the ledger in a directory of its own. */

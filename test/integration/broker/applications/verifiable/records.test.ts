@@ -16,8 +16,8 @@ import {
   startLedger,
   timestamp,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
-import { temporaryDirectory } from '../../../../support/broker/data-copies.ts'
 import { metric } from '../../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 
 const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs

@@ -18,10 +18,10 @@ import {
   startLedger,
   undecodableBatch,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
-import { temporaryDirectory } from '../../../../support/broker/data-copies.ts'
 import { withSide } from '../../../../support/broker/kafka/side-of.ts'
 import { batchOf } from '../../../../support/kafka/batches.ts'
 import { httpUrl } from '../../../../support/metrics-page.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 const internal = 'audit/0.0'
 

@@ -6,8 +6,8 @@ import { type StartBrokerOptions, startBroker } from '../../../../../broker/inde
 import { ZooKeeperClient } from '../../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../../support/broker/applications/zookeeper/requests.ts'
 import { connected } from '../../../../support/broker/snapshot/dump.ts'
-import { withDirectory } from '../../../../support/broker-process.ts'
 import { scrape, valueOf } from '../../../../support/metrics-page.ts'
+import { withDirectory } from '../../../../support/temp-directory.ts'
 
 async function start(options: StartBrokerOptions = {}) {
   const running = await startBroker({ loglet: 'memory', port: 0, zookeeperPort: 0, ...options })

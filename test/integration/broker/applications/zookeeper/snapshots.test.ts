@@ -20,7 +20,7 @@ import {
   perms,
 } from '../../../../support/broker/applications/zookeeper/requests.ts'
 import { connected } from '../../../../support/broker/snapshot/dump.ts'
-import { withDirectory } from '../../../../support/broker-process.ts'
+import { withDirectory } from '../../../../support/temp-directory.ts'
 
 async function start(options: StartBrokerOptions = {}) {
   const running = await startBroker({ loglet: 'memory', port: 0, zookeeperPort: 0, ...options })

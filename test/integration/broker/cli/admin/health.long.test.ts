@@ -5,13 +5,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../../../../../bench/free-port.ts'
-import {
-  linesOf,
-  run,
-  start,
-  startBroker,
-  temporaryDirectory,
-} from '../../../../support/broker/cli/cli-process.ts'
+import { linesOf, run, start, startBroker } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 const servers: ReturnType<typeof createServer>[] = []
 

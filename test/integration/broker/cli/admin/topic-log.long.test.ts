@@ -3,13 +3,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import {
-  linesOf,
-  run,
-  start,
-  startBroker,
-  temporaryDirectory,
-} from '../../../../support/broker/cli/cli-process.ts'
+import { linesOf, run, start, startBroker } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 function codeOf(stderr: string): string {
   const line = linesOf(stderr).find(each => each.startsWith('{"error"')) ?? '{"error":{}}'

@@ -11,8 +11,8 @@ import {
   linesOf,
   run,
   startBroker,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 async function withTopics(): Promise<BrokerUnderTest> {
   const broker = await startBroker()

@@ -5,13 +5,8 @@ import { get } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import {
-  linesOf,
-  rootDirectory,
-  run,
-  start,
-  temporaryDirectory,
-} from '../../../../support/broker/cli/cli-process.ts'
+import { linesOf, rootDirectory, run, start } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 describe('logloom demo', () => {
   it('switches the log and kills a node without errors, and deletes its data', async () => {

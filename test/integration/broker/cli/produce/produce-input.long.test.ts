@@ -4,11 +4,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { connect } from '../../../../../client/index.ts'
-import {
-  linesOf,
-  startBroker,
-  temporaryDirectory,
-} from '../../../../support/broker/cli/cli-process.ts'
+import { linesOf, startBroker } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 interface JsonRecord {
   readonly topic: string

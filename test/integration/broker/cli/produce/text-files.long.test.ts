@@ -9,8 +9,8 @@ import {
   type BrokerUnderTest,
   run,
   startBroker,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { savedAs } from '../../../../support/wire/text/saved-text.ts'
 
 const format = String.raw`%k|%v\n`

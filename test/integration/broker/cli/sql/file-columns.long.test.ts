@@ -10,8 +10,8 @@ import type { CsvOptions } from '../../../../../broker/cli/sql/files/csv-survey.
 import { FileEngine } from '../../../../../broker/cli/sql/files/file-engine.ts'
 import { type RunningBroker, startBroker } from '../../../../../broker/index.ts'
 import { connect } from '../../../../../client/index.ts'
-import { temporaryDirectory } from '../../../../support/broker/cli/cli-process.ts'
 import { openSql, resultsOf, type TestSql } from '../../../../support/sql/harness.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 const engine = new EngineProcess({ isConfined: false, threads: 2 })
 let broker: RunningBroker

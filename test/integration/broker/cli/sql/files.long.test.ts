@@ -10,8 +10,8 @@ import type { CsvOptions } from '../../../../../broker/cli/sql/files/csv-survey.
 import { FileEngine } from '../../../../../broker/cli/sql/files/file-engine.ts'
 import { csvFormat, jsonFormat } from '../../../../../broker/cli/sql/result-formats.ts'
 import { startBroker } from '../../../../../broker/index.ts'
-import { temporaryDirectory } from '../../../../support/broker/cli/cli-process.ts'
 import { openSql, resultsOf, type TestSql } from '../../../../support/sql/harness.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 const engine = new EngineProcess({ isConfined: false, threads: 1 })
 let broker: Awaited<ReturnType<typeof startBroker>>

@@ -17,8 +17,8 @@ import {
   linesOf,
   run,
   start,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 
 let broker: Awaited<ReturnType<typeof startBroker>>

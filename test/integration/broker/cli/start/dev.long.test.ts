@@ -9,8 +9,8 @@ import {
   type RunningCommand,
   run,
   start,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 interface Ready {
   readonly nodes: readonly { node: string; url: string; pid: number; peerUrl: string }[]

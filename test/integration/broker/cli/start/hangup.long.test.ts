@@ -11,9 +11,9 @@ import {
   type RunningCommand,
   start,
   startBroker,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
 import { TestCa, writeCertificate } from '../../../../support/broker/security/certificates.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 
 const hasNoEffect = 'ignoring SIGHUP'

@@ -11,9 +11,9 @@ import {
   run,
   start,
   startBroker,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
 import { RawClient } from '../../../../support/broker/gateway/raw-client.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 function errorOf(stderr: string): { code: string; message: string; hint: string } {
   const line = linesOf(stderr).find(each => each.startsWith('{"error"')) ?? '{}'

@@ -14,8 +14,8 @@ import {
   linesOf,
   run,
   start,
-  temporaryDirectory,
 } from '../../../../support/broker/cli/cli-process.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { useMemoryBroker } from '../../../client/memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()

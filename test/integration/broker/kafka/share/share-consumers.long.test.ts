@@ -1,8 +1,6 @@
 // Share consumers in a cluster, with authentication, and on a read-only broker.
 
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../../../broker/index.ts'
@@ -23,6 +21,7 @@ import {
 import { sideOf } from '../../../../support/broker/kafka/side-of.ts'
 import type { Side } from '../../../../support/kafka/side.ts'
 import { makeTopic, write } from '../../../../support/kafka/steps.ts'
+import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 import { startKafkaBroker } from '../start-kafka-broker.ts'
 
@@ -90,14 +89,13 @@ it('serves one member through several brokers, after an upgrade and through a fa
 })
 
 it('needs read permission on the group and the topic, and applies the consumer quota', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'logloom-'))
+  const data = temporaryDirectory()
   const { broker } = await startKafkaBroker({ data, loglet: 'file', authentication: 'required' })
   const adminToken = readFileSync(join(data, 'admin.token'), 'utf8').trim()
   const client = await connect(broker.url, { token: adminToken })
   onTestFinished(async () => {
     await client.close()
     await broker.close()
-    await rm(data, { recursive: true })
   })
   const connectAs = async (token: string): Promise<Side> => {
     const side = connectTo(broker)

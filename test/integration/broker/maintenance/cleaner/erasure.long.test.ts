@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { startBroker } from '../../../../../broker/index.ts'
 import { connect } from '../../../../../client/index.ts'
-import { withDirectory } from '../../../../support/broker-process.ts'
+import { withDirectory } from '../../../../support/temp-directory.ts'
 
 async function isStored(directory: string, text: string): Promise<boolean> {
   // Files and directories may be deleted at any time.

@@ -20,7 +20,7 @@ import { BatchBuilder, batchHeaderBytes } from '../../../../../wire/batches/batc
 import { crc32 } from '../../../../../wire/bytes/crc32.ts'
 import { viewOf } from '../../../../../wire/bytes/view.ts'
 import { verifiableConfigKey } from '../../../../../wire/verifiable.ts'
-import { temporaryDirectory } from '../../data-copies.ts'
+import { temporaryDirectory } from '../../../test-directory.ts'
 import { type ReferenceRecord, referenceEntry, referenceRoot } from '../../tlog/reference.ts'
 
 export const config = { [verifiableConfigKey]: 'true' }
