@@ -25,7 +25,7 @@ export function temporaryDirectory(context?: Pick<TestContext, 'onTestFinished'>
  */
 export function suiteDirectory(): string {
   const directory = join(tmpdir(), `logloom-${randomBytes(6).toString('hex')}`)
-  beforeAll(() => void mkdirSync(directory, { mode: 0o700 }))
+  beforeAll(() => mkdirSync(directory, { mode: 0o700 }))
   afterAll(() => removeDirectory(directory))
   return directory
 }

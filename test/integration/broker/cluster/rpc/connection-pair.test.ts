@@ -62,7 +62,7 @@ it.each([
 
 it('serves control requests while the data connection is stalled, and replaces it later', async () => {
   // With equal timeouts, either node could end the connections first.
-  const { a, proxy, stalled, changes, call } = await setUp(
+  const { a, stalled, changes, call } = await setUp(
     { peerTimeoutMs: 400 },
     { peerTimeoutMs: 60_000 },
   )
