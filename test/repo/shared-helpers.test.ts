@@ -11,7 +11,6 @@ const serversWithClients = {
   'test/integration/import/service-proxy.ts':
     'it terminates TLS and SASL, and rewrites Kafka responses',
   'test/integration/support/tcp-proxy.test.ts': "it is the proxy's client and target",
-  'test/integration/wire/transport/gate-and-streams.test.ts': 'it connects to its own server',
   'test/integration/wire/transport/socket.test.ts': 'it connects to its own servers',
 }
 
