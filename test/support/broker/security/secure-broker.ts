@@ -19,8 +19,13 @@ export class SecureBroker {
 
   static async start(options: StartBrokerOptions = {}): Promise<SecureBroker> {
     const broker = new SecureBroker()
-    await broker.start(options)
-    return broker
+    try {
+      await broker.start(options)
+      return broker
+    } catch (error) {
+      await broker.close()
+      throw error
+    }
   }
 
   async start(options: StartBrokerOptions = {}): Promise<void> {
