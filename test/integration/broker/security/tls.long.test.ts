@@ -5,7 +5,7 @@ import { get } from 'node:https'
 import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import {
   type RunningBroker,
   type StartBrokerOptions,
@@ -277,7 +277,8 @@ describe('a new certificate', () => {
 })
 
 describe('startup', () => {
-  const { certFile, keyFile } = writeCertificate(directory, 'good', ca.issue({ names }))
+  const [certFile, keyFile] = [join(directory, 'good.crt'), join(directory, 'good.key')]
+  beforeAll(() => void writeCertificate(directory, 'good', ca.issue({ names })))
   const cases: readonly (readonly [string, StartBrokerOptions, string])[] = [
     ['with a certificate and no key', { tlsCertFile: certFile }, 'INVALID_CONFIG'],
     [
