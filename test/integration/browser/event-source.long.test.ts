@@ -1,17 +1,17 @@
 // A plain `EventSource` in a real browser receives every record, and every value of a stream, once and in order.
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect, type Stream } from '../../../client/index.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
-import { CuttingProxy } from '../client/cutting-proxy.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
@@ -20,12 +20,11 @@ const perLife = 50
 let browser: Browser
 let broker: RunningBroker
 let server: Server
-let directory: string
+const directory = suiteDirectory()
 let start: () => Promise<RunningBroker>
 
 beforeAll(async () => {
   if (isSkipped) return
-  directory = mkdtempSync(join(tmpdir(), 'logloom-events-'))
   const port = await freePort()
   start = () => startBroker({ data: directory, port, numPartitions: 3 })
   broker = await start()
@@ -40,7 +39,6 @@ afterAll(async () => {
   await browser?.close()
   await broker?.close()
   server?.close()
-  if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
 })
 
 async function produce(from: number): Promise<void> {
@@ -84,8 +82,8 @@ it('resumes streams exactly after cuts and a restart, and stops once they are cl
   skip(isSkipped, `${chromiumPath} is missing`)
   // Each connection breaks at another byte of its first events.
   let connections = 0
-  const proxy = await CuttingProxy.start(broker.port, () => 1500 + ((connections++ * 67) % 400))
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.startCutting(broker.port, () => 1500 + ((connections++ * 67) % 400))
+  onTestFinished(() => proxy.close())
   const client = await connect(broker.url)
   onTestFinished(() => client.close())
   const streams = [

@@ -1,24 +1,22 @@
 // The producer joins the small batches of one turn into one request, if the broker supports it.
 
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { type Ack, type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 async function start(options: StartBrokerOptions = {}) {
   const broker = await startBroker({ loglet: 'memory', port: 0, ...options })
-  const proxy = await BreakableProxy.start(broker.port)
+  const proxy = await TcpProxy.start(broker.port)
   const client = await connect(proxy.url, { retryBackoffMs: 1 })
   const spy = vi.spyOn(RequestChannel.prototype, 'request')
   onTestFinished(async () => {
     spy.mockRestore()
     await client.close({ timeoutMs: 0 })
-    await proxy.stop()
+    await proxy.close()
     await broker.close()
   })
   for (const topic of ['a', 'b']) await client.admin().createTopic(topic, { partitions: 300 })
@@ -112,15 +110,14 @@ describe('a producer', () => {
     const sent = producer.sendBatch(spread('a', 5, 'second'))
     await expect.poll(() => valuesOf(direct, 'a', 4)).toHaveLength(2)
     proxy.cut()
-    proxy.mend()
+    proxy.restore()
     expect((await sent).map(({ offset }) => offset)).toEqual([1, 1, 1, 1, 1])
     expect(await valuesOf(direct, 'a', 4)).toEqual(['first', 'second'])
   })
 
   it('reports a switch of the log in the acks of joined batches', async () => {
     // Batches meet the seal while the new chain is written to disk.
-    const data = await mkdtemp(join(tmpdir(), 'logloom-joined-'))
-    onTestFinished(() => rm(data, { recursive: true, force: true }))
+    const data = temporaryDirectory()
     const { client, requests } = await start({ loglet: 'file', data })
     const producer = client.producer()
     let delayed: readonly Ack[] = []
