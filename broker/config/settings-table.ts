@@ -64,7 +64,7 @@ const security = {
   ),
   tokenKeyFile: text(
     '',
-    "a former standalone broker's `token.key`, whose minted tokens stay valid",
+    '`token.key` of the standalone broker that had this log before; keeps the tokens that it minted valid',
   ),
   tlsCertFile: text('', 'certificate chain (PEM); enables TLS for clients'),
   tlsKeyFile: text('', 'private key (PEM) for `tlsCertFile`'),
@@ -94,14 +94,20 @@ const cluster = {
     '',
     "with `storage`: this broker's peer listener, as `ws://HOST:PORT`; by default a free port on `host`",
   ),
-  join: flag(false, 'never create a log: join after `logloom cluster add`, or wait for an import'),
+  join: flag(
+    false,
+    'never create a log: join a cluster after `logloom cluster add`, or wait for a standalone broker to ' +
+      'bring its log into the new cluster',
+  ),
   clusterId: text('logloom', 'cluster name; must match on all nodes'),
   clusterSecretFile: text('', 'file with the secret shared by all nodes'),
   clusterSecret: text('', 'the secret itself; prefer `clusterSecretFile`'),
   otherClusterSecretFile: text('', 'file with a second accepted secret, for rotation'),
   roles: { ...list('`broker`, `logserver` or both'), default: ['broker', 'logserver'] },
   rack: text('', "this node's rack or availability zone; replicas are spread over racks"),
-  label: list("this node's labels, which `native,on=LABEL` selects"),
+  label: list(
+    "this node's labels; the loglet spec `native,on=LABEL` uses only the nodes with that label",
+  ),
   peerTlsCertFile: text('', 'certificate (PEM); enables TLS between nodes'),
   peerTlsKeyFile: text('', 'private key (PEM) for `peerTlsCertFile`'),
   peerTlsCaFile: text('', 'CA (PEM) that signs the node certificates'),
@@ -118,26 +124,31 @@ const storage = {
   ),
   promote: flag(
     false,
-    'with `storage` or `fromStorage`: make the mirror at that address the primary, and fence the old one',
+    'make the mirror at the address in `storage` or `fromStorage` the primary, and fence the old primary',
   ),
   fromStorage: text(
     '',
-    'the `storage` of a log that an empty standalone broker takes over, and continues on its disks',
+    '`s3://BUCKET/PREFIX` of a log to take over and continue on local disks, as a standalone broker; needs an ' +
+      'empty data directory',
   ),
   removeMirror: text('', 'id of a mirror to remove at startup, if the broker cannot start with it'),
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
   logDirs: list(
     'directories for `file` loglets and replicas, one per disk; by default the data directory',
   ),
-  lostLogDirs: list('ids of log directories that are lost for good, with the records in them'),
-  acceptLoss: text('', 'id of a loss to accept, from the error that prevents a start'),
+  lostLogDirs: list(
+    'ids of permanently lost log directories; the broker starts without them and their records',
+  ),
+  acceptLoss: text('', 'start despite lost data; the value is the loss id in the startup error'),
   assumeLoss: flag(
     false,
-    'the restored copy or the promoted mirror lacks acknowledged writes, so make offsets jump',
+    'declare that a restored copy or a promoted mirror lacks acknowledged writes, so that partitions skip ' +
+      '`offsetJump` offsets; remove it after one start',
   ),
   offsetJump: count(
     2 ** 32,
-    'offsets that a partition skips after a loss; if it has lost more records, offsets are reused',
+    'number of offsets that each partition skips after data loss; a partition that has lost more records ' +
+      'reuses offsets',
     { max: 2 ** 32 },
   ),
   loglet: text(
@@ -159,9 +170,13 @@ const storage = {
   snapshotHoldMsMax: ms(21_600_000, 'how long a snapshot may pause retention and compaction', {
     limit: '`SNAPSHOT_EXPIRED`',
   }),
-  clockJumpMaxMs: ms(600_000, 'largest clock jump or downtime that needs no wait', {
-    limit: 'deletion by age waits for a day',
-  }),
+  clockJumpMaxMs: ms(
+    600_000,
+    'largest clock change or downtime that the broker accepts without delaying deletion',
+    {
+      limit: 'data that expires only because of the jump is kept for another day',
+    },
+  ),
 } as const satisfies Record<string, Setting>
 
 const backends = {
@@ -200,14 +215,19 @@ const topics = {
 const cleaner = {
   reclaimBytesMin: bytes(
     64 * mib,
-    'deleted data that triggers a log trim; retention also runs after this much is written',
+    'amount of deleted data at the start of the log that triggers a trim; retention also runs each time this ' +
+      'much is written',
     { min: 0 },
   ),
   logSizeTargetPercent: {
-    ...count(200, 'target log size in percent of live data, plus `reclaimBytesMin`', {
-      min: 110,
-      limit: 'old live records are relocated and the log is trimmed',
-    }),
+    ...count(
+      200,
+      'target log size as a percentage of the live data; `reclaimBytesMin` is added to it',
+      {
+        min: 110,
+        limit: 'old live records are relocated and the log is trimmed',
+      },
+    ),
     unit: '%',
   },
   logCleanerIoMaxBytesPerSecond: {
@@ -223,7 +243,9 @@ const cleaner = {
     min: 4096,
     limit: 'several passes',
   }),
-  logCleanerTailBytes: bytes(mib, 'newest data per partition that is not compacted', { min: 0 }),
+  logCleanerTailBytes: bytes(mib, "how much of each partition's newest data is left uncompacted", {
+    min: 0,
+  }),
   logEraseIntervalMs: ms(
     -1,
     'how often to rewrite the log, so that deleted records leave the storage; -1: never',
@@ -248,7 +270,7 @@ const memory = {
     'memory for requests and responses; 0: a quarter of available memory, from 64 MiB to 1 GiB',
     { min: 0, limit: 'reads wait; writes get `THROTTLED` from 75%' },
   ),
-  backlogBytesMax: bytes(64 * mib, 'in-flight writes across all connections', {
+  backlogBytesMax: bytes(64 * mib, 'total size of the in-flight writes of all connections', {
     limit: '`THROTTLED`',
   }),
   queueTimeTargetMs: ms(500, 'target queue time for writes under overload', {
@@ -305,20 +327,25 @@ const requests = {
   ),
   topicBatchBytesMax: bytes(
     wireLimits.topicBatchBytesMax,
-    "cap on a topic's `max.message.bytes`; if `batchBytesMax` or `frameBytesMax` is set, the default follows it",
+    "cap on a topic's `max.message.bytes`; if you set `batchBytesMax` or `frameBytesMax`, the default is " +
+      'derived from that setting',
     { limit: '`MESSAGE_TOO_LARGE`' },
   ),
   recordsPerPublishMax: count(1000, 'records per `publish`', { limit: '`LIMIT_EXCEEDED`' }),
   fetchBytesMax: bytes(4 * mib, 'cap on `maxBytes` of a `fetch`'),
   fetchWaitMsMax: ms(60_000, 'cap on `maxWaitMs` of a `fetch`'),
   subscriptionsMax: count(10_000, 'subscriptions per connection', { limit: '`LIMIT_EXCEEDED`' }),
-  creditBytesMax: bytes(64 * mib, "cap on a subscription's credit"),
+  creditBytesMax: bytes(
+    64 * mib,
+    "cap on a subscription's flow-control credit: the bytes that the broker may push before the client asks " +
+      'for more',
+  ),
 } as const satisfies Record<string, Setting>
 
 const groups = {
   offsetsRetentionMs: ms(
     604_800_000,
-    'how long to keep an empty group or unused queue; none expires within 5 minutes of startup',
+    'how long to keep an empty group or unused queue; they do not expire in the first 5 minutes after startup',
   ),
   groupSweepIntervalMs: ms(1000, 'how often to check for timed-out members'),
   groupMinSessionTimeoutMs: ms(6000, 'minimum session timeout for Kafka clients', {
@@ -364,7 +391,8 @@ const operations = {
   drainMs: ms(10_000, 'how long a graceful shutdown waits for in-flight requests', { min: 0 }),
   drainSpreadMs: ms(
     5000,
-    'window for asking clients to reconnect elsewhere: 4 ms each, at most half of `drainMs`',
+    'longest period over which a graceful shutdown staggers client reconnects; it uses 4 ms per connection, ' +
+      'and at most half of `drainMs`',
     { min: 0 },
   ),
   metricsTopicsMax: count(500, 'topics with their own metrics', {

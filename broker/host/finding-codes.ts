@@ -19,7 +19,7 @@ export const findingCodes = {
     level: 'unavailable',
     runbook:
       'The broker has stopped after a fatal error, which its stderr shows. After a disk error, [check the ' +
-      'disk](operations.md#corruption). Then restart the broker.',
+      'disk](operations.md#a-hung-or-failing-disk). Then restart the broker.',
   },
   SHUTTING_DOWN: {
     level: 'unavailable',
@@ -28,9 +28,10 @@ export const findingCodes = {
   BROKER_STALLED: {
     level: 'unavailable',
     runbook:
-      'Writes, reads or apply make no progress, or the broker has no two-way link to a sequencer. ' +
-      "Check this broker's disks, and its connections to the other nodes " +
-      'and the storage. It recovers by itself. Meanwhile, a cluster [sends clients to other ' +
+      'The broker cannot complete writes or reads, or cannot apply new log entries to its state. In a cluster, it ' +
+      "may instead lack a two-way connection to a sequencer (a node that orders writes). Check this broker's " +
+      '[disks](operations.md#a-hung-or-failing-disk), and its connections to the other nodes and the storage. It ' +
+      'recovers by itself once the cause is removed. Meanwhile, a cluster [sends clients to other ' +
       'brokers](cluster.md#client-failover).',
   },
   TASK_FAILING: {
@@ -48,7 +49,7 @@ export const findingCodes = {
   UPGRADE_PENDING: {
     level: 'note',
     runbook:
-      'A feature waits for a feature level that some nodes lack. Finish the [upgrade](../../UPGRADING.md).',
+      'A feature is unavailable until all nodes support its feature level. Finish the [upgrade](../../UPGRADING.md).',
   },
   READ_ONLY: {
     level: 'note',
@@ -59,8 +60,8 @@ export const findingCodes = {
   READ_ONLY_OUTDATED: {
     level: 'degraded',
     runbook:
-      'The writer has deleted objects that this read-only broker still needs, so some reads fail. Restart it to ' +
-      'serve the current log.',
+      'The broker that writes the log has deleted objects that this read-only broker still needs, so some reads ' +
+      'fail. Restart the read-only broker to serve the current log.',
   },
   TRANSACTION_BLOCKING: {
     level: 'note',
@@ -85,8 +86,9 @@ export const findingCodes = {
   LOG_NOT_OWNED: {
     level: 'degraded',
     runbook:
-      'The storage backend records another owner of this log, such as a copy of this data directory. Decide which ' +
-      'broker continues, and stop the other. See [copies](operations.md#copying-the-data-directory).',
+      'The storage backend records another owner of this log, such as a broker on a copy of this data directory. ' +
+      'Decide which broker continues, and stop the other. See [copies and remote ' +
+      'storage](operations.md#copies-and-remote-storage).',
   },
   DURABILITY_REDUCED: {
     level: 'note',
@@ -104,15 +106,18 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'A segment of the log is gone, and consumers see a gap. Restore a [backup](operations.md#backup-and-restore), ' +
-      'or accept the gap. The finding ends when the log is trimmed past the segment. If it reports a rollback, ' +
-      '[offsets were reused](cluster.md#a-restored-replica-cannot-end-the-segment).',
+      'or accept the gap. The finding ends when the log is trimmed past the segment. If it says that a disk was ' +
+      'rolled back, offsets were reused: follow [these ' +
+      'steps](cluster.md#a-restored-replica-cannot-end-the-segment).',
   },
   SEGMENT_TRUNCATED: {
     level: 'note',
     runbook:
-      'Half of the replicas of a segment have ended it, and the others have later entries. Those were never ' +
-      'acknowledged, unless a [disk was rolled back](cluster.md#a-restored-replica-cannot-end-the-segment). The ' +
-      'finding ends when the segment is trimmed or moved.',
+      'A segment was sealed using only half of its replicas, and the other replicas hold later entries that are not ' +
+      'part of the log. Normally those entries were never acknowledged, and no action is needed. If a [disk was ' +
+      'rolled back](cluster.md#a-restored-replica-cannot-end-the-segment), they may be acknowledged records, so ' +
+      'back up the directories of the nodes that the finding names. The finding ends when the segment is trimmed or ' +
+      'moved.',
   },
   LOG_CORRUPT: {
     level: 'degraded',
@@ -123,8 +128,8 @@ export const findingCodes = {
   CHAIN_NEAR_LIMIT: {
     level: 'degraded',
     runbook:
-      'The chain of segments is near the [limit](limits.md#limits-that-a-long-run-reaches) at which switches and ' +
-      'tiering stop. Shorten it as the finding describes.',
+      'The number of segments in the log is near the [limit](limits.md#limits-that-a-long-run-reaches) at which ' +
+      'switches and tiering stop. Reduce it as the finding describes.',
   },
 
   // Disks
@@ -149,8 +154,9 @@ export const findingCodes = {
   LOG_DIR_FAILING: {
     level: 'degraded',
     runbook:
-      'A log directory is offline, hangs or returns errors. Check its mount and the kernel log. If the disk is ' +
-      'gone, [declare it lost](operations.md#log-directories).',
+      'A log directory is offline, hangs or returns errors. [Check its mount and the kernel ' +
+      'log](operations.md#a-hung-or-failing-disk). If the disk is gone, [declare it ' +
+      'lost](operations.md#a-lost-log-directory).',
   },
 
   // Storage backends and tiering
@@ -195,12 +201,13 @@ export const findingCodes = {
   MIRROR_DIVERGED: {
     level: 'degraded',
     runbook:
-      'The mirror has entries that this log lacks, as after a restore. [Promote it](mirroring.md#promotion), or run ' +
-      '`logloom log mirror remove` and start another.',
+      'The mirror has entries that this log lacks, for example because the log was restored from a backup. [Promote ' +
+      'the mirror](mirroring.md#promotion), or run `logloom log mirror remove` and start a new mirror.',
   },
   MIRROR_PAUSED: {
     level: 'degraded',
-    runbook: 'A promotion would lose all writes since the pause. Run `logloom log mirror resume`.',
+    runbook:
+      'The mirror is paused, so promoting it would lose all writes since the pause. Run `logloom log mirror resume`.',
   },
   MIRROR_FAILING: {
     level: 'degraded',
@@ -217,14 +224,14 @@ export const findingCodes = {
   MIRROR_LOSING_OBJECTS: {
     level: 'degraded',
     runbook:
-      'The mirror was repaired more than once, last within 48 hours. Remove the lifecycle rule or the script that ' +
-      'deletes its objects, then run `logloom log mirror forget`.',
+      'The mirror has lost objects more than once, most recently within the last 48 hours. Remove the lifecycle ' +
+      'rule or the script that deletes them, then run `logloom log mirror forget` to dismiss the finding.',
   },
   MIRROR_REPAIRED: {
     level: 'note',
     runbook:
-      'The mirror had lost objects, and is complete again. Find out what deleted them, then run ' +
-      '`logloom log mirror forget`.',
+      'The mirror had lost objects, and is complete again. Find out what deleted them, then run `logloom log mirror ' +
+      'forget` to dismiss the finding.',
   },
   MIRROR_LAGGING: {
     level: 'degraded',
@@ -235,20 +242,23 @@ export const findingCodes = {
   MIRROR_CATCHING_UP: {
     level: 'note',
     runbook:
-      'A new mirror cannot be promoted until it is seeded, and acks do not wait for a mirror until it has caught ' +
-      'up. `logloom log mirror` shows the progress.',
+      'The mirror is still copying the log. A new mirror cannot be promoted until its initial copy (seeding) is ' +
+      'complete. With `--acks both`, writes are acknowledged without the mirror until it has caught up. `logloom ' +
+      'log mirror` shows the progress.',
   },
   MIRROR_NOT_NOTIFIED: {
     level: 'degraded',
     runbook:
-      'The bucket still describes the mirror as synchronous, although acks no longer wait for it. Restore access to ' +
-      'the bucket, and read about [outages](mirroring.md#outages) before a promotion.',
+      'Writes are acknowledged without waiting for the mirror, but the broker could not record that in the bucket. ' +
+      'The mirror therefore still looks synchronous, although it may lack acknowledged writes. Restore access to ' +
+      'the bucket. Until then, a promotion [needs `--assume-loss`](mirroring.md#outages), or offsets are reused.',
   },
   FORMER_MIRROR_NOT_NOTIFIED: {
     level: 'note',
     runbook:
-      'The bucket of a removed mirror still describes it as synchronous. Restore access to the bucket or, if it no ' +
-      'longer exists, run `logloom log mirror forget`.',
+      'A mirror was removed, but the broker could not record that in its bucket. The mirror therefore still looks ' +
+      'synchronous, and promoting it [needs `--assume-loss`](mirroring.md#outages). Restore access to the bucket ' +
+      'or, if it no longer exists, run `logloom log mirror forget`.',
   },
 
   // Cluster nodes
@@ -285,8 +295,9 @@ export const findingCodes = {
   NODE_SUSPECT: {
     level: 'note',
     runbook:
-      'A node or its links have failed repeatedly, so it is on [probation](network.md#probation). It stores replicas ' +
-      'and serves clients, and gets sequencers again by itself. Look for the cause in its log.',
+      'A node or its links have failed repeatedly, so it is on [probation](network.md#probation). It still stores ' +
+      'replicas and serves clients, but the cluster avoids using it as a sequencer (a node that orders writes). The ' +
+      "probation ends by itself if the node stays healthy. Look for the cause in the node's stderr and its network.",
   },
   MEMBERSHIP_CHANGING: {
     level: 'note',
@@ -361,32 +372,35 @@ export const findingCodes = {
   CLOCK_JUMP_WAIT: {
     level: 'note',
     runbook:
-      'The [clock](operations.md#clocks) has jumped, or the machine was off. What has expired is hidden, and deleted ' +
-      'after a day. Older schedules that are now due run after 3 minutes. If the clock is wrong, correct it. ' +
-      'Otherwise the wait ends by itself, or `logloom log confirm-time` deletes the expired data now.',
+      'The clock has jumped, or the machine was off. Since the clock may be wrong, the broker waits a day before it ' +
+      'deletes data that has expired because of the jump. Expired rows, streams and job results are hidden ' +
+      'meanwhile. Jobs that the jump has made due run after 3 minutes. [Check the ' +
+      'clock](operations.md#after-a-clock-jump), and correct it if it is wrong. If it is right, the wait ends by ' +
+      'itself, or you can run `logloom log confirm-time` to delete the expired data now.',
   },
   CLOCK_BEHIND_LOG: {
     level: 'degraded',
     runbook:
-      "Log time is ahead of a read-only broker's [clock](operations.md#clocks), so rows expire late there. Correct " +
-      "that clock, or those of the log's writable brokers.",
+      "This read-only broker's [clock](operations.md#clocks) is behind the time recorded in the log, so rows expire " +
+      'late on this broker. Correct its clock, or the clocks of the brokers that write the log.',
   },
   CLOCK_OVERRULED: {
     level: 'degraded',
     runbook:
-      "This machine's [clock](operations.md#clocks) differs from the majority's, so the broker ignores it. Correct " +
-      'the clock; no restart is needed.',
+      "This machine's [clock](operations.md#clocks-in-a-cluster) differs from the clocks of most nodes, so the " +
+      'broker uses their time instead. Correct the clock; no restart is needed.',
   },
   CLOCK_UNDECIDED: {
     level: 'degraded',
     runbook:
-      'The [clocks](operations.md#clocks) have jumped, but no majority agrees, or an upgrade is unfinished. Correct ' +
-      'the clocks, or run `logloom log confirm-time` on a broker whose clock is right.',
+      'A clock has jumped, but the cluster has not accepted the new time, because no [majority of the ' +
+      'nodes](operations.md#clocks-in-a-cluster) agrees on it or an upgrade is unfinished. Correct the clocks, or ' +
+      'run `logloom log confirm-time` on a broker whose clock is right.',
   },
   CLOCK_SKEW: {
     level: 'degraded',
     runbook:
-      'The [clocks](operations.md#clocks) of two nodes differ. Synchronize them, for example with NTP.',
+      'The [clocks](operations.md#clocks-in-a-cluster) of two nodes differ. Synchronize them, for example with NTP.',
   },
 
   // Certificates
@@ -410,16 +424,17 @@ export const findingCodes = {
   PEER_TLS_FAILING: {
     level: 'degraded',
     runbook:
-      'New TLS connections to another node fail, although existing ones still work. List the CAs of both nodes in ' +
-      '`peerTlsCaFile` on both before either restarts. See [replacing the CA](security.md#replacing-the-ca).',
+      'New TLS connections to another node fail, although existing ones still work. Before either node restarts, ' +
+      'make sure that `peerTlsCaFile` on each contains the CAs of both. See [replacing the ' +
+      'CA](security.md#replacing-the-ca).',
   },
 
   // Applications
   TABLE_CHANGELOG_LOST: {
     level: 'degraded',
     runbook:
-      'The changelog of a [table](tables.md) has lost records, so snapshots would lack rows. Keep a writable broker ' +
-      'running until it has rewritten the rows.',
+      'The changelog of a table has [lost records](operations.md#a-corrupt-table), so snapshots would lack rows. ' +
+      'Keep a writable broker running until it has written those rows to the changelog again.',
   },
   TIME_ZONES_OUTDATED: {
     level: 'note',

@@ -112,7 +112,11 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
   )
   sum('logloom_share_group_redelivered_total', 'Record redeliveries', 'redelivered')
   sum('logloom_share_group_acknowledged_total', 'Records acknowledged', 'acknowledged')
-  sum('logloom_share_group_archived_total', 'Records dropped without a dead letter', 'archived')
+  sum(
+    'logloom_share_group_archived_total',
+    'Records dropped without being moved to a dead-letter topic',
+    'archived',
+  )
   sum(
     'logloom_share_group_dead_lettered_total',
     'Records moved to a dead-letter topic',

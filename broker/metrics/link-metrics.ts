@@ -32,7 +32,7 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
 
   families.gauge(
     'logloom_peer_link_state',
-    '1 for the state of the link, otherwise 0',
+    "1 for the link's current state, such as up or down, otherwise 0",
     [...labels, 'state'],
     () =>
       reported().flatMap(link =>
@@ -44,7 +44,8 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
   )
   families.gauge(
     'logloom_peer_condition',
-    '1 for the condition of the peer, given the links of all nodes, otherwise 0',
+    "1 for the peer's current condition, such as healthy or isolated, otherwise 0; derived from the links of " +
+      'all nodes',
     [...labels, 'condition'],
     () =>
       linksFrom(node).flatMap(({ to: peer }) =>
@@ -56,13 +57,13 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
   )
   families.gauge(
     'logloom_peer_round_trip_seconds',
-    'Shortest round trip of the latest heartbeats',
+    'Minimum round-trip time of the recent heartbeats to the peer',
     labels,
     seconds('roundTripMs'),
   )
   families.gauge(
     'logloom_peer_latency_seconds',
-    'Round trip of requests that wait behind data, minus event loop delays',
+    'Round-trip time to the peer, including time queued behind other traffic and excluding event loop delays',
     labels,
     seconds('latencyMs'),
   )

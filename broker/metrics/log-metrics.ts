@@ -56,7 +56,7 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
   gauge('logloom_log_trim_position', 'First untrimmed position', () => broker.describeLog().trim)
   gauge(
     'logloom_log_bytes',
-    'Size of the untrimmed log; up to 1/4096 or 64 KiB too high',
+    'Size of the untrimmed log; may be overestimated by up to 1/4096 of the size, or by 64 KiB if that is more',
     () => broker.logBytes.total,
   )
   gauge('logloom_log_live_bytes', 'Size of the live data in the log', () => broker.logBytes.live)
@@ -148,7 +148,7 @@ function replicas(families: Families, replication: LogSources['replication']): v
   )
   families.scalarGauge(
     'logloom_repair_blocked',
-    '1 while a repair lacks space, a source, a node or the feature level',
+    '1 while a replica repair waits for disk space, a replica to copy from, another node or an upgrade',
     () => replication && Number(replication.progress().blocker !== undefined),
   )
   const total = (name: string, help: string, pick: keyof RepairStats): void =>
@@ -205,7 +205,7 @@ function tiering(families: Families, broker: BrokerCore): void {
 function reconfigurations(families: Families, log: LogStats): void {
   families.counter(
     'logloom_reconfigurations_total',
-    'Log reconfigurations: installed, or lost-race',
+    'Log reconfigurations; outcome is installed, or lost-race if a concurrent reconfiguration won',
     ['reason', 'from_kind', 'to_kind', 'outcome'],
     function* () {
       for (const [key, n] of log.reconfigurations) {

@@ -24,10 +24,14 @@ export function mirrorMetrics(
     })
   gauge(
     'logloom_mirror_lag_seconds',
-    'Age of the oldest write that the mirror lacks',
+    'Age of the oldest write not yet copied to the mirror',
     ({ lagMs }) => lagMs / 1000,
   )
-  gauge('logloom_mirror_lag_bytes', 'Log bytes that the mirror lacks', ({ lagBytes }) => lagBytes)
+  gauge(
+    'logloom_mirror_lag_bytes',
+    'Log bytes not yet copied to the mirror',
+    ({ lagBytes }) => lagBytes,
+  )
   gauge('logloom_mirror_failing', '1 while the mirror cannot be written', ({ problem }) =>
     Number(problem !== undefined),
   )

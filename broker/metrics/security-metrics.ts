@@ -15,7 +15,8 @@ export function securityMetrics(
 ): void {
   families.counterBy(
     'logloom_auth_failures_total',
-    'Authentication failures, by mechanism as in the audit log, or missing',
+    'Failed authentications; mechanism is the credential type, such as api-key or jwt, or missing if no token ' +
+      'was sent',
     'mechanism',
     () => authFailures,
   )

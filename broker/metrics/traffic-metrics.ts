@@ -29,7 +29,7 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
   traffic('logloom_fetch_bytes_total', 'Batch bytes sent to consumers', 'fetchBytes')
   families.counter(
     'logloom_requests_total',
-    'Completed requests, by ok or their error code; produceMany counts each batch',
+    'Completed requests; code is ok or the error code, and each batch of a produceMany counts as a request',
     ['api', 'code'],
     function* () {
       for (const [api, codes] of gateway.requests)
@@ -38,7 +38,8 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
   )
   families.counter(
     'logloom_operations_total',
-    'Completed requests for the operations of applications, by result',
+    'Completed requests for tables, leases, jobs, streams, SQL and other applications; code is ok or the error ' +
+      'code',
     ['op', 'code'],
     function* () {
       for (const [op, codes] of gateway.operations)
@@ -114,7 +115,7 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
   )
   families.scalarGauge(
     'logloom_unstored_row_bytes',
-    'Row changes that are not in the state store yet; writes are throttled from 64 MiB',
+    'Size of the row changes not yet committed to the state store; writes are throttled at 64 MiB',
     () => broker.unstoredRowBytes,
   )
 }
@@ -159,7 +160,7 @@ export function loadMetrics(families: Families, gateway: GatewayStats): void {
   )
   families.counterBy(
     'logloom_shed_total',
-    'Writes rejected with THROTTLED, because of memory or the queue',
+    'Writes rejected with THROTTLED; reason is memory (low on memory) or queue (too many queued writes)',
     'reason',
     () => Object.entries(load()?.admission.shed ?? {}),
   )
@@ -190,7 +191,7 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
   )
   families.scalarGauge(
     'logloom_key_index_lag_records',
-    'Records that the key indexes lack',
+    'Records not yet added to the key indexes',
     () => gateway.keyIndexes().lagRecords,
   )
   families.scalarGauge(
@@ -207,13 +208,15 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
   )
   families.counterBy(
     'logloom_ws_rejected_total',
-    'Upgrades and connections rejected, by error code or connection limit',
+    'Rejected connections and WebSocket upgrades; reason is the error code or the connection limit that was ' +
+      'reached',
     'reason',
     () => gateway.rejected,
   )
   families.counterBy(
     'logloom_ws_resumes_total',
-    'Subscriptions that started at an explicit offset: resumed or trimmed',
+    'Subscriptions that started at an explicit offset; outcome is resumed, or trimmed if the offset was ' +
+      'already deleted',
     'outcome',
     () => gateway.resumes,
   )

@@ -51,12 +51,12 @@ export function jobMetrics(
   )
   registry.scalarGauge(
     'logloom_jobs_usage_ratio',
-    'Size of the scheduled jobs and the rows of jobs as a fraction of jobsBytesMax',
+    'Size of the scheduled jobs and the stored state of jobs with an id, as a fraction of jobsBytesMax',
     () => store.bytes / Math.max(1, settings.jobsBytesMax),
   )
   registry.scalarGauge(
     'logloom_jobs_overdue_seconds',
-    'Time since the oldest scheduled job that is not in its topic yet was due',
+    'Longest time that a scheduled job is overdue: due, but not yet appended to its topic',
     () => (broker.isOldest ? scheduler.overdueMs / 1000 : undefined),
   )
   registry.histogram(

@@ -5,7 +5,7 @@ export const jobSettings = {
     type: 'number',
     default: 2 ** 30,
     unit: 'bytes',
-    doc: 'size of all scheduled jobs, and of the rows of jobs with an id',
+    doc: 'total size of the scheduled jobs and of the state that is stored for jobs with an id',
     limit: 'adding such a job gets `LIMIT_EXCEEDED`',
   },
 } as const

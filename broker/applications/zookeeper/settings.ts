@@ -18,7 +18,7 @@ export const zookeeperSettings = {
     type: 'number',
     default: 256 << 20,
     unit: 'bytes',
-    doc: 'size of all nodes: paths, ACLs, data and 100 bytes each',
+    doc: 'total size of all znodes, counting paths, ACLs, data and 100 bytes per znode',
     max: 2 ** 30,
     limit: '`QuotaExceeded`',
   },

@@ -67,11 +67,11 @@ export function addLogCommand(program: Command): void {
         'striped:N,servers=disjoint:native; append ,on=LABEL to select nodes, or ,sync=1000ms to fsync periodically; ' +
         'or a zookeeper://, etcd://, kafka:// or s3:// URL',
     )
-    .option('--expected-index <n>', 'fail unless this is still the open segment', integer(0))
+    .option('--expected-index <n>', 'fail unless the open segment still has this index', integer(0))
     .action((spec: string, _, command: Command) => switchTo(spec, command.optsWithGlobals()))
   add(
     'advise',
-    'name the bottleneck of the live load, and the switch that would help',
+    'show the bottleneck under the current load, and suggest a log switch that would help',
     'advise',
     'advise --format json',
   ).action(async (_, command: Command) => {
@@ -107,14 +107,15 @@ export function addLogCommand(program: Command): void {
   )
   add(
     'confirm-time',
-    "confirm that the broker's clock is right, and end the wait after a jump",
+    "after a clock jump, confirm that the broker's clock is right, so that expired data is deleted now",
     'confirm-time',
   ).action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)
   addMirrorCommand(log)
   add(
     'retire <spec>',
-    'verify the log, and empty the prefix that it has left, except for the fence',
+    'verify the log, then delete its leftover objects from a bucket prefix that it has moved out of; keeps the ' +
+      'objects that fence old brokers',
     'retire s3://backups/orders',
   ).action((spec: string, _, command: Command) => retire(spec, globalsOf(command)))
   addTakeoverCommand(log)

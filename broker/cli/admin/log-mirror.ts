@@ -32,18 +32,24 @@ const startTimeoutMs = 300_000
 export function addMirrorCommand(log: Command): void {
   subcommandFactory(log)(
     'mirror',
-    'keep a copy of the log in a bucket, or show its status',
+    "continuously copy the log to a bucket; without an argument, show the mirror's status",
     'mirror s3://backups/orders',
     'mirror s3://backups/orders --acks both',
     'mirror',
     'mirror pause',
     'mirror handover',
   )
-    .argument('[spec|action]', targets, parseTarget)
+    .argument(
+      '[spec|action]',
+      's3:// URL to mirror to, or an action: pause, resume, remove, handover (prepare a planned promotion) or ' +
+        'forget (dismiss findings about past damage or a removed mirror)',
+      parseTarget,
+    )
     .addOption(
       new Option(
         '--acks <sides>',
-        'which sides must have a write before its ack; a new mirror has primary',
+        'acknowledge a write once the primary has it, or once both the primary and the mirror have it; a new ' +
+          'mirror defaults to primary',
       ).choices(['primary', 'both']),
     )
     .option('--no-wait', 'do not wait until the mirror has caught up')

@@ -19,7 +19,7 @@ interface EntityOptions {
 }
 
 const clientIdHelp =
-  "a Kafka client.id, or '*' for the default; its byte rates never lift the principal's"
+  "set byte rates for this Kafka client.id, or '*' for the default; the principal's own quota still applies"
 
 const limitOptions: readonly (readonly [kind: Kind, flag: string, help: string])[] = [
   ['producerByteRate', '--producer-byte-rate <bytes>', 'bytes produced per second: 1048576, 1MiB'],
@@ -35,7 +35,9 @@ export function addQuotaCommand(program: Command): void {
   const quota = program.command('quota').description('manage quotas')
   const set = quota
     .command('set')
-    .description("set a principal's limits; omitted ones are unchanged, `none` removes one")
+    .description(
+      "set a principal's limits; omitted limits are unchanged, and the value `none` removes a limit",
+    )
     .argument('[principal]', "User:NAME, or 'User:*' for the default quota")
     .option('--client-id <id>', clientIdHelp)
   for (const [, flag, help] of limitOptions)
@@ -64,7 +66,10 @@ export function addQuotaCommand(program: Command): void {
     .command('delete')
     .description("remove a principal's quota, so that the default (User:*) applies")
     .argument('[principal]')
-    .option('--client-id <id>', "remove the quota of a Kafka client.id instead, or of '*'")
+    .option(
+      '--client-id <id>',
+      "remove the quota of this Kafka client.id instead; '*' is the default client quota",
+    )
     .addHelpText('after', examples('logloom quota delete User:alice'))
     .action((principal: string | undefined, o: EntityOptions, command: Command) =>
       principal !== undefined && o.clientId === undefined

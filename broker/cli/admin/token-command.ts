@@ -99,7 +99,10 @@ export function addTokenCommand(program: Command): void {
       'read, write, create, delete, alter, describe',
       operations,
     )
-    .option('--subject <name>', 'end user, who gets their own quota and can be revoked')
+    .option(
+      '--subject <name>',
+      'end user that the token is for; each subject has its own quota and can be revoked',
+    )
     .option('--key <key>', 'the only record key that the token may write to its topics')
     .option('--read-key <key>', 'the only record key that the token may read from its topics')
     .option('--read-key-prefix <prefix>', 'the prefix of the record keys that it may read')

@@ -35,7 +35,7 @@ export function addConsumeCommand(program: Command): void {
     .option('--json-values', 'with --format json, embed JSON values instead of quoting them')
     .option('--decode', "print Avro, Protobuf and JSON Schema as JSON, using the broker's registry")
     .option('-p, --partition <n>', 'read this partition only (default: all)', integer(0))
-    .option('--key <key>', 'only records with this key; -o -N then counts those')
+    .option('--key <key>', 'only records with this key; -o -N then means the last N with this key')
     .option('--key-prefix <prefix>', 'only records whose key starts with this')
     .option('-H, --header <name=value>', 'only records with this header; repeatable', header)
     .addHelpText(

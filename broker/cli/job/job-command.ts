@@ -44,7 +44,7 @@ export function addJobCommand(program: Command): void {
     )
   add(
     'retry <topic> [id]',
-    'move failed jobs back to the queue, with all their attempts',
+    'move failed jobs back to the queue, and reset their attempt count',
     'retry emails welcome-7',
     'retry emails --offset 12',
     'retry emails --all',

@@ -50,7 +50,7 @@ export function addProofCommand(program: Command): void {
     )
   add(
     'reset <topic>',
-    'start a new origin, after lost records or a change of the signing key',
+    "restart a topic's proofs under a new origin (tree name), after records were lost or the signing key changed",
     'reset audit --partition 0 --yes',
   )
     .option('--partition <n>', 'this partition only (default: all)', integer(0))

@@ -79,7 +79,8 @@ export function addSnapshotCommand(program: Command): void {
     .option('--no-zookeeper', 'leave out the ZooKeeper nodes, as --topic, --prefix and --rename do')
     .option(
       '--offset-jump <n>',
-      'skip n offsets in each partition; more than the source wrote since, so that none is reused',
+      'skip n offsets in each partition to avoid reusing offsets; choose more than any partition has advanced ' +
+        'since the snapshot',
       integer(1, 2 ** 32),
     )
     .option('--dry-run', 'check the file and the cluster without restoring')

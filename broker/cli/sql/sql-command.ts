@@ -28,7 +28,10 @@ export function addSqlCommand(program: Command): void {
         'export the last result to a .parquet, .csv or .ndjson file',
       ).conflicts('csv'),
     )
-    .option('--raw', 'write CSV without the apostrophes and byte order mark for spreadsheets')
+    .option(
+      '--raw',
+      'write CSV without the byte order mark and the apostrophes that keep spreadsheets from changing text',
+    )
     .addOption(choice('--date-order <order>', 'how to read 01/02/2026 in files', 'dmy', 'mdy'))
     .addOption(choice('--decimal-separator <name>', 'how to read 1,234 in files', 'point', 'comma'))
     .option(
