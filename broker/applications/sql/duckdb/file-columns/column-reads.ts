@@ -8,8 +8,7 @@ import { connection, options } from '../duckdb.ts'
 import { DuckDBScalarFunction, INTEGER, VARCHAR } from '../duckdb-api.ts'
 import { call } from '../parent.ts'
 import { cast, constant, functionCall, type Node, replace } from '../syntax/nodes.ts'
-import { type ColumnUse, isUntyped, type Site, type SourceColumn } from './lineage.ts'
-import { starColumn } from './scope.ts'
+import { type ColumnUse, isUntyped, type Site, type SourceColumn, starColumn } from './lineage.ts'
 
 const parseFunction = 'logloom_parse_cell'
 

@@ -1,6 +1,9 @@
 // Finds the columns of files in an expression, and records what it uses each for.
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
+import { callScope } from '../lineage/aliases.ts'
+import { itemName } from '../lineage/columns.ts'
+import { lambdaScope } from '../lineage/scope.ts'
 import {
   argumentsOf,
   integerOf,
@@ -17,6 +20,8 @@ import {
   extract,
   isTextType,
   type Lineage,
+  type LineageColumns,
+  type LineageScope,
   listItem,
   nest,
   noLineage,
@@ -25,7 +30,7 @@ import {
   withSite,
   withState,
 } from './lineage.ts'
-import { expandStar, type LineageColumns, type LineageScope, resolveName } from './scope.ts'
+import { nameLineage, positionLineage, starColumns } from './references.ts'
 
 type VisitQuery = (query: Node, scope: LineageScope) => LineageColumns
 
@@ -51,6 +56,8 @@ const containerFunction = /^(list_|array_|struct_|map|unnest$|unlist$|flatten$|a
 export class ExpressionLineage {
   private readonly visitQuery: VisitQuery
   private readonly values: readonly SqlParameter[]
+  /** The column that `COLUMNS(…)` currently stands for. */
+  private expanded: Lineage | undefined
 
   constructor(visitQuery: VisitQuery, values: readonly SqlParameter[]) {
     this.visitQuery = visitQuery
@@ -64,6 +71,14 @@ export class ExpressionLineage {
     return { flows: Object.values(part).flatMap(child => this.visitAll(child, scope).flows) }
   }
 
+  /** Visits an expression without subqueries, for one of the columns of the `COLUMNS(…)` in it. */
+  visitExpanded(node: Node, scope: LineageScope, column: Lineage): Lineage {
+    this.expanded = column
+    const lineage = this.visit(node, scope)
+    this.expanded = undefined
+    return lineage
+  }
+
   visit(node: Node, scope: LineageScope): Lineage {
     const children = (node['children'] ?? []) as Node[]
     const visit = (child: unknown): Lineage => this.visitAll(child, scope)
@@ -75,15 +90,17 @@ export class ExpressionLineage {
           ? { flows: [], type: 'stringLiteral' }
           : noLineage
       case 'COLUMN_REF': {
-        const column = resolveName(scope, node['column_names'] as string[])
+        const column = nameLineage(scope, node['column_names'] as string[])
         // The item that an alias refers to may have a conversion of its own.
         return withSite(column, column.isAlias ? undefined : { node })
       }
       case 'POSITIONAL_REFERENCE':
-        return withSite(scope.columns[Number(node['index']) - 1] ?? noLineage, { node })
+        return positionLineage(scope.columns, Number(node['index']), { node })
       case 'STAR':
         return withSite(
-          scope.expanded ?? { flows: expandStar(node, scope).flatMap(({ flows }) => flows) },
+          this.expanded ?? {
+            flows: starColumns(node, scope).flatMap(({ column }) => column.flows),
+          },
           undefined,
         )
       case 'OPERATOR_UNPACK':
@@ -93,7 +110,7 @@ export class ExpressionLineage {
         return this.cast(node, visit(node['child']))
       case 'FUNCTION':
       case 'WINDOW':
-        return this.call(node, { ...scope, prefersAliases: false })
+        return this.call(node, callScope(scope, node))
       case 'STRUCT_EXTRACT':
       case 'ARRAY_EXTRACT':
       case 'ARRAY_SLICE': {
@@ -146,12 +163,8 @@ export class ExpressionLineage {
         if (node['syntax_type'] === 'SINGLE_ARROW') {
           return takeValue(visit([node['lhs'], node['expr']]))
         }
-        const parameters = [node['lhs'] as Node, ...argumentsOf(node['lhs'] as Node)]
-        const columns = parameters.map(({ column_names }) => ({
-          name: String(column_names),
-          flows: [],
-        }))
-        const body = this.visitAll(node['expr'], { ...scope, parent: scope, columns })
+        const inner = lambdaScope(scope, node, name => ({ name, flows: [] }))
+        const body = this.visitAll(node['expr'], inner)
         return { ...takeValue(body), type: body.type }
       }
       default:
@@ -202,7 +215,7 @@ export class ExpressionLineage {
     const nodes = argumentsOf(node)
     const operands = nodes.map(operand => this.visit(operand, scope))
     // As in `version.trim()`.
-    const receiver = resolveName(scope, pathOf(node).slice(0, -1))
+    const receiver = nameLineage(scope, pathOf(node).slice(0, -1))
     if (pathOf(node).length > 1 && receiver.flows.length > 0) {
       operands.unshift(withSite(receiver, undefined))
     }
@@ -224,9 +237,7 @@ export class ExpressionLineage {
     }
     if (name === 'row') return { flows: operands.flatMap((operand, i) => nest(operand, `#${i}`)) }
     if (name === 'struct_pack') {
-      const names = nodes.map(
-        each => each.alias || (each['column_names'] as string[] | undefined)?.at(-1),
-      )
+      const names = nodes.map(itemName)
       return { flows: operands.flatMap((operand, i) => nest(operand, names[i] ?? '')) }
     }
     if (/^(list|array_agg|list_value)$/.test(name)) {

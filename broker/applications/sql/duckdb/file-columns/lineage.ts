@@ -2,7 +2,10 @@
 // has both a text and a value, such as `1.10` and 1.1, and only its use says which of them is meant.
 
 import type { FileColumn } from '../../session/messages.ts'
-import type { Node } from '../syntax/nodes.ts'
+import { unknownName } from '../lineage/columns.ts'
+import type { Scope } from '../lineage/scope.ts'
+import { qualifierOf } from '../lineage/stars.ts'
+import { columnRef, type Node } from '../syntax/nodes.ts'
 
 /** A column of one occurrence of a file in a statement. */
 export interface SourceColumn extends FileColumn {
@@ -60,6 +63,15 @@ export interface Lineage {
   readonly type?: 'text' | 'inferredText' | 'stringLiteral' | 'null' | undefined
 }
 
+export interface LineageColumn extends Lineage {
+  readonly name: string
+  /** For an item of a select list that is only a column reference: a copy of that. */
+  readonly reference?: Node | undefined
+}
+
+export type LineageColumns = readonly LineageColumn[]
+export type LineageScope = Scope<LineageColumn>
+
 export const listItem = '[]'
 export const noLineage: Lineage = { flows: [] }
 
@@ -91,6 +103,16 @@ export function withState({ flows }: Lineage, state: Flow['state']): Lineage {
 export function takeValue(lineage: Lineage, kind: 'compute' | 'compare' = 'compute'): Lineage {
   addUse(lineage, kind)
   return withState(lineage, 'value')
+}
+
+/** Columns that cannot be told apart keep their inferred types. */
+export function toUnknown(inputs: readonly Lineage[]): LineageColumn {
+  return { ...takeValue({ flows: inputs.flatMap(({ flows }) => flows) }), name: unknownName }
+}
+
+/** A reference to one column of a `*`. */
+export function starColumn(star: Node, name: string): Node {
+  return qualifierOf(star) ? columnRef(qualifierOf(star), name) : columnRef(name)
 }
 
 /** For a reference to it. Each column has its own notation, so a site can convert only one. */

@@ -1,5 +1,6 @@
 // The lineage of a function's result, from those of its arguments.
 
+import { findNamed } from '../lineage/columns.ts'
 import { integerOf, type Node, stringOf } from '../syntax/nodes.ts'
 import {
   innerStrings,
@@ -11,7 +12,6 @@ import {
   type ScopeColumn,
   unknownStrings,
 } from './lineage.ts'
-import { findColumn } from './scope.ts'
 
 /** Their result has some of the items of their first argument. */
 const sublistFunction =
@@ -43,8 +43,8 @@ export function resultLineage(
     const [members, added] = [first.members, namedArguments(call).slice(1)]
     return {
       members: [
-        ...members.map(each => findColumn(added, each.name) ?? each),
-        ...added.filter(each => !findColumn(members, each.name)),
+        ...members.map(each => findNamed(added, each.name) ?? each),
+        ...added.filter(each => !findNamed(members, each.name)),
       ],
     }
   }
@@ -100,7 +100,7 @@ export function partLineage(outer: Lineage, key: Node): Lineage | undefined {
   return (
     items ??
     values ??
-    (name === undefined ? members[(integerOf(key) ?? 0) - 1] : findColumn(members, name))
+    (name === undefined ? members[(integerOf(key) ?? 0) - 1] : findNamed(members, name))
   )
 }
 

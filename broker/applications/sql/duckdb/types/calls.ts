@@ -2,6 +2,8 @@
 
 import { sqlError } from '../../session/errors.ts'
 import { unnestsAsJson } from '../file-objects.ts'
+import { callScope } from '../lineage/aliases.ts'
+import { lambdaScope, resolveColumn } from '../lineage/scope.ts'
 import {
   argumentsOf,
   cast,
@@ -22,8 +24,7 @@ import {
   transformFunction,
 } from './call-lineage.ts'
 import { compareItems } from './comparisons.ts'
-import { type Field, type Lineage, lineageOf, setLineage } from './lineage.ts'
-import { innerScope, resolve, type Scope } from './scope.ts'
+import { type Field, type FieldScope, type Lineage, lineageOf, setLineage } from './lineage.ts'
 import { replaceBySortKey, sortDistinctValues, sortInCall, sortInClauses } from './sort-keys.ts'
 import { convertToTime, hasTimes } from './times/time-fields.ts'
 import { isInside, nameOf, typeOfField, type Use } from './typed-fields.ts'
@@ -56,10 +57,11 @@ const numericFunction = /^([-+*/%]|sum|avg|mean|round|abs|floor|ceil|stddev\w*)$
 const selectingFunction = /^(any_value|arbitrary|first|last|(first|last|nth)_value)$/
 
 /** Rewrites the arguments of a function, a window function or a slice. @returns the field that its result is */
-export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | undefined {
+export function visitCall(visitor: Visitor, node: Node, outer: FieldScope): Field | undefined {
+  const scope = callScope(outer, node)
   // As in `tags.len()`.
   const receiver = pathOf(node).slice(0, -1)
-  const { field, strings, items } = resolve(scope, receiver)?.column ?? {}
+  const { field, strings, items } = resolveColumn(scope, receiver)?.column ?? {}
   if ((field ?? strings ?? items) !== undefined) {
     replace(node, call => ({
       ...functionCall(call['function_name'] as string),
@@ -133,7 +135,7 @@ function convertArguments(visitor: Visitor, { node, name, operands }: Call): voi
 }
 
 /** @returns the lineage of the result, if it has rewritten the call itself */
-function visitArguments(visitor: Visitor, call: Call, scope: Scope): Lineage | undefined {
+function visitArguments(visitor: Visitor, call: Call, scope: FieldScope): Lineage | undefined {
   const { node, name, operands } = call
   const [first = {}, second] = operands
   if (selectingFunction.test(name) || argFunction.test(name)) {
@@ -169,7 +171,7 @@ interface Call {
 }
 
 /** A list of objects becomes a list of JSON values where that is enough, so that its items stay as they are. */
-function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | undefined {
+function visitOperands(visitor: Visitor, call: Call, scope: FieldScope): Lineage | undefined {
   const { converter } = visitor
   const { node, name, operands } = call
   const isLambda = (operand: Node, i: number): boolean =>
@@ -263,14 +265,13 @@ function useOf(visitor: Visitor, { name, operands }: Call, i: number, field: Fie
 function visitLambda(
   visitor: Visitor,
   node: Node,
-  scope: Scope,
+  scope: FieldScope,
   items: Lineage | undefined,
   isReduce: boolean,
 ): void {
-  const lhs = node['lhs'] as Node
-  const columns = (lhs.class === 'COLUMN_REF' ? [lhs] : argumentsOf(lhs)).map((parameter, i) => ({
+  const inner = lambdaScope(scope, node, (name, i) => ({
     ...(i === 0 || (i === 1 && isReduce) ? items : {}),
-    name: String((parameter['column_names'] as string[] | undefined)?.[0]),
+    name,
   }))
-  visitor.visit(node['expr'] as Node, innerScope(scope, { tables: [], columns }), 'copy')
+  visitor.visit(node['expr'] as Node, inner, 'copy')
 }

@@ -12,8 +12,14 @@ import {
   selectFrom,
 } from '../syntax/nodes.ts'
 import { canonicalCall } from './canonical-json.ts'
-import { lineageOf, mergeLineages, type ScopeColumn, setLineage, withLineage } from './lineage.ts'
-import { findColumn, type Scope } from './scope.ts'
+import {
+  type FieldScope,
+  lineageOf,
+  mergeLineages,
+  type ScopeColumn,
+  setLineage,
+  withLineage,
+} from './lineage.ts'
 import { jsonKeyCall, needsSortKey, sortKey } from './sort-keys.ts'
 import { compareTimes, isEquality, replaceByTimeKeys } from './times/compare-times.ts'
 import { isInside, isMixedJson } from './typed-fields.ts'
@@ -24,15 +30,10 @@ export function visitComparison(
   visitor: Visitor,
   node: Node,
   operands: readonly Node[],
-  scope: Scope,
+  scope: FieldScope,
 ): void {
   const { converter } = visitor
-  const fields = operands.map(operand => {
-    const names = (operand['column_names'] ?? []) as string[]
-    const alias =
-      scope.prefersAliases && names.length === 1 && findColumn(scope.aliases ?? [], names.join())
-    return alias ? setLineage(operand, alias) : visitor.fieldOf(operand, scope)
-  })
+  const fields = operands.map(operand => visitor.fieldOf(operand, scope))
   const isEqual = isEquality(node.type)
   const nonText = operands.filter((operand, i) => visitor.isNonText(operand, fields[i], scope))
   const hasNonText = nonText.length > 0
@@ -70,7 +71,7 @@ export function visitQuantified(
   visitor: Visitor,
   node: Node,
   columns: readonly ScopeColumn[],
-  scope: Scope,
+  scope: FieldScope,
 ): void {
   const { converter } = visitor
   const [child, isEqual] = [node['child'] as Node, isEquality(node['comparison_type'])]

@@ -1,6 +1,8 @@
 // Finds the fields in an expression, and what it does with each.
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
+import { columnAt, isUnknown } from '../lineage/columns.ts'
+import { resolveColumn, resolveName } from '../lineage/scope.ts'
 import {
   argumentsOf,
   columnRef,
@@ -21,6 +23,7 @@ import { isNestedLiteral, visitComparison, visitQuantified } from './comparisons
 import {
   eitherOf,
   type Field,
+  type FieldScope,
   flattenLineage,
   type Lineage,
   lineageOf,
@@ -29,18 +32,17 @@ import {
   setLineage,
   unknownStrings,
 } from './lineage.ts'
-import { columnAt } from './order-by.ts'
-import { findTable, referenceTo, resolve, type Scope, unknownColumns } from './scope.ts'
 import { isScalar } from './shape.ts'
 import { readAllColumns, visitStar } from './stars.ts'
 import { convertToIso } from './times/time-fields.ts'
 import { type FieldConverter, typeOfField, type Use } from './typed-fields.ts'
+import { referenceTo } from './using-join.ts'
 
 export interface ExpressionContext {
   readonly converter: FieldConverter
   readonly values: readonly SqlParameter[]
   /** @returns its columns */
-  subquery(query: Node, scope: Scope): readonly ScopeColumn[]
+  subquery(query: Node, scope: FieldScope): readonly ScopeColumn[]
 }
 
 const nonTextFunction =
@@ -61,14 +63,14 @@ export class ExpressionVisitor {
   }
 
   /** Rewrites an expression. @returns the field that it still is afterwards */
-  visit(node: Node, scope: Scope, use: Use): Field | undefined {
+  visit(node: Node, scope: FieldScope, use: Use): Field | undefined {
     const field = this.fieldOf(node, scope)
     if (use === 'group') this.converter.group(lineageOf(node))
     return field && this.converter.convert(node, field, use)
   }
 
   /** For the new value of a column. */
-  visitAssigned(node: Node, scope: Scope): void {
+  visitAssigned(node: Node, scope: FieldScope): void {
     this.isAssigning = true
     this.markAssigned([node])
     this.visit(node, scope, 'copy')
@@ -84,25 +86,25 @@ export class ExpressionVisitor {
   }
 
   /** Visits the expressions in any part of a tree. */
-  visitAll(part: unknown, scope: Scope, use: Use): void {
+  visitAll(part: unknown, scope: FieldScope, use: Use): void {
     if (typeof part !== 'object' || part === null) return
     if ('class' in part) this.visit(part as Node, scope, use)
     else for (const child of Object.values(part)) this.visitAll(child, scope, use)
   }
 
   /** Rewrites the parts of an expression. If it is a field itself, the caller converts it. */
-  fieldOf(node: Node, scope: Scope): Field | undefined {
+  fieldOf(node: Node, scope: FieldScope): Field | undefined {
     const field = this.visitParts(node, scope)
     return field && setLineage(node, { field })
   }
 
-  private visitParts(node: Node, scope: Scope): Field | undefined {
+  private visitParts(node: Node, scope: FieldScope): Field | undefined {
     const children = (node['children'] ?? []) as Node[]
     switch ((node.class === 'OPERATOR' ? node.type : node.class) ?? '') {
       case 'CONSTANT':
         return isNull(node) ? setLineage(node, { isNull: true }) : undefined
       case 'POSITIONAL_REFERENCE':
-        return setLineage(node, columnAt(scope.columns, constant(node['index'] as number)))
+        return setLineage(node, columnAt(scope.columns, node['index'] as number))
       case 'ARRAY_CONSTRUCTOR':
         this.visitAll(children, scope, 'compute')
         return setLineage(node, { items: mergeLineages(children.map(lineageOf)) })
@@ -163,7 +165,7 @@ export class ExpressionVisitor {
     }
   }
 
-  private arrow(node: Node, scope: Scope): Field | undefined {
+  private arrow(node: Node, scope: FieldScope): Field | undefined {
     const [json, path] = [node['lhs'], node['expr']] as [Node, Node]
     // DuckDB parses `a->b->>c` as `a->(b->>c)`, and binds it as `(a->b)->>c`.
     if (path['function_name'] === '->>') {
@@ -176,7 +178,7 @@ export class ExpressionVisitor {
     return setLineage(node, jsonPathLineage(lineageOf(json), path, false))
   }
 
-  private cast(node: Node, scope: Scope): Field | undefined {
+  private cast(node: Node, scope: FieldScope): Field | undefined {
     const [child, type] = [node['child'] as Node, String((node['type_expr'] as Node)['type_name'])]
     const [isText, isJson] = [textType.test(type), /^json$/i.test(type)]
     const hasDigits = /^(decimal|numeric)$/i.test(type) || isText
@@ -192,14 +194,14 @@ export class ExpressionVisitor {
     })
   }
 
-  private column(node: Node, scope: Scope): Field | undefined {
+  private column(node: Node, scope: FieldScope): Field | undefined {
     const names = node['column_names'] as string[]
-    const { column, length = 0 } = resolve(scope, names, watchFor) ?? {}
-    if (column === undefined) {
-      const members = findRow(scope, names.at(-1) ?? '')
-      readAllColumns(members ?? [])
-      return setLineage(node, members?.includes(unknownColumns) ? {} : { members })
+    const { match, row, unknown } = resolveName(scope, names, watchFor)
+    if (match === undefined || unknown.length > 0) {
+      readAllColumns(row ?? [])
+      return setLineage(node, row?.some(isUnknown) ? {} : { members: row })
     }
+    const { column, length } = match
     if (column.origin !== undefined) {
       this.converter.named.push({ ...column.origin, written: names[length - 1] })
     }
@@ -228,7 +230,7 @@ export class ExpressionVisitor {
     return part
   }
 
-  private extract(node: Node, scope: Scope): Field | undefined {
+  private extract(node: Node, scope: FieldScope): Field | undefined {
     const [parent, key] = node['children'] as [Node, Node]
     const field = this.fieldOf(parent, scope)
     this.visit(key, scope, 'compute')
@@ -260,7 +262,7 @@ export class ExpressionVisitor {
   }
 
   /** For the branches of `CASE` and the like. They stay JSON if they all are, or if they are assigned. */
-  either(node: Node, branches: readonly Node[], scope: Scope): Field | undefined {
+  either(node: Node, branches: readonly Node[], scope: FieldScope): Field | undefined {
     const isAssigned = this.isAssigned(node)
     if (isAssigned) this.markAssigned(branches)
     const given = branches.filter(branch => !isNull(branch))
@@ -291,9 +293,9 @@ export class ExpressionVisitor {
   }
 
   /** Whether a name in it is that of a field. */
-  mayBeField(node: Node, scope: Scope): boolean {
+  mayBeField(node: Node, scope: FieldScope): boolean {
     return [...nodesOf(node)].some(
-      ({ column_names: names }) => names && resolve(scope, names as string[])?.column.field,
+      ({ column_names: names }) => names && resolveColumn(scope, names as string[])?.column.field,
     )
   }
 
@@ -307,7 +309,7 @@ export class ExpressionVisitor {
   }
 
   /** Whether it is evidently a number, a boolean or a time. */
-  isNonText(node: Node, field: Field | undefined, scope: Scope): boolean {
+  isNonText(node: Node, field: Field | undefined, scope: FieldScope): boolean {
     if (field !== undefined)
       return field.declared !== 'column' && /^(?!VARCHAR)[A-Z]/.test(typeOfField(field))
     if (node.class === 'CONSTANT') return stringOf(node) === undefined && !isNull(node)
@@ -319,14 +321,14 @@ export class ExpressionVisitor {
       )
     if (node.class !== 'COLUMN_REF') return nonTextFunction.test(String(node['function_name']))
     const names = node['column_names'] as string[]
-    const type = resolve(scope, names)?.column.type
+    const type = resolveColumn(scope, names)?.column.type
     return type === undefined
       ? /^current_(date|timestamp)$/i.test(names.join())
       : type !== 'VARCHAR' && type !== 'JSON'
   }
 
   /** A string may have JSON in it, unless the path asks for the string itself. */
-  visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void {
+  visitJsonOperand(node: Node, scope: FieldScope, path: Node | undefined): void {
     const field = this.fieldOf(node, scope)
     if (field?.declared === 'column' || path === undefined || this.textOf(path) === '$') return
     if (field !== undefined && typeOfField(field) === 'VARCHAR') {
@@ -343,9 +345,4 @@ export class ExpressionVisitor {
 function watchFor(name: string, columns: readonly ScopeColumn[]): void {
   if (!/^current_/i.test(name))
     for (const { origin } of columns) origin?.inference.watched.add(name.toLowerCase())
-}
-
-/** The columns of the table that a name stands for as a whole row. */
-function findRow(scope: Scope | undefined, name: string): readonly ScopeColumn[] | undefined {
-  return scope && (findTable(scope, name) ?? findRow(scope.parent, name))
 }

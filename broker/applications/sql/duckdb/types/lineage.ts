@@ -1,6 +1,8 @@
 // Where the value of an expression comes from. With it, a field keeps its inferred type inside lists, structs, maps and
 // whole rows, and a string is known to be a time.
 
+import { isUnknown, unknownName } from '../lineage/columns.ts'
+import type { Scope } from '../lineage/scope.ts'
 import type { Node } from '../syntax/nodes.ts'
 import type { Inference } from './inference.ts'
 import type { Shape } from './shape.ts'
@@ -34,6 +36,8 @@ export interface ScopeColumn extends Lineage {
   /** For a column of USING that has become ON: the column that its name means, and those that `*` omits. */
   readonly joinKey?: { readonly reference: Node; readonly hidden: readonly Node[] } | undefined
 }
+
+export type FieldScope = Scope<ScopeColumn>
 
 /** A value of type VARCHAR that comes from stored strings. */
 export interface Strings {
@@ -75,6 +79,14 @@ export interface Lineage {
 
 export const unknownStrings: Strings = { origins: () => [], isUnchecked: true }
 export const plainJson: Lineage = { isJson: true, content: unknownStrings }
+
+export const unknownColumns: ScopeColumn = { name: unknownName }
+
+/** For unknown columns, among which these may be. */
+export const someOf = (columns: readonly ScopeColumn[]): ScopeColumn[] => [
+  unknownColumns,
+  ...columns.flatMap(column => (isUnknown(column) ? [] : { ...column, isCandidate: true })),
+]
 
 /** They are kept outside the tree, which is serialized for DuckDB. */
 const lineages = new WeakMap<Node, Lineage>()

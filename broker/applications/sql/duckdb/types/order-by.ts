@@ -1,5 +1,6 @@
 // Gives each key of a query's ORDER BY its inferred type, or replaces it by a sort key.
 
+import { isUnknown, resultColumn } from '../lineage/columns.ts'
 import {
   columnRef,
   constant,
@@ -10,8 +11,7 @@ import {
   selectFrom,
   star,
 } from '../syntax/nodes.ts'
-import { type ScopeColumn, withLineage } from './lineage.ts'
-import { findColumn, type Scope, unknownColumns } from './scope.ts'
+import { type FieldScope, type ScopeColumn, withLineage } from './lineage.ts'
 import { replaceBySortKey } from './sort-keys.ts'
 import { typeOfField } from './typed-fields.ts'
 import type { Visitor } from './visitor.ts'
@@ -22,7 +22,7 @@ type Order = Node & { expression: Node }
 export function visitOrderBy(
   visitor: Visitor,
   query: Node,
-  scope: Scope,
+  scope: FieldScope,
   columns: readonly ScopeColumn[],
 ): void {
   const modifiers = (query['modifiers'] ?? []) as Node[]
@@ -34,10 +34,10 @@ export function visitOrderBy(
     first?.expression.class === 'STAR' &&
     first.expression['expr'] === undefined &&
     orders.length === 1
-  if (isAll && !columns.includes(unknownColumns)) {
+  if (isAll && !columns.some(isUnknown)) {
     orders = columns.map((_, i) => ({ ...first, expression: constant(i + 1) }))
   }
-  const outputs = orders.map(({ expression }) => columnAt(columns, expression))
+  const outputs = orders.map(({ expression }) => resultColumn(columns, expression))
   // These can be ordered only by the columns of their result, so an outer query computes the keys.
   const needsOuterQuery =
     query.type !== 'SELECT_NODE' ||
@@ -82,14 +82,4 @@ export function visitOrderBy(
     ...selectFrom([{ ...star(), exclude_list }], inner),
     modifiers: outer,
   }))
-}
-
-/** The column of the result that a position or a bare name stands for. */
-export function columnAt(columns: readonly ScopeColumn[], key: Node): ScopeColumn | undefined {
-  const [name, ...rest] = (key['column_names'] ?? []) as string[]
-  const position = integerOf(key)
-  if (position === undefined) {
-    return name && rest.length === 0 ? findColumn(columns, name) : undefined
-  }
-  return columns.slice(0, position).includes(unknownColumns) ? undefined : columns[position - 1]
 }

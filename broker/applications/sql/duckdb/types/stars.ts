@@ -1,5 +1,8 @@
-// The columns that `*`, `COLUMNS(…)` and `unnest` of a struct expand to.
+// The lineage of the columns that `*`, `COLUMNS(…)` and `unnest` of a struct expand to.
 
+import { findNamed, isUnknown, namesOf } from '../lineage/columns.ts'
+import { resolveColumn } from '../lineage/scope.ts'
+import { expandStar, qualifierOf, replacementsOf, starInputs } from '../lineage/stars.ts'
 import {
   argumentsOf,
   columnRef,
@@ -8,19 +11,10 @@ import {
   type Node,
   nodesOf,
   replace,
-  stringOf,
 } from '../syntax/nodes.ts'
 import { addNeed } from './checks.ts'
-import { lineageOf, type ScopeColumn } from './lineage.ts'
-import {
-  findColumn,
-  findTable,
-  referenceTo,
-  resolve,
-  type Scope,
-  someOf,
-  unknownColumns,
-} from './scope.ts'
+import { type FieldScope, lineageOf, type ScopeColumn, someOf, unknownColumns } from './lineage.ts'
+import { referenceTo } from './using-join.ts'
 import type { Visitor } from './visitor.ts'
 
 type Columns = readonly ScopeColumn[]
@@ -33,54 +27,43 @@ export function readAllColumns(columns: Columns): void {
 }
 
 /** @returns its columns */
-export function visitStar(visitor: Visitor, star: Node, scope: Scope): Columns {
-  const table = (star['relation_name'] ?? '') as string
-  const replaced = (star['replace_list'] ?? []) as { key: string; value: Node }[]
+export function visitStar(visitor: Visitor, star: Node, scope: FieldScope): Columns {
+  const [table, replacements] = [qualifierOf(star), replacementsOf(star)]
   const excluded = ((star['exclude_list'] ?? []) as string[]).map(name => ({ name }))
-  const qualified = (star['qualified_exclude_list'] ?? []) as { table: string; column: string }[]
-  const struct = table && !findTable(scope, table) ? resolve(scope, [table])?.column : undefined
-  if (struct?.field !== undefined && replaced.length + excluded.length === 0) {
+  const own = starInputs(star, scope)
+  const struct = own ? undefined : resolveColumn(scope, [table])?.column
+  if (struct?.field !== undefined && replacements.length + excluded.length === 0) {
     replace(star, () => functionCall('unnest', columnRef(table)))
     visitor.visit(star, scope, 'copy')
     return expandItem(star, { name: '' })
   }
-  const columns = table ? (findTable(scope, table) ?? struct?.members) : scope.columns
-  if (columns === undefined) return [unknownColumns]
-  readAllColumns(columns)
-  const replacements = replaced.map(({ key, value }) => {
-    visitor.visit(value, scope, 'copy')
-    return { ...lineageOf(value), name: key, expression: value }
+  const inputs = own ?? struct?.members
+  if (inputs === undefined) return [unknownColumns]
+  readAllColumns(inputs)
+  for (const { value } of replacements) visitor.visit(value, scope, 'copy')
+  const { columns } = expandStar(star, scope, inputs)
+  const selected = columns.map(({ column, name, replacement }): ScopeColumn => {
+    if (isUnknown(column) || name === '') return { ...column, expression: undefined }
+    const reference = table ? columnRef(table, column.name) : referenceTo(scope, column)
+    const lineage = replacement ? lineageOf(replacement) : column
+    return { ...lineage, name, expression: replacement ?? reference, joinKey: undefined }
   })
-  const renames = ((star['rename_list'] ?? []) as { key: { column: string }; value: string }[]).map(
-    ({ key, value }) => [key.column.toLowerCase(), value] as const,
-  )
-  const omitted = qualified.map(each => findColumn(findTable(scope, each.table) ?? [], each.column))
-  const selected = columns
-    .filter(column => !findColumn(excluded, column.name) && !omitted.includes(column))
-    .map((column): ScopeColumn => {
-      if (column === unknownColumns) return column
-      if (column.name === '') return { ...column, expression: undefined }
-      const expression = table ? columnRef(table, column.name) : referenceTo(scope, column)
-      const name = new Map(renames).get(column.name.toLowerCase()) ?? column.name
-      return { ...(findColumn(replacements, column.name) ?? { ...column, expression }), name }
-    })
-  const hidden = columns.flatMap(({ name, joinKey }) =>
-    findColumn(excluded, name) ? [] : (joinKey?.hidden ?? []),
+  const qualified = (star['qualified_exclude_list'] ?? []) as Node[]
+  const hidden = inputs.flatMap(({ name, joinKey }) =>
+    findNamed(excluded, name) ? [] : (joinKey?.hidden ?? []),
   )
   star['qualified_exclude_list'] = [
     ...qualified,
     ...hidden
-      .map(each => each['column_names'] as string[])
+      .map(namesOf)
       .map(([name, column]) => ({ catalog: '', schema: '', table: name, column })),
   ]
+  // After USING has become ON, excluding one side's key does not bring back the other's.
   if (star['columns'] !== true) {
-    return omitted.every(each => each && columns.includes(each)) ? selected : someOf(selected)
+    return qualified.length > 0 && hidden.length > 0 ? someOf(selected) : selected
   }
-  const pattern = stringOf((star['expr'] ?? {}) as Node) ?? ''
-  const names = /^[\w|^$]*$/.test(pattern) ? new RegExp(pattern, 'i') : /^/
-  const candidates = selected.filter(({ name }) => names.test(name))
-  for (const { field } of candidates) visitor.converter.output(field)
-  return someOf(candidates)
+  for (const { field } of selected) visitor.converter.output(field)
+  return someOf(selected)
 }
 
 /** The columns of a visited item of a select list, which would otherwise be the one `column`. */

@@ -3,9 +3,11 @@
 
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
-import { comparison, conjunction, type Node, replace } from '../syntax/nodes.ts'
+import { isUnknown, namesOf } from '../lineage/columns.ts'
+import type { JoinKey } from '../lineage/joins.ts'
+import type { Sources } from '../lineage/scope.ts'
+import { columnRef, comparison, conjunction, type Node, replace } from '../syntax/nodes.ts'
 import { mergeLineages, type ScopeColumn } from './lineage.ts'
-import { commonNames, findColumn, joined, referenceTo, type Sources } from './scope.ts'
 import { hasTimes, needsTimeKey } from './times/time-fields.ts'
 import { isMixedJson } from './typed-fields.ts'
 
@@ -25,27 +27,40 @@ const needsCondition = ([left, right]: Pair): boolean =>
   isMixedJson(left.field) !== isMixedJson(right.field) ||
   hasTimeKey([left, right])
 
-/** The caller visits the new condition. @returns the columns of the join @throws SQL_ERROR */
-export function rewriteUsing(join: Node, left: Sources, right: Sources): Sources {
-  const sources = joined(join, left, right)
-  const names = commonNames(join, left, right)
-  const pairs = names.flatMap((name): Pair[] => {
-    const [a, b] = [findColumn(left.columns, name), findColumn(right.columns, name)]
-    return a && b ? [[a, b]] : []
-  })
-  if (!pairs.some(needsCondition)) return sources
+/** A reference to one of their columns, with the name of its table if it has one. */
+export function referenceTo({ tables }: Sources<ScopeColumn>, column: ScopeColumn): Node {
+  const table = tables.find(({ columns }) => columns.includes(column))?.name.toLowerCase()
+  return (
+    structuredClone(column.joinKey?.reference) ?? columnRef(...(table ? [table] : []), column.name)
+  )
+}
+
+/**
+ * The caller visits the new condition.
+ * @returns the column of each key, or undefined if the join stays as it is
+ * @throws SQL_ERROR
+ */
+export function rewriteUsing(
+  join: Node,
+  keys: readonly JoinKey<ScopeColumn>[],
+  left: Sources<ScopeColumn>,
+  right: Sources<ScopeColumn>,
+): ScopeColumn[] | undefined {
+  const pairs = keys.flatMap(({ left: a, right: b }): Pair[] => (a && b ? [[a, b]] : []))
+  if (!pairs.some(needsCondition)) return undefined
   const references = pairs.map(([a, b]) => [referenceTo(left, a), referenceTo(right, b)] as const)
-  const isQualified = references
-    .flat()
-    .every(each => (each['column_names'] as string[] | undefined)?.length === 2)
+  const isQualified = references.flat().every(each => namesOf(each).length === 2)
+  const hasUnknownKeys =
+    pairs.length < keys.length ||
+    (join['ref_type'] === 'NATURAL' &&
+      [left, right].every(({ columns }) => columns.some(isUnknown)))
   if (
     !/^(INNER|LEFT|SEMI|ANTI)$/.test(String(join['join_type'])) ||
-    join.alias ||
     !isQualified ||
-    pairs.length < names.length
+    hasUnknownKeys
   ) {
     const name = pairs.find(hasTimeKey)?.[0].name
-    if (name === undefined) return sources
+    if (name === undefined) return undefined
     throw sqlError(
       'dataException',
       `this USING would compare the times in ${quoteName(name)} as text`,
@@ -66,13 +81,8 @@ export function rewriteUsing(join: Node, left: Sources, right: Sources): Sources
     using_columns: [],
     condition: conjunction('AND', conditions),
   }))
-  if (sources === left) return left
-  const columns = sources.columns.map(column => {
-    const i = pairs.findIndex(([{ name }]) => name === column.name)
-    const [own, [reference, hidden] = []] = [pairs[i]?.[0], references[i]]
-    return own && reference && hidden
-      ? { ...own, joinKey: { reference, hidden: [...(own.joinKey?.hidden ?? []), hidden] } }
-      : column
+  return references.map(([reference, hidden], i) => {
+    const [own] = pairs[i] as Pair
+    return { ...own, joinKey: { reference, hidden: [...(own.joinKey?.hidden ?? []), hidden] } }
   })
-  return { ...sources, columns }
 }
