@@ -62,7 +62,7 @@ const fixedParts: TestList = {
       'integration/broker/cli': 'sql/file-columns',
       'integration/browser': 'chat',
       'integration/import': 'records services',
-      'integration/sql': 'read/times read/types write-model',
+      'integration/sql': 'read/name-resolution read/times read/types write-model',
       'unit/broker/cluster': 'repair/generated',
       'unit/loglets': 'crash-points',
     }),

@@ -59,6 +59,14 @@ export class SelectList<C extends Named> {
     return { ...scope, preferredAliases }
   }
 
+  /** `QUALIFY` usually tests an alias, so one is assumed not to be among the unknown columns. */
+  qualifyScope(): Scope<C> {
+    const { scope } = this
+    if (!scope.columns.some(isUnknown)) return scope
+    const preferredAliases = this.aliases.filter(({ name }) => !findNamed(scope.columns, name))
+    return { ...scope, preferredAliases }
+  }
+
   /** In lower case. Undefined unless the node is a reference to a whole column. */
   private referencedName(node: Node): string | undefined {
     const { match } = resolveName(this.scope, namesOf(node))

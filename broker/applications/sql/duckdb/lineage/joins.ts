@@ -16,9 +16,7 @@ export function joinKeysOf<C extends Named>(
   left: Sources<C>,
   right: Sources<C>,
 ): JoinKey<C>[] {
-  const isCommon = (column: C): boolean =>
-    findNamed(right.columns, column.name) !== undefined &&
-    findNamed(left.columns, column.name) === column
+  const isCommon = ({ name }: C): boolean => findNamed(right.columns, name) !== undefined
   const names =
     join['ref_type'] === 'NATURAL'
       ? left.columns.filter(isCommon).map(({ name }) => name)

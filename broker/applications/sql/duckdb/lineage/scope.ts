@@ -23,7 +23,7 @@ export interface Scope<C> extends Sources<C> {
   readonly parameters?: readonly C[]
   /** Those of the select list so far. */
   readonly aliases?: readonly C[]
-  /** In `HAVING`, the aliases that take precedence over columns. */
+  /** The aliases that take precedence over columns, as in `HAVING`. */
   readonly preferredAliases?: readonly C[]
 }
 

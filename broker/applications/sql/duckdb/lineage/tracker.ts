@@ -116,7 +116,7 @@ export class LineageTracker<C extends Named> {
     this.condition(query['where_clause'], scope)
     analysis.groupBy(query, keys, columns, scope)
     this.condition(query['having'], havingScope)
-    this.condition(query['qualify'], scope)
+    this.condition(query['qualify'], list.qualifyScope())
     analysis.modifiers(query, columns, scope)
     return columns
   }
