@@ -119,6 +119,11 @@ describe('fields', () => {
       '1',
     ],
     [
+      'passes a key of USING to a lateral table',
+      'select a.id from e a join e b using (ts), (values (ts)) c(u) where u LATE',
+      '2',
+    ],
+    [
       'takes a string in UNPIVOT for a column',
       "select id from e unpivot (u for k in ('ts')) order by u",
       '1 2',
@@ -177,7 +182,7 @@ describe('columns of files', () => {
     ],
     [
       'takes a key of USING from the left side, even among unknown columns',
-      "create table T (v text); insert into T select v from (select columns(lambda c: true) from (select 2 as v)) " +
+      'create table T (v text); insert into T select v from (select columns(lambda c: true) from (select 2 as v)) ' +
         'join FILE using (v); from T',
       '2',
     ],

@@ -42,6 +42,8 @@ export interface Analysis<C extends Named> {
   describe(table: Node, visitQuery: () => readonly C[]): void
   /** For `PIVOT` and `UNPIVOT`. The scope is that of its source (pivots.ts). */
   pivot(pivot: Node, scope: Scope<C>): readonly C[]
+  /** For a column of any of these, once it belongs to a table of a `FROM` clause. */
+  tableColumn?(column: C): C
   /** Called before the sides are visited. */
   enterJoin?(join: Node): void
   /**

@@ -57,7 +57,9 @@ export class LineageTracker<C extends Named> {
   from(table: Node | undefined, scope: Scope<C>): Sources<C> {
     if (table === undefined || table.type === 'EMPTY') return noSources
     if (table.type !== 'JOIN') {
-      const columns = this.files.get(table) ?? this.table(table, scope)
+      const columns = (this.files.get(table) ?? this.table(table, scope)).map(
+        column => this.analysis.tableColumn?.(column) ?? column,
+      )
       const name = table.alias || pathOf(table).at(-1) || ''
       return tableOf(name, this.rename(columns, table['column_name_alias']))
     }

@@ -110,7 +110,12 @@ export class FieldAnalysis implements Analysis<ScopeColumn>, ExpressionContext {
         ...mergeLineages(pivotInputs(pivot, scope, star => visitStar(expressions, star, scope))),
         name,
       }))
-    return someOf([...values, ...scope.columns].map(column => ({ ...column, joinKey: undefined })))
+    return someOf([...values, ...scope.columns])
+  }
+
+  /** The key of a join is an ordinary column outside that join. */
+  tableColumn(column: ScopeColumn): ScopeColumn {
+    return column.joinKey ? { ...column, joinKey: undefined } : column
   }
 
   /** An ON condition in place of USING needs the names of both sides. */
