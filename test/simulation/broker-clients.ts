@@ -224,7 +224,9 @@ export class BrokerClients {
     const { failover, reached, volatile } = this.options
     const found = new Map<string, string>()
     const last = new Map<string, number>()
-    for (const topicId of topics)
+    // A power failure can lose the creation of a topic too, but the broker must then know of a loss.
+    const mayBeLost = volatile && broker.findLostEnd() > 0
+    for (const topicId of topics.filter(id => !mayBeLost || broker.topicById(id) !== undefined))
       for (let partition = 0; partition < partitions; partition++) {
         let at = 0
         for (;;) {

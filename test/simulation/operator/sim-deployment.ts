@@ -39,6 +39,7 @@ const logLines: LogLines = {
   'a repeating job was late': [],
   'this broker cannot write': ['LOG_UNAVAILABLE'],
   'the disk is full': [],
+  'the cleanup of removed replicas failed': ['ENOSPC'],
   'the metastore members could not be changed': [],
   'a segment could not be relocated': [],
   'a reconfiguration is stuck': [],

@@ -205,7 +205,12 @@ export class ServiceCluster {
     const store = this.stores.get(machine) ?? new MemoryStore()
     this.stores.set(machine, store)
     if (options.hasLaggingBroker && machine === this.machines.nodes[0]) delayReads(started)
-    const logger = strict.logger({ ...brokerLogLines(false), ...options.logLines })
+    const logger = strict.logger({
+      ...brokerLogLines(false),
+      // The key index is not synced, so a power failure can keep the footer of a file and lose its pages.
+      ...(machine.boot > 0 && { 'rebuilding an unreadable part of the key index': [] }),
+      ...options.logLines,
+    })
     const broker = await openBroker(strict, started, {
       random: this.rng,
       store: new SimStore(store, process),
