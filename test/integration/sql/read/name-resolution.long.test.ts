@@ -12,8 +12,8 @@ import { SqlSession } from '../../../../broker/applications/sql/session/session.
 import { FileEngine } from '../../../../broker/cli/sql/files/file-engine.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
-import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { openSql, resultsOf, type TestSql } from '../../../support/sql/harness.ts'
+import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const engine = new EngineProcess({ isConfined: false, threads: 1 })
 let broker: RunningBroker
@@ -141,6 +141,13 @@ describe('fields', () => {
     ],
   ])('%s', async (_, text, expected) => {
     expect(await run(text)).toBe(expected)
+  })
+
+  it('does not drop both sides of a rewritten USING key if one is excluded', async () => {
+    const join = 'from (select ts from e) a join (select ts, id from e) b using (ts) order by id'
+    await expect(run(`select * exclude (a.ts) ${join}`)).rejects.toThrow('cannot exclude only one')
+    expect(await run(`select * exclude (a.ts, b.ts) ${join}`)).toBe('1 2')
+    expect(await run(`select * exclude (b.ts) ${join}`)).toMatch(/^2026\S+ 2026\S+$/)
   })
 
   it("knows all of DuckDB's aggregate functions", async () => {

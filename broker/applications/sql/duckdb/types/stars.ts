@@ -1,5 +1,7 @@
 // The lineage of the columns that `*`, `COLUMNS(…)` and `unnest` of a struct expand to.
 
+import { sqlError } from '../../session/errors.ts'
+import { quoteName } from '../../session/lexer.ts'
 import { findNamed, isUnknown, namesOf } from '../lineage/columns.ts'
 import { resolveColumn } from '../lineage/scope.ts'
 import { expandStar, qualifierOf, replacementsOf, starInputs } from '../lineage/stars.ts'
@@ -49,6 +51,7 @@ export function visitStar(visitor: Visitor, star: Node, scope: FieldScope): Colu
     return { ...lineage, name, expression: replacement ?? reference, joinKey: undefined }
   })
   const qualified = (star['qualified_exclude_list'] ?? []) as Node[]
+  for (const column of inputs) checkKeyExclusion(column, qualified)
   const hidden = inputs.flatMap(({ name, joinKey }) =>
     findNamed(excluded, name) ? [] : (joinKey?.hidden ?? []),
   )
@@ -58,12 +61,27 @@ export function visitStar(visitor: Visitor, star: Node, scope: FieldScope): Colu
       .map(namesOf)
       .map(([name, column]) => ({ catalog: '', schema: '', table: name, column })),
   ]
-  // After USING has become ON, excluding one side's key does not bring back the other's.
   if (star['columns'] !== true) {
     return qualified.length > 0 && hidden.length > 0 ? someOf(selected) : selected
   }
   for (const { field } of selected) visitor.converter.output(field)
   return someOf(selected)
+}
+
+/** After USING has become ON, excluding the left side's key would not bring back the right side's. @throws SQL_ERROR */
+function checkKeyExclusion({ name, joinKey }: ScopeColumn, qualified: readonly Node[]): void {
+  const isExcluded = (reference: Node): boolean =>
+    qualified.some(
+      ({ table, column }) =>
+        [table, column].join('.').toLowerCase() === namesOf(reference).join('.').toLowerCase(),
+    )
+  if (joinKey === undefined || !isExcluded(joinKey.reference) || joinKey.hidden.every(isExcluded))
+    return
+  throw sqlError(
+    'dataException',
+    `cannot exclude only one side of the USING key ${quoteName(name)}, because its values are converted`,
+    'join with ON and =',
+  )
 }
 
 /** The columns of a visited item of a select list, which would otherwise be the one `column`. */
