@@ -134,13 +134,14 @@ async function sendAll(
   const send = (read: LineRecord, bytes: number): void => {
     const { partition } = read
     const record = decorate(partition === undefined ? read : withoutPartition(read))
-    stats.records++
-    stats.bytes += bytes
     const ticket = producer.enqueue(
       topic,
       record,
       partition === undefined ? options : { partition },
     )
+    // A record for which `enqueue` throws must not count as written.
+    stats.records++
+    stats.bytes += bytes
     if (bytes < longLineBytes) return
     ticket.acked.catch((error: LogloomError) => {
       if (!seen.has(error)) onRejection(error, 1)

@@ -1,10 +1,10 @@
 // Input options of `logloom produce`: JSON, whole files, delimiters, headers and tombstones.
 
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { connect } from '../../../../../client/index.ts'
-import { linesOf, startBroker } from '../../../../support/broker/cli/cli-process.ts'
+import { linesOf, start, startBroker } from '../../../../support/broker/cli/cli-process.ts'
 import { temporaryDirectory } from '../../../../support/test-directory.ts'
 
 interface JsonRecord {
@@ -86,6 +86,31 @@ describe('logloom produce', () => {
       const { code, stderr } = await broker.run(['produce', 'json', '--input', 'json'], { input })
       expect([code, stderr]).toEqual([1, expect.stringContaining(said)])
     }
+  })
+
+  it('counts only stored records as written after its key is revoked', async () => {
+    const broker = await startBroker({
+      args: ['--authentication', 'required', '--super-users', 'User:ann'],
+    })
+    const env = { LOGLOOM_TOKEN: readFileSync(join(broker.data, 'admin.token'), 'utf8').trim() }
+    const created = await broker.run(['token', 'create', '--principal', 'User:ann'], { env })
+    const key = created.stdout.trim()
+    await broker.run(['topic', 'create', 'notes'], { env })
+    const producer = start(['produce', 'notes', '--url', broker.url], {
+      env: { LOGLOOM_TOKEN: key },
+    })
+    producer.child.stdin.write('a\n')
+    await broker.run(['consume', 'notes', '-n', '1'], { env })
+    await broker.run(['token', 'revoke', key.split('_')[1] ?? ''], { env })
+    await broker.until((_, stderr) => stderr.includes('authentication failed'))
+    expect((await broker.run(['consume', 'notes', '-e'], { env })).stdout).toBe('a\n')
+    producer.child.stdin.end('b\n')
+    const { code, stderr } = await producer.exited
+    // The second message is for a record that was enqueued before the producer learned of the rejection.
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringMatching(/1 record was already|produced 1 of 2/),
+    ])
   })
 
   it('splits at other delimiters, and adds keys, headers and tombstones', async () => {
