@@ -219,7 +219,7 @@ export class Connection
     const { closed, authenticated } = this
     if (closed || authenticated === undefined) return
     if (this.context.authenticator.isCurrent(authenticated.session.principal)) return
-    this.close(closeCode.expired, 'the connection credential has expired: send a new one')
+    this.close(closeCode.expired, 'the credential has expired or was revoked: send a new one')
   }
 
   /** Announces a graceful shutdown. In-flight requests complete; later ones are rejected. */

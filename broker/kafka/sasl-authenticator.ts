@@ -53,7 +53,10 @@ export class SaslAuthenticator {
       return { response: encode(saslHandshake, { errorCode, mechanisms: mechanismNames }) }
     }
     if (header.key !== saslAuthenticate.key)
-      throw new LogloomError('BAD_FRAME', `API ${header.key} before authentication`)
+      throw new LogloomError(
+        'BAD_FRAME',
+        `a request with API key ${header.key} before authentication: configure SASL in the client`,
+      )
     const { authBytes: token } = readRequest(saslAuthenticate, header, bytes)
     try {
       const { principal, token: authBytes } = await this.next(token)

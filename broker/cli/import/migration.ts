@@ -299,7 +299,8 @@ export class Migration {
       throw new ImportError(
         'SOURCE_ACTIVE',
         `${pluralize(topics.length, 'topic is', 'topics are')} writable, but Kafka has more: ${formatList(uncopied)}`,
-        'stop its producers, and copy those records by hand; or delete the topic here, and import it again',
+        'stop its producers, and copy those records by hand; or delete the topic here, which discards the writes ' +
+          'since the cutover, and import it again',
       )
   }
 }
