@@ -239,7 +239,7 @@ const cleaner = {
     unit: 'bytes/s',
   },
   logCleanerBackoffMs: ms(15_000, 'how often to check for partitions to compact'),
-  logCleanerDedupeBufferSize: bytes(128 * mib, 'compaction memory, 22 bytes per key', {
+  logCleanerDedupeBufferSize: bytes(128 * mib, 'compaction memory, 22 bytes per new record', {
     min: 4096,
     limit: 'several passes',
   }),

@@ -373,8 +373,8 @@ export const findingCodes = {
     level: 'note',
     runbook:
       'The clock has jumped, or the machine was off. Since the clock may be wrong, the broker waits a day before it ' +
-      'deletes data that has expired because of the jump. Expired rows, streams and job results are hidden ' +
-      'meanwhile. Jobs that the jump has made due run after 3 minutes. [Check the ' +
+      'deletes data that has expired because of the jump. Meanwhile, applications hide their expired data, such ' +
+      'as rows and streams. Scheduled work that the jump has made due runs after 3 minutes. [Check the ' +
       'clock](operations.md#after-a-clock-jump), and correct it if it is wrong. If it is right, the wait ends by ' +
       'itself, or you can run `logloom log confirm-time` to delete the expired data now.',
   },

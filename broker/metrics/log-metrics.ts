@@ -216,7 +216,7 @@ function reconfigurations(families: Families, log: LogStats): void {
   )
   families.histogram(
     'logloom_reconfiguration_duration_seconds',
-    'Duration of a reconfiguration',
+    'Duration of a switch or failover, including the preparation of the new loglet, during which writes continue',
     undefined,
     latencyBuckets,
     () => [['', log.reconfigurationSeconds]],

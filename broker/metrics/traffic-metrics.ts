@@ -38,8 +38,7 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
   )
   families.counter(
     'logloom_operations_total',
-    'Completed requests for tables, leases, jobs, streams, SQL and other applications; code is ok or the error ' +
-      'code',
+    'Completed requests for applications, such as tables, streams and SQL; code is ok or the error code',
     ['op', 'code'],
     function* () {
       for (const [op, codes] of gateway.operations)

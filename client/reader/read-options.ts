@@ -83,8 +83,8 @@ export interface ReadOptions extends DecodeOptions, ReadFilter {
    */
   readonly onInvalid?: OnInvalid | undefined
   /**
-   * Called for each gap. With this set, lost and trimmed records end the read only if `onLost` or `onTrimmed` is
-   * explicitly `'error'`.
+   * Called for each gap, possibly before the records that precede it are delivered. With this set, lost and trimmed
+   * records end the read only if `onLost` or `onTrimmed` is explicitly `'error'`.
    */
   readonly onGap?: ((gap: ReadGap) => void) | undefined
   /**
