@@ -32,30 +32,38 @@ const sendTo =
   (client, value) =>
     client.producer().send(topic, { key: 'bob', value })
 
-async function putRow(client: Client, value: Value, id: string): Promise<void> {
-  const table = client.table('presence', { as: 'bytes' })
-  const bytes = Buffer.from(value ?? '').subarray(0, tableLimits.rowValueBytesMax)
-  await table.put(Buffer.from(`lobby/${id}`), bytes)
-  await table.put(Buffer.from(`lobby/${id}\xff`, 'latin1'), bytes)
-}
+const putIn =
+  (name: string, prefix: string): Usage['write'] =>
+  async (client, value, id) => {
+    const table = client.table(name, { as: 'bytes' })
+    const bytes = Buffer.from(value ?? '').subarray(0, tableLimits.rowValueBytesMax)
+    await table.put(Buffer.from(`${prefix}${id}`), bytes)
+    await table.put(Buffer.from(`${prefix}${id}\xff`, 'latin1'), bytes)
+  }
 
 const usages: readonly Usage[] = [
   { pattern: /client\.read\('chat'/, write: sendTo('chat') },
+  { pattern: /new EventSource\(.*\/tables\//, write: putIn('stock', 'fruit/') },
   { pattern: /new EventSource/, write: sendTo('chat') },
   { pattern: /^\/\/ page\.js/, write: sendTo('app.chat') },
+  {
+    pattern: /useRecords\('notifications'/,
+    element: '<Notifications user="bob" />',
+    write: sendTo('notifications'),
+  },
   {
     pattern: /useRecords\(/,
     element: '<App user="ann" token={async () => "token"} />',
     write: sendTo('app.chat'),
   },
-  { pattern: /useRows[<(]/, element: '<Online room="lobby" />', write: putRow },
+  { pattern: /useRows[<(]/, element: '<Online room="lobby" />', write: putIn('presence', 'lobby/') },
 ]
 
-/** A stream has one writer, so the sample of `useStream` shows no values of other users. */
+/** A React sample shows other users' values only with `useRecords` or `useRows`, because a stream has one writer. */
 const samples = readPages()
   .flatMap(samplesOf)
   .filter(({ language, text }) => /html|[jt]sx/.test(language) || /\bdocument\./.test(text))
-  .filter(({ text }) => !text.includes('useStream('))
+  .filter(({ text }) => !text.includes('logloom/react') || /useRecords|useRows/.test(text))
 
 describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('a browser sample', () => {
   let browser: Browser
@@ -79,9 +87,10 @@ describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('a browser sample'
     })
     const errors: string[] = []
     page.on('pageerror', error => errors.push(error.message))
-    await client.admin().createTable('presence')
+    for (const table of ['presence', 'stock']) await client.admin().createTable(table)
     const script = await bundle(text, usage.element, new URL(broker.url).host)
-    const html = '<!doctype html><form><input name="text"></form><ul></ul><div id="root"></div>'
+    const html =
+      '<!doctype html><form><input name="text"></form><ul></ul><pre></pre><div id="root"></div>'
     // Playwright answers these requests, so they never reach the network.
     const site = 'http://localhost:8000'
     await page.route(`${site}/**`, route => route.fulfill({ body: 'token' }))
