@@ -56,7 +56,11 @@ const usages: readonly Usage[] = [
     element: '<App user="ann" token={async () => "token"} />',
     write: sendTo('app.chat'),
   },
-  { pattern: /useRows[<(]/, element: '<Online room="lobby" />', write: putIn('presence', 'lobby/') },
+  {
+    pattern: /useRows[<(]/,
+    element: '<Online room="lobby" />',
+    write: putIn('presence', 'lobby/'),
+  },
 ]
 
 /** A React sample shows other users' values only with `useRecords` or `useRows`, because a stream has one writer. */
