@@ -26,10 +26,9 @@ export const cases = {
 export type CaseName = keyof typeof cases
 
 export const sides = {
-  none: { label: 'none', acks: undefined, discards: false },
-  remote: { label: 'asynchronous', acks: 'primary', discards: true },
-  minio: { label: 'asynchronous, MinIO', acks: 'primary', discards: false },
-  both: { label: '`--acks both`', acks: 'both', discards: true },
+  none: { label: 'none', acks: undefined },
+  remote: { label: 'asynchronous', acks: 'primary' },
+  both: { label: '`--acks both`', acks: 'both' },
 } as const
 export type SideName = keyof typeof sides
 
@@ -93,8 +92,8 @@ export function section(result: Result, p: Params): Section {
     body: blocks(
       `One broker with default settings writes keyed records of 200 B to 1,000 partitions, or batches of 64 KiB, at
       full load from ${p.producers} SDK producers. The steady rate is ${count(20 * p.steadyRate)} keyed records a second.
-      ${p.delayMs} ms is added to each request to the bucket. A remote bucket is **emulated**: a proxy receives blocks of
-      256 KiB or more and discards them. In the MinIO rows they are stored, on the broker's cores and disk.`,
+      The distance to the bucket is **emulated**: a proxy adds ${p.delayMs} ms to each request. The bucket is MinIO on the
+      broker's cores and disk, so the ratios include MinIO's own work.`,
       goalsTable(result),
     ),
     comparisons: [

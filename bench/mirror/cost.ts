@@ -35,7 +35,7 @@ const lagPollMs = 100
 const short: Params = {
   delayMs: 50,
   rounds: 5,
-  sides: ['none', 'remote'],
+  sides: allSides,
   seconds: 2,
   warmSeconds: 2,
   producers: 4,
@@ -50,7 +50,6 @@ export const mirrorCost = scenario<Params, Result>({
   params: {
     tiny: {
       ...short,
-      sides: allSides,
       delayMs: 1,
       rounds: 1,
       seconds: 0.1,
@@ -59,7 +58,7 @@ export const mirrorCost = scenario<Params, Result>({
       inFlight: 1,
     },
     short,
-    full: { ...short, sides: allSides, seconds: 4, warmSeconds: 3 },
+    full: { ...short, seconds: 4, warmSeconds: 3 },
   },
   seconds: p =>
     caseNames.length * p.sides.length * (4 + p.warmSeconds + p.rounds * (p.seconds + 2)),
@@ -88,8 +87,8 @@ async function startSide(
   load: CaseName,
   p: Params,
 ): Promise<Side> {
-  const { acks, discards } = sides[name]
-  const proxy = await startProxy(context, minio.port, discards)
+  const { acks } = sides[name]
+  const proxy = await startProxy(context, minio.port)
   const server = await startBroker(context, { env: minio.env, gauges: false })
   const client = await connect(server.url)
   context.defer(() => client.close())

@@ -1,9 +1,6 @@
 // An HTTP proxy that delays each request to a local S3 server, and counts requests and body bytes. Bodies are streamed.
 // Prints its port. Each line on stdin sets the delay in ms, and is answered with the Traffic since the previous line.
-// Usage: node proxy-server.js TARGET-PORT [--discard]
-//
-// With `--discard`, it acknowledges the blocks of segments without storing them, so that the S3 server takes none of
-// the machine's CPU time for them.
+// Usage: node proxy-server.js TARGET-PORT
 
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -15,9 +12,6 @@ const target = {
   port: Number(process.argv[2]),
   agent: new Agent({ keepAlive: true, timeout: 10_000 }),
 }
-const discards = process.argv.includes('--discard')
-const segmentBlockPattern = /\/\d{6,}-[0-9a-f]+\/b\//
-const discardedBytesMin = 256 << 10
 let delayMs = 0
 let traffic = noTraffic()
 
@@ -37,12 +31,6 @@ createInterface({ input: process.stdin }).on('line', line => {
 
 function forward(incoming: IncomingMessage, response: ServerResponse): void {
   if (response.destroyed) return
-  const isLarge = Number(incoming.headers['content-length']) >= discardedBytesMin
-  if (discards && isLarge && segmentBlockPattern.test(incoming.url ?? '')) {
-    incoming.on('data', (chunk: Buffer) => (traffic.uploadedBytes += chunk.length))
-    incoming.on('end', () => response.end())
-    return
-  }
   // Node has already answered `Expect: 100-continue`. The host header is signed, so it stays.
   const { expect: _, ...headers } = incoming.headers
   const outgoing = request({ ...target, method: incoming.method, path: incoming.url, headers })

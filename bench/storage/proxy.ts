@@ -23,13 +23,8 @@ export const requestsOf = ({ requests }: Traffic): number =>
   requestKinds.reduce((sum, kind) => sum + requests[kind], 0)
 
 /** Starts a proxy for a port on 127.0.0.1, without a delay. */
-export async function startProxy(
-  context: BenchContext,
-  port: number,
-  discards = false,
-): Promise<DelayProxy> {
-  const args = [String(port), ...(discards ? ['--discard'] : [])]
-  const server = startProcess(scriptOf('storage/proxy-server.js'), args)
+export async function startProxy(context: BenchContext, port: number): Promise<DelayProxy> {
+  const server = startProcess(scriptOf('storage/proxy-server.js'), [String(port)])
   context.defer(() => server.stop('SIGKILL'))
   let currentMs = 0
   return {
