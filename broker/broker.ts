@@ -136,7 +136,7 @@ export class Broker extends StateView implements BrokerCore {
   }
 
   get saturatingBytes(): number {
-    return this.engine.options.log.copyBytes
+    return Math.max(this.engine.options.log.copyBytes, this.engine.mirroring.saturatingBytes)
   }
 
   get unstoredRowBytes(): number {

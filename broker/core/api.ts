@@ -49,7 +49,7 @@ export interface EngineStatus extends Pick<Engine, 'logBytes'> {
   readonly snapshotPosition: number
   /** Whether apply waits for a mirror with `acks: 'both'`, which `health` then reports. */
   readonly isBlockedByMirror: boolean
-  /** The bytes in flight that saturate the open segment; 0 if unknown. */
+  /** The bytes in flight that saturate the open segment, or a synchronous mirror; 0 if unknown. */
   readonly saturatingBytes: number
   /** See {@link Persister.unstoredRowBytes}. */
   readonly unstoredRowBytes: number

@@ -44,6 +44,8 @@ const waitMsMax = 3000
 const catchUpRequests = 3
 /** A failure is reported once it has lasted this long, since a change of the shipper can cause one. */
 const reportAfterMs = 2000
+/** About the bytes of a bucket's concurrent uploads. Only the shipper has the loglet that states them exactly. */
+const uploadBytes = 64 << 20
 
 export class Mirroring {
   private readonly context: MirrorContext
@@ -75,6 +77,11 @@ export class Mirroring {
   /** Whether apply has been waiting for the mirror long enough for {@link findings} to report it. */
   get isBlocking(): boolean {
     return this.gate.waitMs >= blockedMs
+  }
+
+  /** While acks wait for the mirror, admission control must not mistake its latency for a queue. */
+  get saturatingBytes(): number {
+    return this.context.log.chain.mirror?.enforcedAfter === undefined ? 0 : uploadBytes
   }
 
   /** See {@link MirrorGate.snapshotPosition}. */

@@ -230,3 +230,11 @@ it('mirrors a log that is in a bucket itself, whose copies have no mirror', asyn
   await send(await start(), 'b')
   expect(await readAll(await start({ storage: spec('second'), promote: true }))).toEqual(['a', 'b'])
 })
+
+it('keeps the admission window as wide as for a bucket, but only while acks wait for the mirror', async () => {
+  const { primary } = await mirrored('both')
+  const { broker } = primary
+  expect(broker.saturatingBytes).toBeGreaterThanOrEqual(32 << 20)
+  await broker.changeMirror({ action: 'pause' })
+  expect(broker.saturatingBytes).toBe(0)
+})
