@@ -65,6 +65,7 @@ it.each([
     })
     const idOf = (name: string): number => writer.broker.topicByName(name)?.id as number
     const readHeads = vi.spyOn(VirtualLog.prototype, 'readHeads')
+    const peekHead = vi.spyOn(VirtualLog.prototype, 'peekHead')
     const readSlices = vi.spyOn(VirtualLog.prototype, 'readSlices')
     onTestFinished(() => void vi.restoreAllMocks())
     for (const [round, count] of sizes.entries()) {
@@ -72,9 +73,14 @@ it.each([
       await Promise.all(commands.map(command => writer.broker.propose(command)))
     }
     await follower.broker.sync()
-    const heads = readHeads.mock.settledResults
+    // Depending on timing, the follower reads an entry or finds it in its own log server's memory.
+    const read = readHeads.mock.settledResults
       .flatMap(result => (result.type === 'fulfilled' ? result.value : []))
-      .map(item => (item.kind === 'entry' && headLength(item.bytes)) || 0)
+      .flatMap(item => (item.kind === 'entry' ? [item.bytes] : []))
+    const peeked = peekHead.mock.results.flatMap(({ value }) =>
+      value instanceof Uint8Array ? [value] : [],
+    )
+    const heads = [...read, ...peeked].map(bytes => headLength(bytes) ?? 0)
     expect(Math.max(...heads)).toBeGreaterThan(4 * valueBytes)
     const late = await startLate()
     expect(readSlices).not.toHaveBeenCalled()
