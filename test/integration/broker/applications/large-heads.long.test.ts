@@ -45,8 +45,8 @@ async function onS3(): Promise<Cluster> {
   return { writer, follower, startLate }
 }
 
-function produce(topicId: number, round: number, count: number): Command {
-  const value = new Uint8Array(valueBytes).fill(round)
+function produce(topicId: number, round: number, count: number, bytes = valueBytes): Command {
+  const value = new Uint8Array(bytes).fill(round)
   const records = Array.from({ length: count }, (_, i) => ({ key: `${round}/${i}`, value }))
   const batch = encodeBatch(records, { now: Date.now() })
   return { type: 'produce', topicId, partition: 0, batch, header: readBatchHeader(batch) }
@@ -69,7 +69,9 @@ it.each([
     const readSlices = vi.spyOn(VirtualLog.prototype, 'readSlices')
     onTestFinished(() => void vi.restoreAllMocks())
     for (const [round, count] of sizes.entries()) {
-      const commands = [produce(idOf('table'), round, count), produce(idOf('plain'), round, 1)]
+      // The body comes first and is small, so that both share an entry however small the congestion window is.
+      const body = produce(idOf('plain'), round, 1, 16 << 10)
+      const commands = [body, produce(idOf('table'), round, count)]
       await Promise.all(commands.map(command => writer.broker.propose(command)))
     }
     await follower.broker.sync()
