@@ -55,7 +55,7 @@ export class SaslAuthenticator {
     if (header.key !== saslAuthenticate.key)
       throw new LogloomError(
         'BAD_FRAME',
-        `a request with API key ${header.key} before authentication: configure SASL in the client`,
+        `a request for Kafka API ${header.key} before authentication: configure SASL in the client`,
       )
     const { authBytes: token } = readRequest(saslAuthenticate, header, bytes)
     try {
