@@ -16,6 +16,7 @@ import { addScramCommand } from './admin/scram-command.ts'
 import { addTokenCommand } from './admin/token-command.ts'
 import { addTopicCommand } from './admin/topic-command.ts'
 import { addTransactionCommand } from './admin/transaction-command.ts'
+import { UsageError } from './base/exit-codes.ts'
 import { addIdentityOptions } from './base/identity.ts'
 import { brokerUrls, examples } from './base/options.ts'
 import { type Format, print, printStderr } from './base/output.ts'
@@ -103,5 +104,14 @@ function configure(command: Command, format: Format): void {
     getErrHasColors: () => false,
   })
   command.configureHelp({ showGlobalOptions: true })
+  if (command.commands.length > 0) command.on('beforeHelp', () => rejectUnknownSubcommand(command))
   for (const child of command.commands) configure(child, format)
+}
+
+/** commander answers `logloom serve --help` with the help of `logloom`, as if the command existed. */
+function rejectUnknownSubcommand({ args, registeredArguments }: Command): void {
+  const [name] = args
+  if (name === undefined || name === 'help' || name.startsWith('-')) return
+  if (registeredArguments.length === 0)
+    throw new UsageError(`unknown command '${name}'`, 'remove it to see the list of commands')
 }

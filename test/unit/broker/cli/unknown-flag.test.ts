@@ -1,4 +1,4 @@
-// Suggestions for misspelled options.
+// Errors for misspelled options and commands.
 
 import { expect, it } from 'vitest'
 import { buildProgram } from '../../../../broker/cli/program.ts'
@@ -33,4 +33,12 @@ it('suggests nothing without a similar option, and accepts known options', () =>
   expect(messageOf('topic list -q')).toBe("unknown option '-q'")
   expect(messageOf('token create --ttl 3d')).toBeUndefined()
   expect(messageOf('topic create x -- --partitins')).toBeUndefined()
+})
+
+it.each([
+  ['serve --help', "unknown command 'serve'"],
+  ['topic make -h', "unknown command 'make'"],
+])('rejects %s instead of printing the help of the parent', async (line, message) => {
+  const parsing = buildProgram('0', 'table').parseAsync(line.split(' '), { from: 'user' })
+  await expect(parsing).rejects.toThrow(message)
 })
