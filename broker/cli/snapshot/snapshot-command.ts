@@ -212,7 +212,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
   })
 }
 
-function report(result: RestoreResult, o: GlobalOptions): Promise<void> {
+function report(result: RestoreResult, o: RestoreFlags): Promise<void> {
   const { outcome, position, sentBytes, skippedBytes, time, topics } = result
   if (o.format === 'json') return writeJson({ ...result, time: iso(time) })
   const fields = formatFields({
@@ -222,6 +222,7 @@ function report(result: RestoreResult, o: GlobalOptions): Promise<void> {
     ...counts(result),
     SENT: formatBytes(sentBytes),
     SKIPPED: formatBytes(skippedBytes),
+    ...(o.offsetJump !== undefined && { JUMP: o.offsetJump }),
   })
   const rows = topics.map(({ from, partitions, records, topic }) => [
     topic,

@@ -25,7 +25,8 @@ async function restore(source: StoredBroker, offsetJump: number): Promise<Stored
   await cli(source, 'snapshot', 'create', file)
   await source.close()
   const target = await storedBroker({ loglet: 'file' })
-  await cli(target, 'snapshot', 'restore', file, '--offset-jump', String(offsetJump))
+  const output = await cli(target, 'snapshot', 'restore', file, '--offset-jump', String(offsetJump))
+  expect(output).toMatch(new RegExp(`^JUMP +${offsetJump}$`, 'm'))
   return target
 }
 
