@@ -304,7 +304,7 @@ export class Authenticator {
   private async checkJwt(token: string): Promise<Principal | string | symbol> {
     const { settings } = this.options
     if (settings.jwtJwksUrl === '' && settings.jwtJwksFile === '')
-      return 'unknown token type; JWTs are disabled because jwtJwksUrl is not set'
+      return 'the token or password is not an API key, an admin token or a minted token, and JWTs are not configured'
     // Loaded lazily, since most brokers never see a JWT.
     this.jwt ??= import('./jwt.ts').then(
       ({ JwtChecker: Checker }) =>

@@ -260,9 +260,13 @@ export class Access {
     if (resource !== 'topic' && resource !== 'group') return undefined
     const [who, what] = [shellWord(principal), shellWord(name)]
     if (who === undefined || what === undefined) return undefined
+    const alternatives =
+      operation === 'describe' && resource === 'topic'
+        ? '; to produce, replace `describe` with `write`, and to consume, with `read`'
+        : ''
     return (
       'ask an administrator to remove any ACL that denies it, and to run ' +
-      `\`logloom acl create --allow-principal ${who} --operation ${operation} --${resource} ${what}\``
+      `\`logloom acl create --allow-principal ${who} --operation ${operation} --${resource} ${what}\`${alternatives}`
     )
   }
 

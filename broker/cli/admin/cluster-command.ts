@@ -57,10 +57,7 @@ function addNode(node: string, peerUrl: string, { url, format }: GlobalOptions):
     const admin = client.admin()
     await admin.addNode(node, peerUrl)
     if (format === 'json') await writeJson({ node, peerUrl })
-    else
-      await writeText(
-        `${node} can now join: start it with --join and the same secret and cluster id\n`,
-      )
+    else await writeText(`${node} can now join: start it with --join and the cluster's secret\n`)
     const warning = await stripingWarning(admin, node)
     if (warning !== undefined) warn(warning, format)
   })

@@ -16,6 +16,7 @@ it('a client without permissions is told what it needs, not just what the SDK re
   const denied = {
     code: 'AUTHORIZATION_FAILED',
     message: 'User:alice may not describe topic t or use it',
+    hint: expect.stringContaining('to produce, replace `describe` with `write`'),
   }
   const producer = alice.producer()
   await expect(producer.send('t', { value: 'a' })).rejects.toMatchObject(denied)
