@@ -207,7 +207,7 @@ export class Lane {
       broken = true
       this.#fail(entry, this.#timeoutError(entry))
     }
-    if (broken) this.#resetProducerId()
+    if (broken) this.#resetProducerId('an earlier request timed out')
     while (this.#queue[0] && this.#queue[0].item.deadlineMs <= nowMs) {
       const entry = this.#queue.shift() as Entry
       this.#fail(entry, this.#timeoutError(entry))
@@ -449,24 +449,27 @@ export class Lane {
   }
 
   /** Abandons the producer ID. Items known not to be written are resent with a new ID, and the others are rejected. */
-  #resetProducerId(): void {
+  #resetProducerId(reason?: string): void {
     this.#lostId = false
     this.#headRejections = 0
-    if (this.#ids) this.#requeue(0, [...this.#window])
+    if (this.#ids) this.#requeue(0, [...this.#window], reason)
     else while (this.#window[0]?.settled) this.#window.shift()
   }
 
   /** Truncates the window at `at`. The `entries` that are not in doubt return to the front of the queue. */
-  #requeue(at: number, entries: readonly Entry[]): void {
+  #requeue(
+    at: number,
+    entries: readonly Entry[],
+    reason = 'its sequence number is no longer usable',
+  ): void {
     this.#window.length = at
     this.#needsNewId = true
     const resend: Entry[] = []
     for (const entry of entries) {
       if (entry.settled) continue
       if (entry.inDoubt || entry.inFlight) {
-        const reason =
-          this.#connection.link?.divergence?.message ?? 'its sequence number is no longer usable'
-        const message = `${this.#name}: sent without a response, and ${reason}`
+        const cause = this.#connection.link?.divergence?.message ?? reason
+        const message = `${this.#name}: sent without a response, and ${cause}`
         this.#fail(entry, outcomeUnknown(message, this.#lastError))
       } else resend.push(entry)
     }

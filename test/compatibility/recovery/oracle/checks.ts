@@ -41,8 +41,7 @@ export function checkError(context: ClientContext, error: LogloomError): void {
   const { code, message, hint } = error
   if (typeof hint !== 'string' || hint === '') throw error
   context.observe(code)
-  if (event.isLong === true && code === 'TIMEOUT' && /no connection|no response/.test(message))
-    return
+  if (event.isLong === true && isOutageError(error)) return
   assert(event.loses !== 'nothing', `nothing was lost, but it got ${code}: ${message}`)
   // A table writes its rows again if their records are lost, so their revisions do change.
   if (event.loses === 'records' && code === 'CONFLICT') return
@@ -50,6 +49,11 @@ export function checkError(context: ClientContext, error: LogloomError): void {
     !knowsHistory(context) || warnings.some(isLossWarning) || lossTerms.test(`${message} ${hint}`),
     `${code} does not name the event: ${message} (${hint})`,
   )
+}
+
+function isOutageError({ code, message }: LogloomError): boolean {
+  if (code === 'OUTCOME_UNKNOWN') return message.endsWith('an earlier request timed out')
+  return code === 'TIMEOUT' && /no connection|no response/.test(message)
 }
 
 export function isLossWarning(code: string): boolean {

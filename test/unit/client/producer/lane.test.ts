@@ -1,10 +1,11 @@
-// The retry timing of a lane, on a connection whose responses and clock the test controls.
+// The retries and timeouts of a lane, on a connection whose responses and clock the test controls.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import type { Connection } from '../../../../client/connection/connection.ts'
 import { RetryBudget } from '../../../../client/connection/retry-budget.ts'
 import { Lane } from '../../../../client/producer/lane.ts'
+import type { ProducerIdSource } from '../../../../client/producer/producer-id.ts'
 import { type Frame, LogloomError } from '../../../../wire/index.ts'
 
 it('counts the wait for earlier writes toward retryAfterMs', async () => {
@@ -37,4 +38,26 @@ it('counts the wait for earlier writes toward retryAfterMs', async () => {
   responders[0]?.({})
   await nextTurn()
   expect(delays).toEqual([100])
+})
+
+it('names the timeout that has left a later request without an outcome', async () => {
+  const connection = { link: { channel: { seen: 0 }, limits: { producerInFlightMax: 5 } } }
+  const ids = { shared: async () => ({ producerId: 1, producerEpoch: 0 }) }
+  const lane = new Lane(
+    connection as unknown as Connection,
+    ids as unknown as ProducerIdSource,
+    't',
+  )
+  const errors: string[] = []
+  const transmit = (): Promise<Frame> => new Promise(() => {})
+  const fail = ({ code, message }: LogloomError): void => void errors.push(`${code} ${message}`)
+  for (const deadlineMs of [100, 101])
+    lane.push({ count: 1, deadlineMs, ready: true, transmit, succeed() {}, fail })
+  await nextTurn()
+
+  lane.expire(100)
+  expect(errors).toEqual([
+    'TIMEOUT t: sent, but no response arrived before the delivery timeout',
+    'OUTCOME_UNKNOWN t: sent without a response, and an earlier request timed out',
+  ])
 })
