@@ -76,10 +76,14 @@ const fixedParts: TestList = {
       'integration/examples': 'kubernetes postgres-loglet tables',
     }),
   },
-  cluster: {
+  upgrades: {
     files: longFiles({
       'compatibility/upgrade': `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration
         clock-jump node-removal produce-many security-snapshots stranded-log subscription-sets`,
+    }),
+  },
+  cluster: {
+    files: longFiles({
       'integration/broker/cluster': `add-partitions admin-token balance decommission first-node foreign handover
         import-crash import-local incremental-checkpoints last-stop log-dir-reports log-dirs majority-start racks
         remote-checkpoints restored-replica rotating storage-processes storage-secrets two-disks lost-log-dirs
