@@ -134,6 +134,8 @@ class Run {
 
   /** Collects the SDK's warnings about this case's topic. */
   warned(warning: string): void {
+    // This advice depends on the bytes that a read has scanned, not on its result.
+    if (warning.includes('to index its keys')) return
     if (new RegExp(`\\b${this.model.topic}\\b`).test(warning)) this.seen.warnings.push(warning)
   }
 
