@@ -30,6 +30,7 @@ beforeAll(async () => {
   sql = await openSql(broker.url)
   await table('t', events)
   await table('declared', events, 'id int, a json')
+  await table('nested', ['{"id":1,"a":{"mix":"10","any":[]}}', '{"id":2,"a":{"mix":9,"any":1}}'])
   await client.admin().createTopic('late', { partitions: 1 })
   const producer = client.producer()
   const valueOf = (id: number) => ({
@@ -123,6 +124,8 @@ describe('nested fields', () => {
     ["select id from t order by a->'t'", '1; 2; 3'],
     ["select max(a->'t'), min(lower(a->'s')) from t where (a->'t') > '99'", '250,oslo'],
     ['select id from (from t where id < 3) join (select 0 bal) using (bal)', '2'],
+    ['select arg_min(id, (a.mix::int, id)) from nested', '2'],
+    ['select arg_min(id, (a.any, id)) from nested', '2'],
   ])('answers %s', async (text, expected) => {
     expect(await shown(text)).toBe(expected)
   })
@@ -146,6 +149,10 @@ describe('nested fields', () => {
     ['select max(mix) from t', /numbers and strings/],
     ['select mix from t order by 1', /numbers and strings/],
     ['select list_max(list(mix)) from t', /numbers and strings/],
+    ['select arg_min(id, (a.mix, id)) from nested', /numbers and strings/],
+    ["select id from nested order by {'m': a.mix}", /numbers and strings/],
+    ['select list_min(list(a.mix)) from nested', /numbers and strings/],
+    ['select id from nested order by [a.mix]', /numbers and strings/],
     ['select id from t full join (select 0 bal) using (bal)', /rounded/],
     ["select max(columns('^a$')) from t", /ordered as text/],
     ["select a['' || 'l'][1] from t", /start at 0/],
@@ -246,6 +253,23 @@ describe('a record outside the sample', () => {
       Array.from({ length: 1100 }, (_, i) => `{"a":{"${i === 600 ? 'O' : 'o'}":{}}}`),
     )
     await expect(sql.run('select count(a.o) from cased')).rejects.toThrow(/"[oO]" and "[oO]"/)
+  })
+
+  it.each([
+    ['in', 300],
+    ['outside', 550],
+  ])('spells a member of a map differently, %s the sample', async (name, at) => {
+    const members = (i: number): string =>
+      `"${i === at ? 'N' : 'n'}":1,"a${i}":0,"b${i}":0${i === at ? ',"Late":1' : ''}`
+    const values = Array.from({ length: 1100 }, (_, i) => `{"m":{${members(i)}},${members(i)}}`)
+    await client.admin().createTopic(`map_${name}`, { partitions: 1 })
+    const producer = client.producer()
+    await Promise.all(values.map(value => producer.send(`map_${name}`, { value })))
+    for (const field of ['m.n', 'n']) {
+      await expect(sql.run(`select sum(${field}) from map_${name}`)).rejects.toThrow(/"n" and "N"/)
+    }
+    expect(await shown(`select sum(coalesce(m.n, m.N)) from map_${name}`)).toBe('1100')
+    expect(await shown(`select sum(m.late) from map_${name}`)).toBe('1')
   })
 
   it('has an object where the others have a string', async () => {

@@ -111,9 +111,7 @@ function objectCheck(
           : checked[i]?.check(form, bytes, fields.from[i] as number, fields.to[i] as number)
       if (misfit !== undefined) return misfit
     }
-    return fields.unknown === undefined || shape.isMap
-      ? undefined
-      : { shape, member: fields.unknown }
+    return fields.unknown === undefined ? undefined : { shape, member: fields.unknown }
   }
 }
 

@@ -7,6 +7,8 @@ import { StringFormats } from './times/string-formats.ts'
 
 /** For each object. One with more is a map rather than a record. */
 export const membersMax = 500
+/** A map also lists the other spellings of its listed members, which a statement would otherwise miss. */
+const spellingsMax = 2 * membersMax
 /** DuckDB's limit. */
 const decimalDigitsMax = 38
 const doubleDigitsMax = 17
@@ -32,6 +34,7 @@ export class Shape {
   objectCount = 0
   readonly keepsDigits: boolean
   private readonly memberShapes = new Map<string, Shape>()
+  private readonly lowerNames = new Set<string>()
   private itemShape: Shape | undefined
   /** How many objects have had it as a member. */
   private count = 0
@@ -112,6 +115,7 @@ export class Shape {
     if (known !== undefined) return known
     const shape = new Shape(name, this)
     this.memberShapes.set(name, shape)
+    this.lowerNames.add(name.toLowerCase())
     return shape
   }
 
@@ -156,8 +160,12 @@ export class Shape {
   }
 
   private addMember(name: string, json: string, declared: FieldType | undefined): void {
-    if (this.memberShapes.size < membersMax || this.memberShapes.has(name))
-      this.member(name).add(json, declared)
+    const { size } = this.memberShapes
+    const fits =
+      size < membersMax ||
+      this.memberShapes.has(name) ||
+      (size < spellingsMax && this.lowerNames.has(name.toLowerCase()))
+    if (fits) this.member(name).add(json, declared)
     else this.hasMoreMembers = true
   }
 

@@ -14,7 +14,7 @@ import {
   withCall,
 } from '../syntax/nodes.ts'
 import { depthMax } from './checks.ts'
-import { flattenLineage, type Lineage, lineageOf, mergeLineages } from './lineage.ts'
+import { type Field, flattenLineage, type Lineage, lineageOf, mergeLineages } from './lineage.ts'
 import { defineTextFunction } from './text-function.ts'
 import {
   convertToTime,
@@ -23,19 +23,26 @@ import {
   rejectTimesInColumns,
 } from './times/time-fields.ts'
 import { timeKeyCall, toStringKey } from './times/time-functions.ts'
-import { mixedError, typeOfField } from './typed-fields.ts'
+import { isMixedJson, mixedError, typeOfField } from './typed-fields.ts'
 
 const digitsMax = 400
 
 const isJson = (lineage: Lineage): boolean =>
   lineage.isJson === true || lineage.field?.isJson === true
 
-/** @throws SQL_ERROR for a mix that has become text */
+const isMixedText = (field: Field | undefined): boolean =>
+  field?.isJson === false && typeOfField(field) === 'mixed'
+
+/** As JSON, `"10"` would come before `9`. */
+const isMixedScalar = (field: Field | undefined): boolean =>
+  isMixedJson(field) && !field?.origins().some(({ shape }) => shape.hasContainers)
+
+/** @throws SQL_ERROR for a mix that has become text, or a mix of scalars inside a list or a struct */
 export function needsSortKey(lineage: Lineage | undefined): boolean {
   rejectTimesInColumns(lineage ?? {}, needsTimeKey)
   const parts = flattenLineage(lineage)
   const mixed = parts.find(
-    ({ field }) => field?.isJson === false && typeOfField(field) === 'mixed',
+    ({ field }, i) => isMixedText(field) || (i > 0 && isMixedScalar(field)),
   )?.field
   if (mixed !== undefined) throw mixedError(mixed.origins())
   return parts.some(each => isJson(each) || needsTimeKey(each.strings))
