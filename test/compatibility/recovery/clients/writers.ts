@@ -92,7 +92,10 @@ export const writers: readonly Writer[] = [
           // A write that is applied twice conflicts with itself, or stores another value.
           if (lane === 0) return table.put(value, value, { ifRevision: null })
           if (lane === 1) return table.update(value, (previous = '') => previous + value)
-          return Promise.all([table.delete(value), table.put(value, value)])
+          const [deleted, stored] = [table.delete(value), table.put(value, value)]
+          // Otherwise the put could succeed once the delete's error has made the application create the table.
+          await Promise.allSettled([deleted, stored])
+          return Promise.all([stored, deleted])
         },
       }
     }),

@@ -63,10 +63,10 @@ async function start(
     overtake: async () => event.loses === 'everything' && createTopics(),
     resume: async () => {
       const { status, message } = await (finishing ?? driver.attempt(...steps.slice(done)))
-      const isAborted =
-        status === 'abortable' && (await driver.attempt(`abort ${name}`)).status === 'ok'
-      const isFatal = status !== 'ok' && !isAborted
-      if (isFatal) await driver.run(open)
+      const abort = status === 'abortable' ? await driver.attempt(`abort ${name}`) : undefined
+      if (status !== 'ok' && abort?.status !== 'ok') await driver.run(open)
+      // An abort can be disconnected like any step: kafkajs asks random brokers, including those that no longer exist.
+      const isFatal = status === 'fatal' || /^(abortable|fatal)$/.test(abort?.status ?? '')
       const isCommitted = await checkAtomic(context, 3)
       if (status === 'ok' || status === 'abortable') {
         assert.equal(isCommitted, status === 'ok', `the result was wrong: ${status} ${message}`)
@@ -74,7 +74,8 @@ async function start(
       if (status === 'abortable' || status === 'fatal') {
         observe(isFatal ? 'new producer' : 'abort')
         assert.notEqual(event.loses, 'nothing', message)
-        assert(!isFatal || event.loses !== 'tail' || fatalIn.includes(library), message)
+        const mayBeFatal = event.loses !== 'tail' || fatalIn.includes(library)
+        assert(!isFatal || mayBeFatal, `${message} ${abort?.message ?? ''}`)
       }
       await driver.run(...transactionSteps(name, 4))
       assert(await checkAtomic(context, 4), 'the next transaction is absent')
