@@ -80,6 +80,7 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
     find: 'if (chain.mirrorOf?.seedingFrom === undefined) return chain',
     replace:
       'if (chain.mirrorOf?.seedingFrom === undefined || chain.mirrorOf.previous) return chain',
+    test: 'test/integration/broker/mirror/shipping.test.ts',
   },
   {
     name: 'mirror mode: each promotion leaves a gap',
