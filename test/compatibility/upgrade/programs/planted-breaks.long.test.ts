@@ -82,7 +82,7 @@ function copyBuild(): string {
   const checkout = temporaryDirectory()
   const paths = `package.json dist/broker dist/client dist/loglets dist/wire broker/cli/logloom.cjs
     broker/bundle.mjs broker/bundle-inputs.cjs client/package/node-bundler.mjs
-    broker/cli/start/node-flags.ts test/support/broker/cli/one-file.ts`
+    broker/cli/start/node-flags.ts test/support/broker/cli/one-file.ts test/support/temp-directory.ts`
   for (const path of paths.split(/\s+/)) {
     cpSync(join(rootDirectory, path), join(checkout, path), { recursive: true })
   }
