@@ -135,9 +135,23 @@ it.each(seeds)('keeps the values of declared columns, with seed %d', async seed 
     const path = await exported(`from typed${seed}`, format)
     const copy = `${format}${seed}`
     await run(`create table ${copy} (${definition}); insert into ${copy} from '${path}'`)
-    expect((await run(`from ${copy} order by id`)).rows, format).toEqual(rows)
+    const imported = await run(`from ${copy} order by id`)
+    expect(format === 'ndjson' ? unescapeLineSeparators(imported) : imported.rows, format).toEqual(
+      rows,
+    )
   }
 })
+
+/** A JSON export escapes U+2028, and a JSON column keeps the spelling of a string that it imports. */
+function unescapeLineSeparators({ columns, rows }: Result): Result['rows'] {
+  return rows.map(row =>
+    row.map((cell, i) =>
+      cell !== null && columns[i]?.type.includes('JSON')
+        ? cell.replaceAll('\\u2028', '\u2028')
+        : cell,
+    ),
+  )
+}
 
 it('keeps the spelling of numbers in JSON columns', async () => {
   const definition = 'id integer, j json, l json[]'
