@@ -103,6 +103,13 @@ it('gives a string the type of the other operand, also without a table', async (
   expect(await cells("select case when false then 1.5 else '19.99' end")).toEqual(['19.99'])
 })
 
+it('keeps a timestamp of lower precision without a time zone beside a string with a fraction', async () => {
+  const time = '1969-12-31 23:59:59.5'
+  const text = `select (case when false then '2026-01-02'::timestamp(3) else $1 end)::text,
+    coalesce('${time}', '2026-01-02'::timestamp(0))::text`
+  expect(await cells(text, [time])).toEqual([time, time])
+})
+
 it('translates a definition, or warns', async () => {
   await cells(String.raw`create table d ("é" float, b float(24), c bytea default '\x6869',
     l float[] default '{1.5}', s text default E'\u00e9' check (s not like 'a\_'))`)

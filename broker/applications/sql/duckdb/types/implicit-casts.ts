@@ -136,6 +136,8 @@ async function exactOperand({
     )
   const textOf = (operand: Node): Node =>
     isJson ? functionCall('json_extract_string', operand, constant('$')) : operand
+  // A literal without a time zone must not give one to the result of a CASE or of coalesce.
+  if (text !== undefined && /\.\d+$/.test(text)) return operand => cast(operand, 'TIMESTAMP')
   if (timeType.test(target.id))
     return operand =>
       cast(textOf(operand), target.id === 'TIMESTAMP_NS' ? target.id : 'TIMESTAMPTZ')
