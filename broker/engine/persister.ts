@@ -246,9 +246,9 @@ export class Persister {
   }
 
   private appliedLength(): ReplayLength {
-    const { applied, applications, meter, topics } = this.options.machine
+    const { applications, entryCount, meter, topics } = this.options.machine
     const rowBytes = applications.writtenBytes
-    return { batches: topics.indexChanges, entries: applied, bytes: meter.total, rowBytes }
+    return { batches: topics.indexChanges, entries: entryCount, bytes: meter.total, rowBytes }
   }
 
   /** The uncommitted changes in memory, in commits. The size of records does not count: they stay in the log. */
@@ -257,7 +257,7 @@ export class Persister {
     const { batches, entries } = this.persistedLength
     return Math.max(
       (machine.topics.indexChanges - batches) / limit.batches,
-      (machine.applied - entries) / limit.entries,
+      (machine.entryCount - entries) / limit.entries,
       this.unstoredRowBytes / limit.rowBytes,
     )
   }
@@ -266,6 +266,8 @@ export class Persister {
     const { clock, commitLength: limit = commitLength, machine } = this.options
     const { batches, bytes } = this.persistedLength
     if (this.backlog() >= 1 || machine.meter.total - bytes >= limit.bytes) return true
+    // A recovery skips many positions. They take no memory, but the recovered state is stored at once.
+    if (machine.applied - this.persistedLsn >= limit.entries) return true
     if (machine.level < compactStateLevel)
       return machine.topics.indexChanges - batches >= singlesPerCommit
     if (

@@ -117,6 +117,8 @@ export class StateMachine {
   onHashSample: ((sample: HashSample, session: number) => void) | undefined
   /** The end of the last applied entry that clients can notice. A synchronous mirror may lack later heartbeats. */
   visiblePosition = 0
+  /** Entries applied since the state was loaded. Unlike `applied`, it leaves out empty and lost positions. */
+  entryCount = 0
   private readonly appendMachine: AppendMachine
   private readonly topicMachine: TopicMachine
   private readonly producerMachine: ProducerMachine
@@ -257,6 +259,7 @@ export class StateMachine {
     this.expectPosition(lsn)
     this.applications.requireKnown(entry)
     this.appliedLsn = lsn + 1
+    this.entryCount++
     this.meter.add(lsn, entry.bytes)
     this.isApplying = true
     const result = entry.header.session < 0 ? this.open(lsn, entry) : this.admit(lsn, entry)

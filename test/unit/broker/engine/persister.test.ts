@@ -11,6 +11,7 @@ import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { prefixRange } from '../../../../broker/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../broker/state/store/store.ts'
+import { lostSpan } from '../../../../loglets/chain.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { counterState } from '../../../support/broker/applications/counter.ts'
@@ -226,6 +227,21 @@ describe('the state', () => {
     expect([machine.topics.indexChanges, persister.isBehind]).toEqual([500, false])
     expect(persister.persisted).toBe(machine.applied)
   })
+
+  it.each(['skip', 'lose', 'discard'] as const)(
+    'is committed at once after %s has passed many positions, which throttle nobody',
+    async method => {
+      const { clock, put, persister, machine, late } = setUp(compactStateLevel, {
+        intervalMs: 30_000,
+      })
+      await clock.pass(50)
+      machine[method](machine.applied, machine.applied + lostSpan)
+      for (const node of ['a', 'b']) put(-1, [{ type: 'open', node, incarnation: 'i' }])
+      expect([persister.isBehind, late.length]).toEqual([false, 0])
+      await clock.pass(20)
+      expect(persister.persisted).toBe(machine.applied)
+    },
+  )
 
   it.each(['a slow store', 'a checkpoint'])(
     'throttles writers and then pauses apply while rows wait for %s',
