@@ -8,6 +8,8 @@ import type { Simulation } from '../simulation.ts'
 
 export class Application {
   isWriting = true
+  /** The recoveries so far that have lost entries. */
+  losses = 0
   /** Each acknowledged value of the topic `in`, with the broker's time. A client may report it much later. */
   readonly acked = new Map<string, number>()
   /** The values that each reader has delivered. */
@@ -45,21 +47,32 @@ export class Application {
 
   async #produce(client: Client, process: ClientProcess, name: string): Promise<void> {
     const { rng } = this.#simulation
-    const producer = client.producer({
-      compressionType: 'none',
-      ...(name === 'named' && { transactionalId: name }),
-    })
+    const create = () =>
+      client.producer({
+        compressionType: 'none',
+        ...(name === 'named' && { transactionalId: name }),
+      })
+    let producer = create()
+    let isFenced = false
+    let fencings = 0
     const send = async (value: string): Promise<void> => {
       try {
         const { timestamp } = await producer.send('in', { key: value, value })
         this.acked.set(value, timestamp)
       } catch (error) {
-        if (!hasCode(error, ['OUTCOME_UNKNOWN'])) throw error
-        check(process.warnings.length > 0, `the outcome of ${value} is unknown, without a warning`)
+        // Each loss after the first can lose the epoch that the producer got after an earlier one.
+        const mayBeFenced = name === 'named' && fencings < this.losses - 1
+        if (mayBeFenced && hasCode(error, ['PRODUCER_FENCED'])) isFenced = true
+        else if (!hasCode(error, ['OUTCOME_UNKNOWN'])) throw error
+        check(process.warnings.length > 0, `the send of ${value} has failed, without a warning`)
       }
     }
     for (let n = 0; this.isWriting; await process.sleep(rng.int(600))) {
       await Promise.all(Array.from({ length: 1 + rng.int(3) }, () => send(`${name}${n++}`)))
+      if (!isFenced) continue
+      producer = create()
+      isFenced = false
+      fencings++
     }
   }
 

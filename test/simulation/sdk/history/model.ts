@@ -30,7 +30,10 @@ export function runHistoryModel(seed: number): Promise<void> {
           process.stall(rng.int(8000))
       }
       const event = rng.pick(broker.hasLoss ? (['restart', 'power cut', 'wipe'] as const) : events)
-      if (event !== 'restart') lostAt = simulation.driver.wall()
+      if (event !== 'restart') {
+        lostAt = simulation.driver.wall()
+        application.losses++
+      }
       await recover(simulation, event)
     }
     await simulation.sleep(10_000)
