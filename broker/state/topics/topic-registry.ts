@@ -68,7 +68,7 @@ export class TopicRegistry {
   /** Those of `dirtyPartitions` whose start has advanced. */
   private readonly trimmedPartitions = new Set<PartitionState>()
   private readonly jumpCache = new WeakMap<PartitionState, readonly Jump[]>()
-  private deletions: StoreOp[] = []
+  private deletedIds: number[] = []
   private readonly store: StateStore
   private readonly isCompact: () => boolean
   private readonly statusOf: (topic: TopicState) => TopicStatus
@@ -211,9 +211,7 @@ export class TopicRegistry {
     }
     this.partitionCount -= topic.partitions.length
     this.dirtyTopics.delete(topic.id)
-    this.deletions.push({ type: 'delete', key: topicKey(topic.id) })
-    for (const range of topicRanges(topic.id))
-      this.deletions.push({ type: 'deleteRange', ...range })
+    this.deletedIds.push(topic.id)
     for (const partition of topic.partitions) {
       if (this.dirtyPartitions.size > 0) this.dirtyPartitions.delete(partition)
       this.bytes -= partition.bytes
@@ -425,8 +423,12 @@ export class TopicRegistry {
 
   /** Adds the changed topics and partitions to `ops`. Returns the changes of their batches. */
   *takeChanges(ops: StoreOp[]): Steps<PendingCommit> {
-    for (const deletion of this.deletions) ops.push(deletion)
-    this.deletions = []
+    for (const id of this.deletedIds) {
+      ops.push({ type: 'delete', key: topicKey(id) })
+      for (const range of topicRanges(id)) ops.push({ type: 'deleteRange', ...range })
+      yield
+    }
+    this.deletedIds = []
     for (const id of this.dirtyTopics) {
       const topic = this.byId.get(id)
       if (topic !== undefined)

@@ -311,14 +311,14 @@ export class StreamMachine implements ApplicationMachine {
   }
 
   /** While a snapshot is running, this only frees the name. */
-  private delete(topic: TopicState, { time }: ApplyContext): void {
-    this.detach(topic.id)
+  private delete(topic: TopicState, { time }: ApplyContext, row = this.rows.get(topic.id)): void {
+    if (row.lease) this.detach(topic.id)
     if (this.host.isHeld(time)) {
       this.host.managedTopics.configure(topic, { [streamKeys.state]: 'deleted' })
       this.rows.update(topic.id, { deadline: atOnce })
     } else {
       this.host.managedTopics.delete(topic)
-      this.rows.delete(topic.id)
+      this.rows.delete(topic.id, row)
     }
   }
 
@@ -344,7 +344,7 @@ export class StreamMachine implements ApplicationMachine {
         this.rows.update(topicId, { deadline, isRestored: false })
       else if (heldUntil > time) this.rows.update(topicId, { heldUntil })
       else {
-        this.delete(topic, context)
+        this.delete(topic, context, row)
         if (!isDeleted) expired++
       }
     }

@@ -67,8 +67,7 @@ export class StreamRows {
   }
 
   /** The stream must have no lease. */
-  delete(topicId: number): void {
-    const { deadline, heldUntil, writers } = this.get(topicId)
+  delete(topicId: number, { deadline, heldUntil, writers } = this.get(topicId)): void {
     this.rows.delete(topicKey(0, topicId))
     if (deadline !== null) this.rows.delete(deadlineKey(heldUntil ?? deadline, topicId))
     if (writers > 0) this.rows.deleteRange(writerRange(topicId))
