@@ -1,7 +1,7 @@
 // A snapshot image: the state at one log position, packed into archive pages. It is the whole snapshot except the
 // batches, which are read later as of the same position. Its size limit is enforced while it is built.
 
-import { mapSliced, nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { packFrame } from '../../wire/frames/frame.ts'
 import type {
@@ -20,7 +20,8 @@ import {
   shareGroupRow,
   topicRow,
 } from './rows.ts'
-import type { GroupCopy, SecurityCopy, ShareGroupCopy, StateCopy, TopicCopy } from './state-copy.ts'
+import type { GroupCopy, SecurityCopy, ShareGroupCopy, StateCopy } from './state-copy.ts'
+import type { TopicCopy } from './topic-copy.ts'
 
 export interface ImagePage {
   readonly type: ChunkType
@@ -48,7 +49,6 @@ export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   const { position, time, nextProducerId, openForMs, applications } = copy
   try {
     const indexOf = new Map<number, number>()
-    await mapSliced(copy.topics, ({ id }) => void indexOf.set(id, indexOf.size))
     const pages = await corePages(copy, indexOf)
     const topicPages: ImagePage[] = []
     for (const [application, snapshot] of applications)
@@ -70,13 +70,14 @@ export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   }
 }
 
-async function corePages(
-  copy: StateCopy,
-  indexOf: ReadonlyMap<number, number>,
-): Promise<ImagePage[]> {
+/** Fills `indexOf` with the position of each topic's row, by topic id. */
+async function corePages(copy: StateCopy, indexOf: Map<number, number>): Promise<ImagePage[]> {
   const { topics, groups, shares, producers, rights } = copy
   const pages = new Pages()
-  await pages.add('topics', topics, rowOf)
+  await pages.add('topics', topics, topic => {
+    indexOf.set(topic.id, indexOf.size)
+    return rowOf(topic)
+  })
   await pages.add('groups', groupsOf(groups, indexOf), groupRow)
   await pages.add('shares', shareGroupsOf(shares, indexOf), shareGroupRow)
   await pages.add('producers', producers, producerRow)

@@ -15,19 +15,11 @@ import type { SharePartition } from '../state/share/share-partition.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import {
-  compactedEnd,
-  isVisible,
   lastStableOffset,
   type PartitionState,
   type TopicIdPartition,
-  type TopicState,
 } from '../state/topics/topics.ts'
-
-export interface TopicCopy
-  extends Readonly<Pick<TopicState, 'id' | 'name' | 'config' | 'createdAt' | 'epochs'>> {
-  readonly ranges: readonly (readonly [start: number, next: number])[]
-  readonly compactedEnds: readonly number[]
-}
+import { copyTopics, type EndOf, type TopicCopy } from './topic-copy.ts'
 
 export interface GroupCopy {
   readonly name: string
@@ -75,7 +67,7 @@ export interface StateCopy {
    */
   readonly openForMs: number
   /** Sorted by id, so that the order is the same on all brokers. */
-  readonly topics: readonly TopicCopy[]
+  readonly topics: Iterable<TopicCopy>
   readonly groups: readonly GroupCopy[]
   readonly shares: readonly ShareGroupCopy[]
   readonly groupConfigs: readonly RestoredGroupConfig[]
@@ -91,14 +83,7 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   // Each partition ends where a read as of the position would. Such a read treats open transactions as aborted.
   const includesOpen = position >= machine.transactions.history.endsFrom
   const endOf: EndOf = includesOpen ? ({ next }) => next : lastStableOffset
-  const topics: TopicCopy[] = []
-  const { byName, internal, managed } = machine.topics
-  for (const topic of [...byName.values(), ...internal.values(), ...managed.byName.values()]) {
-    if (!isVisible(topic)) continue
-    topics.push(copyTopic(topic, endOf))
-    yield
-  }
-  topics.sort((a, b) => a.id - b.id)
+  const topics = yield* copyTopics(machine.topics.byId.values(), endOf)
   const groups = yield* copyGroups(machine, endOf)
   const shares = yield* copyShareGroups(machine)
   const producers: RestoredProducer[] = []
@@ -134,21 +119,6 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
     ...rest,
     applications: machine.applications.snapshots(),
   }
-}
-
-type EndOf = (partition: PartitionState) => number
-
-function copyTopic(
-  { id, name, config, createdAt, epochs, partitions }: TopicState,
-  endOf: EndOf,
-): TopicCopy {
-  const ranges = partitions.map(state => [state.start, endOf(state)] as const)
-  const clamped = epochs.map(epoch => ({
-    ...epoch,
-    ends: epoch.ends.map((end, i) => Math.min(end, ranges[i]?.[1] ?? end)),
-  }))
-  const compactedEnds = partitions.map(state => Math.min(compactedEnd(state), endOf(state)))
-  return { id, name, config, createdAt, epochs: clamped, ranges, compactedEnds }
 }
 
 function* copyGroups(machine: StateMachine, endOf: EndOf): Steps<readonly GroupCopy[]> {

@@ -39,6 +39,7 @@ import {
 const trimmedJumpsMax = 8
 
 export class TopicRegistry {
+  /** In the order of the ids, which only grow. */
   readonly byId = new Map<number, TopicState>()
   /** Managed, hidden and internal topics are not included. */
   readonly byName = new Map<string, TopicState>()
