@@ -12,6 +12,7 @@ export const boundedOwners: Readonly<Record<string, string>> = {
   'variable compiled': 'compiledMax, for the patterns of groups',
 
   'JobClient.#opened': 'openTopicsMax',
+  'RevisionTracker.#tables': 'tablesMax',
   'RouteCache.#entries': 'routesMax',
   'MetadataCache.#retained': 'routesMax',
   'MetadataCache.#unretained': 'unretainedTopicsMax',
