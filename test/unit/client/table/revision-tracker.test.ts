@@ -20,3 +20,11 @@ it('rejects a revision from before each divergence once, unless it was read agai
   connection.divergence = new LogloomError('HISTORY_CHANGED', 'restored again')
   expect(findRejected('t')).toEqual([0, 1, 2, 3])
 })
+
+it('forgets the oldest table beyond 10,000', () => {
+  const connection: { divergence: LogloomError | undefined } = { divergence: undefined }
+  const tracker = new RevisionTracker(connection)
+  for (let i = 0; i <= 10_000; i++) tracker.add(`t${i}`, 1)
+  connection.divergence = new LogloomError('HISTORY_CHANGED', 'restored')
+  expect(['t1', 't0'].map(table => tracker.check(table, 1)?.code)).toEqual(['CONFLICT', undefined])
+})
