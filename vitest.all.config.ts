@@ -1,6 +1,6 @@
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { nodeFlags } from './broker/cli/start/node-flags.ts'
+import { nodeEnv, nodeFlags } from './broker/cli/start/node-flags.ts'
 import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
@@ -38,7 +38,7 @@ const long = {
   isolate: true,
 }
 
-/** It needs the broker's heap flags: with Node's defaults, a GC pause is about twice as long. */
+/** It needs the broker's heap flags and malloc settings: with Node's defaults, a GC pause is about twice as long. */
 const eventLoopTest = 'test/chaos/event-loop/commands.long.test.ts'
 
 class SlowestFirst extends BaseSequencer {
@@ -69,7 +69,13 @@ export default defineConfig({
       },
       {
         ...quick,
-        test: { ...long, name: 'pauses', include: [eventLoopTest], execArgv: [...nodeFlags] },
+        test: {
+          ...long,
+          name: 'pauses',
+          include: [eventLoopTest],
+          execArgv: [...nodeFlags],
+          env: { ...quick.test.env, ...nodeEnv },
+        },
       },
       { ...quick, test: { ...quick.test, name: 'quick', maxWorkers } },
     ],

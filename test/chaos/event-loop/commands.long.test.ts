@@ -8,7 +8,7 @@ import { SqlSession } from '../../../broker/applications/sql/session/session.ts'
 import { operations } from '../../../broker/gateway/operations.ts'
 import { jobOperations, streamOperations } from '../../support/fuzz/request-generator.ts'
 import { commands } from './commands.ts'
-import { longestIteration, machineMs, sampleMedian } from './loop-probe.ts'
+import { type Blocked, longestIteration, sampleMedian } from './loop-probe.ts'
 import { measure, measureLoad } from './measure.ts'
 import { streamLoads } from './stream-commands.ts'
 import { ThreadClient } from './thread-client.ts'
@@ -24,10 +24,14 @@ const sizes: Sizes = {
   streams: isFull ? largest.streams : 10 * size,
 }
 /**
- * In multiples of `machineMs` (0.2 to 0.4 ms), so about 15 ms. Only the cost of a single row or command still depends
- * on the size.
+ * In multiples of the reference workload (0.15 to 0.4 ms), so 9 to 24 ms. Only the cost of a single row or command
+ * still depends on the size.
  */
 const blockedMax = isFull ? 100 : 60
+
+function expectShort({ ms, relative }: Blocked, name: string): void {
+  expect(relative, `${name} (${ms.toFixed(1)} ms)`).toBeLessThan(blockedMax)
+}
 
 let world: World
 let client: ThreadClient
@@ -50,15 +54,12 @@ describe('the largest request of each operation', () => {
   })
 
   it.each(Object.keys(commands))('%s lets others in between', async op => {
-    const limit = blockedMax * machineMs()
-    for (const { name, ms } of await measure(world, client, op))
-      expect(ms, name).toBeLessThan(limit)
+    for (const { name, ...blocked } of await measure(world, client, op)) expectShort(blocked, name)
   })
 })
 
-it.each(Object.entries(streamLoads))('lets others in during %s', async (_, load) => {
-  const limit = blockedMax * machineMs()
-  expect(await measureLoad(world, load)).toBeLessThan(limit)
+it.each(Object.entries(streamLoads))('lets others in during %s', async (name, load) => {
+  expectShort(await measureLoad(world, load), name)
 })
 
 it('lets others in while it scans a long SQL statement', async () => {
@@ -68,6 +69,5 @@ it('lets others in while it scans a long SQL statement', async () => {
   })
   const run = () =>
     expect(runQuery(session, { text }, {}).next()).rejects.toThrow('the engine was called')
-  const limit = blockedMax * machineMs()
-  expect(await sampleMedian(() => longestIteration(run))).toBeLessThan(limit)
+  expectShort(await sampleMedian(() => longestIteration(run)), 'the scan')
 })

@@ -32,8 +32,18 @@ function stopwatch(): () => number {
   return () => Math.min(performance.now() - wall, threadMs() - processor)
 }
 
-/** @returns the longest event loop iteration until `work` is done, in ms */
-export async function longestIteration(work: () => Promise<unknown>): Promise<number> {
+export interface Blocked {
+  readonly ms: number
+  /** `ms` in multiples of the reference workload's time. */
+  readonly relative: number
+}
+
+/**
+ * The longest event loop iteration until `work` is done. The machine's speed changes within seconds, so the reference
+ * workload runs directly before and after it.
+ */
+export async function longestIteration(work: () => Promise<unknown>): Promise<Blocked> {
+  const before = machineMs()
   let longest = 0
   let isDone = false
   // Exclude work that was already queued.
@@ -50,11 +60,11 @@ export async function longestIteration(work: () => Promise<unknown>): Promise<nu
     elapsed = stopwatch()
   }
   await done
-  return longest
+  return { ms: longest, relative: longest / ((before + machineMs()) / 2) }
 }
 
 /** The time that a reference workload currently takes on this machine, ms: the best of several attempts. */
-export function machineMs(): number {
+function machineMs(): number {
   let best = Number.POSITIVE_INFINITY
   for (let i = 0; i < 20; i++) {
     const begun = performance.now()
@@ -66,8 +76,8 @@ export function machineMs(): number {
 }
 
 /** The median of five samples, which excludes the compiler's warm-up and an occasional major GC. */
-export async function sampleMedian(sample: () => Promise<number>): Promise<number> {
-  const samples: number[] = []
+export async function sampleMedian(sample: () => Promise<Blocked>): Promise<Blocked> {
+  const samples: Blocked[] = []
   while (samples.length < 5) samples.push(await sample())
-  return samples.sort((a, b) => a - b)[2] as number
+  return samples.sort((a, b) => a.relative - b.relative)[2] as Blocked
 }

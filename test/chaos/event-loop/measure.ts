@@ -3,10 +3,10 @@
 
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { nodeFlags } from '../../../broker/cli/start/node-flags.ts'
+import { nodeEnv, nodeFlags } from '../../../broker/cli/start/node-flags.ts'
 import type { Frame } from '../../support/broker/gateway/raw-client.ts'
 import { commands } from './commands.ts'
-import { longestIteration, sampleMedian } from './loop-probe.ts'
+import { type Blocked, longestIteration, sampleMedian } from './loop-probe.ts'
 import { type Load, streamLoads } from './stream-commands.ts'
 import { ThreadClient } from './thread-client.ts'
 import { largest, World } from './world.ts'
@@ -14,10 +14,9 @@ import { largest, World } from './world.ts'
 /** The state commit interval, plus time for the commit to start. */
 const storedMs = 50
 
-export interface Measured {
+/** The longest event loop iteration: the median of the samples. */
+export interface Measured extends Blocked {
   readonly name: string
-  /** The longest event loop iteration, ms; the median of the samples. */
-  readonly ms: number
   readonly bytes: number
 }
 
@@ -29,7 +28,7 @@ export async function measure(
   const found: Measured[] = []
   for (const { after, fields, refused, what } of commands[op] ?? []) {
     let bytes = 0
-    const ms = await sampleMedian(async () => {
+    const blocked = await sampleMedian(async () => {
       const send = client.call({ op, ...(await fields(world, client)) })
       let answer: Frame = {}
       const took = await longestIteration(async () => {
@@ -48,13 +47,13 @@ export async function measure(
         throw new Error(`${op}: ${error?.code ?? 'ok'} ${error?.message ?? ''}`)
       return took
     })
-    found.push({ name: what === undefined ? op : `${op}: ${what}`, ms, bytes })
+    found.push({ name: what === undefined ? op : `${op}: ${what}`, ...blocked, bytes })
   }
   return found
 }
 
 /** Like {@link measure}, for work that is not one request. */
-export function measureLoad(world: World, prepare: Load): Promise<number> {
+export function measureLoad(world: World, prepare: Load): Promise<Blocked> {
   return sampleMedian(async () => {
     const run = await prepare(world)
     return longestIteration(async () => {
@@ -65,16 +64,17 @@ export function measureLoad(world: World, prepare: Load): Promise<number> {
 }
 
 if (process.argv[1]?.endsWith('measure.js') === true) {
-  // Use the same Node flags as the CLI.
+  // Use the same Node flags and environment as the CLI.
   if (!nodeFlags.every(flag => process.execArgv.includes(flag))) {
     const args = [...nodeFlags, ...process.execArgv, ...process.argv.slice(1)]
-    process.exit(spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1)
+    const env = { ...nodeEnv, ...process.env }
+    process.exit(spawnSync(process.execPath, args, { stdio: 'inherit', env }).status ?? 1)
   }
   const selected = process.argv.slice(2)
   const world = await World.make(largest)
   const client = await ThreadClient.connect(world.url)
   const idle = await longestIteration(() => sleep(1000))
-  const found: Measured[] = [{ name: '(nothing)', ms: idle, bytes: 0 }]
+  const found: Measured[] = [{ name: '(nothing)', ...idle, bytes: 0 }]
   for (const op of selected.length > 0 ? selected : Object.keys(commands))
     try {
       found.push(...(await measure(world, client, op)))
@@ -83,7 +83,7 @@ if (process.argv[1]?.endsWith('measure.js') === true) {
     }
   for (const [name, load] of Object.entries(streamLoads)) {
     if (selected.length === 0 || selected.includes('streams'))
-      found.push({ name, ms: await measureLoad(world, load), bytes: 0 })
+      found.push({ name, ...(await measureLoad(world, load)), bytes: 0 })
   }
   for (const { name, ms, bytes } of found.sort((a, b) => b.ms - a.ms))
     process.stdout.write(
