@@ -1,5 +1,6 @@
 // Runs each activity once per round. All rounds do the same under new names, so the live data soon stops growing.
 
+import { zookeeperState } from '../../../../broker/applications/zookeeper/state/machine.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { nodeNames } from '../../../support/broker/cluster/three-nodes.ts'
 import { type AgingCluster, adminToken } from '../cluster.ts'
@@ -71,4 +72,14 @@ export async function runRound(
   for (const cleanup of cleanups) await cleanup?.()
   // One expiry can lead to another: a session, then its nodes, then their container.
   for (let day = 0; day < daysPerRound / 2; day++) await cluster.advance(dayMs)
+  await waitForContainer(cluster, `/zookeeper-${1000 + index}`)
+}
+
+/** The last skip usually deletes it. If its session has expired one skip late, it needs the next check. */
+async function waitForContainer(cluster: AgingCluster, path: string): Promise<void> {
+  const { nodes } = cluster.node('n1').broker.machineOf(zookeeperState)
+  for (let minutes = 0; nodes.get(path) !== undefined; minutes++) {
+    if (minutes === 3) throw new Error(`the container ${path} was not deleted`)
+    await cluster.advance(60_000)
+  }
 }
