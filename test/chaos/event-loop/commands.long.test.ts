@@ -36,17 +36,21 @@ function expectShort({ ms, relative }: Blocked, name: string): void {
 let world: World
 let client: ThreadClient
 
-beforeAll(async () => {
-  world = await World.make(sizes)
-  client = await ThreadClient.connect(world.url)
-})
-
-afterAll(async () => {
-  await client.close()
-  await world.close()
-})
+/** Starts a broker of the size that the limit is for. The cases of a suite add to its state. */
+function useWorld(): void {
+  beforeAll(async () => {
+    world = await World.make(sizes)
+    client = await ThreadClient.connect(world.url)
+  })
+  afterAll(async () => {
+    await client.close()
+    await world.close()
+  })
+}
 
 describe('the largest request of each operation', () => {
+  useWorld()
+
   it('has a test case', () => {
     expect(Object.keys(commands).sort()).toEqual(
       [...operations.keys(), ...jobOperations, ...streamOperations].sort(),
@@ -58,8 +62,12 @@ describe('the largest request of each operation', () => {
   })
 })
 
-it.each(Object.entries(streamLoads))('lets others in during %s', async (name, load) => {
-  expectShort(await measureLoad(world, load), name)
+describe('work on streams', () => {
+  useWorld()
+
+  it.each(Object.entries(streamLoads))('lets others in during %s', async (name, load) => {
+    expectShort(await measureLoad(world, load), name)
+  })
 })
 
 it('lets others in while it scans a long SQL statement', async () => {

@@ -120,6 +120,7 @@ export const streamCommands: Readonly<Record<string, readonly Case[]>> = {
 
 export const streamLoads: Readonly<Record<string, Load>> = {
   'the expiry of many streams at once': async world => {
+    await fill(world)
     const { streams } = world.running.broker
     const before = streams.byName.size
     // Nothing expires during a snapshot.
