@@ -243,6 +243,8 @@ export interface Inspection {
   readonly missing: readonly MissingObjects[]
   /** `deleted`: it was removed on purpose. `unknown`: the store has nothing of it. */
   readonly absence?: 'deleted' | 'unknown' | undefined
+  /** Some stripes are absent and the others are empty, as during the loglet's creation. */
+  readonly mayBeUnfinished?: boolean
 }
 
 /** What a provider declares about a loglet. The broker decides by these, never by the kind. */

@@ -20,5 +20,11 @@ export function combineInspections(stripes: readonly Inspection[]): Inspection {
     sealed: stripes.some(({ sealed }) => sealed),
     absence: absences.has('deleted') ? 'deleted' : absences.has(undefined) ? undefined : 'unknown',
     missing: missing.sort((a, b) => a.from - b.from),
+    ...(missing.length > 0 && stripes.every(isUnused) && { mayBeUnfinished: true }),
   }
+}
+
+function isUnused({ absence, mayBeUnfinished, missing, sealed, tail }: Inspection): boolean {
+  if (absence === 'unknown' || mayBeUnfinished === true) return true
+  return tail === 0 && !sealed && missing.length === 0
 }
