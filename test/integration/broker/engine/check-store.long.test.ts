@@ -210,6 +210,23 @@ it('log verify and health report even the last block, which the broker has cache
     expect(running.broker.health().status).toBe('degraded')
   }))
 
+it('accepts a striped loglet of which a crashed switch has created only one stripe', () =>
+  SimBucket.run(async bucket => {
+    const first = await bucket.start()
+    await produce(first, 'a')
+    bucket.onRequest = ({ kind, key }) => {
+      if (kind === 'create' && /^000001-\w+\.0\//.test(key)) first.process.kill()
+      if (kind === 'create' && /^000001-\w+\.1\//.test(key)) throw accessDenied()
+    }
+    void first.broker.switchLog(`striped:2:${bucketSpec}`)
+    const created = (): string[] => keysOf(bucket).filter(key => key.startsWith('000001-'))
+    await bucket.until(() => created().length > 0)
+    await bucket.driver.sleep(100)
+    expect(created()).toHaveLength(1)
+    bucket.onRequest = () => {}
+    expect(await readAll(await bucket.start({ acceptLoss: '' }))).toEqual(['0:a'])
+  }))
+
 it('a replay does not skip an object that disappears after the check', () =>
   SimBucket.run(async bucket => {
     const first = await bucket.start()
