@@ -175,48 +175,40 @@ export async function subscribeMany(
   let catchingUp: Promise<void> | undefined
   const fresh = (): Promise<void> => (catchingUp ??= context.broker.fresh())
   const denials = new Map<string, LogloomError>()
-  const starts = members.map(() => () => {})
+  const searches: [Member, ResolvedStart, LastMatches][] = []
   await forEachConcurrent(request.partitions, lookupsInFlightMax, async (wanted, i) => {
     const wait = yieldIfNeeded()
     if (wait !== undefined) await wait
     const member = members[i]
-    if (member !== undefined && set.has(member)) starts[i] = await resolveMember(member, wanted)
-  })
-  for (const start of starts) start()
-  caller.pushes.pumpSoon(set)
-  return { sub: set.id }
-
-  /** Never rejects. @returns a function that starts the member, unless it has failed */
-  async function resolveMember(
-    member: Member,
-    wanted: SubscribeManyRequest['partitions'][number],
-  ): Promise<() => void> {
-    const fail = (cause: unknown): void =>
-      set.fail(member, toClientError(context, cause, 'subscribe'))
+    if (member === undefined || !set.has(member)) return
     try {
       authorize(caller, wanted, denials)
       const options = { ...request, stored: wanted.stored ?? request.stored }
       const format = readFormat(options, caller.kafkaCodecs)
       const start = await resolveStart(context, wanted, set.asOf, format, fresh)
       warnOfLongScan(context, caller, start)
-      const begin = (): void => {
-        try {
-          set.start(member, found(start), startFields(context, start))
-        } catch (error) {
-          fail(error)
-        }
-      }
-      const { search } = start
-      if (search === undefined) return begin
-      // It can take longer than a client waits for a response.
-      return () =>
-        void runSearch(search, caller, () => set.has(member))
-          .then(begin, fail)
-          .then(() => caller.pushes.pumpSoon(set))
+      if (start.search === undefined) open(member, start)
+      else searches.push([member, start, start.search])
     } catch (error) {
-      fail(error)
-      return () => {}
+      fail(member, error)
     }
+  })
+  // They start together, so that they share the credit and the scans of the log.
+  set.start(members)
+  // A search can take longer than a client waits for a response.
+  for (const [member, start, search] of searches)
+    void runSearch(search, caller, () => set.has(member))
+      .then(() => open(member, start))
+      .catch((error: unknown) => fail(member, error))
+      .then(() => set.start([member]))
+  return { sub: set.id }
+
+  function open(member: Member, start: ResolvedStart): void {
+    set.open(member, found(start), startFields(context, start))
+  }
+
+  function fail(member: Member, cause: unknown): void {
+    set.fail(member, toClientError(context, cause, 'subscribe'))
   }
 }
 

@@ -29,6 +29,8 @@ export interface Member {
   readonly slot: number
   /** Undefined until its start offset is known. */
   stream: PartitionStream | undefined
+  /** Its first delivery. Set while the member is open, but has not started. */
+  startFields: Frame | undefined
   isReading: boolean
 }
 
@@ -84,7 +86,7 @@ export class SubscriptionSet implements PushSource {
   }
 
   /**
-   * Adds members, which wait for {@link start} or {@link fail}. Each counts as one subscription.
+   * Adds members, which wait for {@link open} or {@link fail}. Each counts as one subscription.
    * @returns the members up to the first one that exceeds a limit, which is reported as the error of the other slots
    */
   add(slots: readonly number[]): Member[] {
@@ -94,7 +96,7 @@ export class SubscriptionSet implements PushSource {
       for (const slot of slots) {
         // The first member takes the set's own unit.
         if (this.members.size > 0) this.receiver.pushes.acquire()
-        const member: Member = { slot, stream: undefined, isReading: false }
+        const member: Member = { slot, stream: undefined, startFields: undefined, isReading: false }
         this.members.set(slot, member)
         added.push(member)
       }
@@ -107,12 +109,23 @@ export class SubscriptionSet implements PushSource {
     return added
   }
 
-  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first. */
-  start(member: Member, start: StreamStart, fields: Frame): void {
+  /** Creates a member's stream, unless it was removed in the meantime. Nothing is pushed until {@link start}. */
+  open(member: Member, start: StreamStart, fields: Frame): void {
     if (!this.has(member)) return
     member.stream = new PartitionStream(this.context, this.receiver, start, () => this.wake(member))
-    this.deliveries.push({ fields: { slot: member.slot, ...fields } })
-    this.wake(member)
+    member.startFields = { slot: member.slot, ...fields }
+  }
+
+  /** Starts pushing the records of those members that are open, and the errors of those that have failed. */
+  start(members: readonly Member[]): void {
+    for (const member of members) {
+      const fields = member.startFields
+      if (fields === undefined || !this.has(member)) continue
+      member.startFields = undefined
+      this.deliveries.push({ fields })
+      this.ready.add(member)
+    }
+    this.receiver.pushes.pumpSoon(this)
   }
 
   /** Removes a member and reports why. */
@@ -149,7 +162,8 @@ export class SubscriptionSet implements PushSource {
     const errors = new Map<string, LogloomError>()
     for (const member of this.members.values()) {
       const { stream } = member
-      if (stream === undefined) continue
+      // A member that has not started is checked before its first read.
+      if (stream === undefined || member.startFields !== undefined) continue
       const { name } = stream.topic
       let error = errors.get(name)
       if (error === undefined) {
@@ -178,6 +192,7 @@ export class SubscriptionSet implements PushSource {
   }
 
   private wake(member: Member): void {
+    if (member.startFields !== undefined) return
     if (!member.isReading && !this.deferred.has(member)) this.ready.add(member)
     this.receiver.pushes.pumpSoon(this)
   }

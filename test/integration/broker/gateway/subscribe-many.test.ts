@@ -147,6 +147,26 @@ describe('a set', () => {
     expect(ofSlot(1)).toEqual([])
   })
 
+  it('starts the partitions of a request together, and serves the running ones meanwhile', async () => {
+    const sub = await subscribe([rowOf(0)])
+    let catchUp: (() => void) | undefined
+    vi.spyOn(broker.broker, 'fresh').mockImplementationOnce(
+      () => new Promise(resolve => (catchUp = resolve)),
+    )
+    const partitions = [rowOf(1), rowOf(2), rowOf(3, { topic: 'missing' })]
+    const added = reader.call('subscribeMany', { sub, partitions })
+    await until(() => catchUp !== undefined)
+    for (const partition of [1, 2, 0]) await produce(partition)
+    await reader.untilPushed(() => itemsOf(0).length > 0)
+    await reader.call('unsubscribe', { sub, slots: [2] })
+    expect(ofSlot(1)).toEqual([])
+    catchUp?.()
+    await added
+    await reader.untilPushed(() => itemsOf(1).length > 0)
+    expect(ofSlot(1)).toMatchObject([{ offset: 0 }, { items: [{ offset: 0 }] }])
+    expect(ofSlot(2)).toEqual([])
+  })
+
   it('announces added partitions before later records, and a deleted topic', async () => {
     await subscribe([rowOf(0)])
     await writer.call('alterTopic', { topic, partitions: 12 })
