@@ -90,7 +90,8 @@ class RackedCluster {
     } else {
       const previous = this.unlabeled
       this.unlabeled = node
-      await this.restart(previous)
+      // An earlier task may have removed it.
+      if (operator.nodes.includes(previous)) await this.restart(previous)
       await operator.untilHealthy()
       this.deployment.count('label moved')
     }
