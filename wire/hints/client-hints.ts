@@ -5,12 +5,10 @@
 export const hints = {
   BAD_FRAME:
     'send one msgpack map per binary message, within the limits of docs/reference/protocol.md 1.1',
-  UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
   INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',
   UNKNOWN_PARTITION: 'partitions are numbered from 0; see `logloom topic describe`',
-  OFFSET_TRIMMED: 'those records were deleted; read from `start`',
   BATCH_CORRUPT: 'encode the batch again; its header, length or CRC is wrong',
   MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
   UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
@@ -26,6 +24,9 @@ export const hints = {
   FORBIDDEN_HOST: 'add the host to allowedHosts',
   FORBIDDEN_ORIGIN: 'add the origin to allowedOrigins',
 } as const
+
+/** The hint of OFFSET_TRIMMED, which only readers raise. */
+export const trimmedHint = 'those records were deleted; read from `start`'
 
 /** The hints of features that most pages do not use. They are separate, so that those pages do not bundle them. */
 export const featureHints = {
