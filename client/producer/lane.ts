@@ -74,11 +74,13 @@ export class Lane {
   #window: Entry[] = []
   #id: ProducerId | undefined
   #acquiring = false
-  /** Set when a sequence number was left unused. Later items need a new producer ID once the window is empty. */
+  /** Set when a sequence number is unused or lost. Later items need a new producer ID once the window is empty. */
   #needsNewId = false
   /** The ID that it has given up. */
   #formerId: ProducerId | undefined
   #nextSequence = 0
+  /** The decisions that the broker has reported are below this log position. */
+  #decidedBelow = 0
   #recovering = false
   #lostId = false
   /** Consecutive OUT_OF_ORDER_SEQUENCE errors for the oldest item, which has no predecessor left to resend. */
@@ -151,6 +153,8 @@ export class Lane {
     const { event, position } = divergence.details
     this.#divergence = this.#lastError = divergence
     for (const entry of this.#window) entry.inDoubt &&= entry.sentAfter < Number(position)
+    // The broker would reject the next sequence number, and a disconnect before that would leave its outcome unknown.
+    if (this.#ids?.isAnonymous && this.#decidedBelow > Number(position)) this.#needsNewId = true
     const isOtherLog = event === 'snapshot' || event === 'replaced'
     const mayDuplicate = isOtherLog && this.#window.some(entry => entry.inDoubt)
     if (!mayDuplicate && !this.#ids?.isSuperseded(this.#id)) return
@@ -296,6 +300,7 @@ export class Lane {
         if (entry.attempt !== attempt || entry.settled) return
         entry.inFlight = false
         entry.settled = true
+        this.#decidedBelow = link.channel.seen
         this.#retries = 0
         this.#connection.retries.succeeded()
         this.#headRejections = 0
@@ -312,14 +317,14 @@ export class Lane {
         if (hasNewToken || isRecreated) {
           entry.wasDenied ||= hasNewToken
           this.#recovering = true
-        } else this.#onError(entry, asLogloomError(error))
+        } else this.#onError(entry, asLogloomError(error), link)
         this.#advance()
         this.#flushFailures()
       },
     )
   }
 
-  #onError(entry: Entry, error: LogloomError): void {
+  #onError(entry: Entry, error: LogloomError, link: Link): void {
     this.#lastError = error
     const retryAtMs = this.#connection.clock.nowMs() + retryAfterOf(error)
     this.#retryAtMs = Math.max(this.#retryAtMs, retryAtMs)
@@ -329,6 +334,7 @@ export class Lane {
     const kind = isSelfFenced ? 'unknownProducer' : classifyFailure(error, entry.inDoubt)
     switch (isOverLimit ? 'retry' : kind) {
       case 'decided':
+        this.#decidedBelow = link.channel.seen
         this.#fail(entry, error)
         return
       case 'refused':

@@ -17,6 +17,8 @@ export interface ProducerId {
 export class ProducerIdSource {
   /** The route of its requests, and of the commands that carry its IDs. */
   readonly route: Route | undefined
+  /** Without a transactional ID, a new producer ID fences no other client. */
+  readonly isAnonymous: boolean
   readonly #connection: Connection
   readonly #transactionalId: string | undefined
   #shared: Promise<ProducerId> | undefined
@@ -25,6 +27,7 @@ export class ProducerIdSource {
 
   constructor(connection: Connection, transactionalId?: string, route?: Route) {
     this.route = route
+    this.isAnonymous = transactionalId === undefined
     this.#connection = connection
     this.#transactionalId = transactionalId
   }
@@ -49,7 +52,7 @@ export class ProducerIdSource {
 
   /** A new ID for a lane that cannot use `former` anymore. A transactional ID has one epoch for all its lanes. */
   replace(former: ProducerId): Promise<ProducerId> {
-    if (this.#transactionalId === undefined) return this.#request()
+    if (this.isAnonymous) return this.#request()
     if (former === this.#latest) this.#shared = this.#latest = undefined
     return this.shared()
   }
@@ -57,7 +60,7 @@ export class ProducerIdSource {
   /** Whether this transactional ID has moved on from that epoch. */
   isSuperseded(id: ProducerId | undefined): boolean {
     this.#dropIfReusable()
-    return this.#transactionalId !== undefined && id !== undefined && id !== this.#latest
+    return !this.isAnonymous && id !== undefined && id !== this.#latest
   }
 
   /** A broker that does not know of its loss has fenced nothing, so it can issue this epoch again. */
