@@ -98,7 +98,11 @@ export class Hasher {
       if (unreadable === undefined) break
       offset = unreadable.next
     }
-    const isIntact = offset === hashed && !hasLostTail(tree) && (await this.frontierOf(tree))
+    // Meanwhile, the tree may have grown, and retention may have deleted the records that it then covered.
+    if (offset > hashed) await this.broker.fresh()
+    offset = Math.max(offset, hashedTo(tree))
+    const isIntact =
+      offset === hashedTo(tree) && !hasLostTail(tree) && (await this.frontierOf(tree))
     return isIntact ? undefined : offset
   }
 

@@ -137,6 +137,21 @@ it('a tree that is discarded while it is read is not signed under the new origin
   await expectError(ledger.signed(), 'UNKNOWN_TOPIC')
 })
 
+it('a reset keeps a tree whose next records are hashed and deleted while it reads them', async () => {
+  const ledger = await ledgerWith(2)
+  const before = await ledger.signed()
+  await ledger.write(numbered(2, 6))
+  const { broker } = ledger.running
+  vi.spyOn(broker, 'read').mockImplementationOnce(async (...args) => {
+    await ledger.hash()
+    await ledger.admin.deleteRecords('audit', 0, 4)
+    return broker.read(...args)
+  })
+  await reset(ledger)
+  expectTree(await ledger.signed(), numbered(0, 6))
+  expect(await ledger.audit(before)).toEqual({ compared: 2, aborted: 0, deleted: 4 })
+})
+
 describe('after a loss', () => {
   it('of a batch, only its partition stops, until a reset starts a second tree', async () => {
     const ledger = await ledgerWith(2)
