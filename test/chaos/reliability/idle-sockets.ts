@@ -4,13 +4,16 @@
 //   slowloris   HTTP headers, a line at a time             mute         an upgrade without a hello
 //   fragment    a hello that never ends
 
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
 import { type Socket, connect as tcpConnect } from 'node:net'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { latencyOf, openChannel } from '../../support/measure.ts'
-import { scrape, valueOf } from '../../support/metrics-page.ts'
+import { valueOf } from '../../support/metrics-page.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import { memoryOf } from '../acceptance/bounded.ts'
 import { type Suite, suiteMain } from './suite.ts'
@@ -61,6 +64,13 @@ function upgraded(kind: string, url: string, first?: (socket: WebSocket) => void
   return { kind, opened, ms, destroy: () => socket.terminate() }
 }
 
+/** Uses a new connection. At `strangersMax`, the broker closes an idle one, possibly just as it is reused. */
+async function scrape(port: number): Promise<string> {
+  const request = get(`http://127.0.0.1:${port}/metrics`, { agent: false })
+  const [response] = (await once(request, 'response')) as [IncomingMessage]
+  return text(response)
+}
+
 export const run: Suite = ({ form }) =>
   withDirectory(async directory => {
     const begun = performance.now()
@@ -109,13 +119,13 @@ export const run: Suite = ({ form }) =>
     for (let i = 0; i < halfOpen; i++) {
       flood.push(tcp('half-open', port))
       if (i % 250 > 0) continue
-      most = Math.max(most, valueOf(await scrape(broker), 'logloom_ws_strangers'))
+      most = Math.max(most, valueOf(await scrape(port), 'logloom_ws_strangers'))
     }
     const during = await memoryOf(broker.pid)
     await untilCut(flood)
     over.abort()
     const attacked = latencyOf(await legit)
-    const page = await scrape(broker)
+    const page = await scrape(port)
     const exit = await broker.kill('SIGTERM')
     const longest = (kind: string): number =>
       Math.round(Math.max(...lived.filter(life => life.kind === kind).map(({ ms }) => ms)))
