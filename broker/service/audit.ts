@@ -5,6 +5,7 @@
 import { redactSpec } from '../../loglets/spec.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { wireLimits } from '../../wire/limits.ts'
 import type { ServiceContext } from './context.ts'
 
 /** The request's fields; empty if it could not be parsed. */
@@ -118,16 +119,17 @@ function mayExist({ code, retriable }: LogloomError): boolean {
 }
 
 /** Truncates client-supplied values. */
-function truncate(value: unknown): unknown {
+function truncate(value: unknown, depth = 1): unknown {
   if (typeof value === 'string') return value.slice(0, textLengthMax)
   if (typeof value !== 'object' || value === null) return value
   if (value instanceof Uint8Array) return `${value.length} bytes`
+  if (depth > wireLimits.depthMax) return '…'
   if (Array.isArray(value)) {
     const more = value.length > listedMax ? [`and ${value.length - listedMax} more`] : []
-    return [...value.slice(0, listedMax).map(truncate), ...more]
+    return [...value.slice(0, listedMax).map(each => truncate(each, depth + 1)), ...more]
   }
   const entries = Object.entries(value).slice(0, listedMax)
   return Object.fromEntries(
-    entries.map(([key, each]) => [key.slice(0, textLengthMax), truncate(each)]),
+    entries.map(([key, each]) => [key.slice(0, textLengthMax), truncate(each, depth + 1)]),
   )
 }

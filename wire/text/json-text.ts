@@ -183,3 +183,19 @@ export function strictJson(text: string): string {
       match.startsWith('"') ? match : number === undefined ? '' : `"${number}"`,
   )
 }
+
+/** The nesting depth, and about how many array elements and members there are. The text may be invalid. */
+export function measureJson(text: string): { readonly depth: number; readonly elements: number } {
+  let [open, depth, elements] = [0, 0, 0]
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code === quote) at = skipString(text, at) - 1
+    else if (code === comma) elements++
+    else if (code === 0x7d || code === 0x5d) open--
+    else if (code === 0x7b || code === 0x5b) {
+      depth = Math.max(depth, ++open)
+      elements++
+    }
+  }
+  return { depth, elements }
+}

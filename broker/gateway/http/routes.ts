@@ -1,5 +1,7 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
+import { wireLimits } from '../../../wire/limits.ts'
+import { measureJson } from '../../../wire/text/json-text.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import type { GeneralOperation } from '../../service/operations.ts'
 import type { Requests } from '../../service/requests.ts'
@@ -42,6 +44,9 @@ export interface Route<Request = HttpRequest> {
     context: RouteContext,
   ) => Promise<void> | void
 }
+
+/** Array elements and members in a JSON body. Records are not parsed, so they do not count. */
+export const bodyElementsMax = 200_000
 
 const from = 'beginning, end, an offset, -N for the last N, or @TIME in ISO 8601'
 const as = 'json: embed JSON values instead of quoting them, and decode records that have a schema'
@@ -175,6 +180,7 @@ export async function readJsonObject(http: HttpRequest): Promise<Record<string, 
 export function parseJsonObject(body: string): Record<string, unknown> {
   const text = body.trim()
   if (text === '') return {}
+  checkShape(text)
   try {
     const value: unknown = JSON.parse(text)
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
@@ -183,6 +189,22 @@ export function parseJsonObject(body: string): Record<string, unknown> {
     throw invalid(`the body is not JSON: ${(error as Error).message.slice(0, 200)}`)
   }
   throw invalid('the body is not a JSON object')
+}
+
+/** Runs before `JSON.parse`, which would allocate all values in one step. @throws INVALID_REQUEST */
+function checkShape(text: string): void {
+  const { depth, elements } = measureJson(text)
+  const { depthMax } = wireLimits
+  if (depth > depthMax)
+    throw invalid(
+      `the body is nested ${depth} levels deep, the limit is ${depthMax} (depthMax)`,
+      'send settings and values as strings or numbers',
+    )
+  if (elements > bodyElementsMax)
+    throw invalid(
+      `the body has ${elements} elements, the limit is ${bodyElementsMax} (bodyElementsMax)`,
+      'split it into several requests',
+    )
 }
 
 /** @throws INVALID_REQUEST */
