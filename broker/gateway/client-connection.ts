@@ -12,6 +12,7 @@ export function nextConnectionId(): number {
 
 export interface ClientConnection extends OpenConnection {
   readonly output: { readonly bytes: number }
+  readonly address: string
   readonly isAuthenticated: boolean
   /** True if the client looks for another broker by itself when this one is unavailable. */
   readonly failsOver?: boolean
@@ -19,8 +20,10 @@ export interface ClientConnection extends OpenConnection {
   readonly idle: boolean
   /** Sends a server-initiated frame, if the protocol has them. */
   push(frame: Frame): void
-  /** Called by the gateway's periodic checks, like the next two methods. */
+  /** Called by the gateway's periodic checks, like the next three methods. */
   ping(): void
+  /** @returns why the connection must be closed to free its memory, if it must */
+  checkMemory(now: number): string | undefined
   checkOutput(now: number): void
   checkCredential(): void
   /** Called when permissions may have changed. Ends whatever is no longer authorized. */

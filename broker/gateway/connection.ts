@@ -11,6 +11,7 @@
 
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
+import { lastFrameElements } from '../../wire/frames/guard.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
@@ -19,7 +20,7 @@ import type { ServerSocket } from '../../wire/transport/server.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
-import { isSliceOver } from '../load/request-scheduler.ts'
+import { InFlightMemory } from '../load/in-flight-memory.ts'
 import { describePrincipal, type Principal } from '../security/principal.ts'
 import type { BalancedClient } from '../service/balance/balanced-client.ts'
 import type { ServiceContext } from '../service/context.ts'
@@ -42,6 +43,7 @@ export const closeCode = {
   goingAway: 1001,
   policy: 1008,
   tooLarge: 1009,
+  internal: 1011,
   tryLater: 1013,
   expired: 3005,
   slow: 3008,
@@ -70,6 +72,7 @@ export class Connection
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
   private readonly inbound: InboundFlow
+  private readonly inFlight: InFlightMemory
   private readonly peer: SocketMonitor
   private readonly handshake: Handshake
   /** Set after the handshake if the client uses them. */
@@ -96,6 +99,7 @@ export class Connection
     this.socket = socket
     this.output = new Output(socket, context)
     this.inbound = new InboundFlow(context, socket, this)
+    this.inFlight = new InFlightMemory(context.load.budget)
     this.peer = new SocketMonitor(context, socket)
     socket.onMessage = bytes => this.inbound.receive(bytes)
     socket.onText = () =>
@@ -193,9 +197,12 @@ export class Connection
     this.peer.ping(!this.inbound.isPaused && !this.closed)
   }
 
+  checkMemory(now: number): string | undefined {
+    return this.output.check(now) ?? this.inbound.memory.check(now)
+  }
+
   /** Called periodically. Disconnects a slow consumer. */
   checkOutput(now: number): void {
-    this.output.recount()
     if (this.closed) {
       // A client that is not reading never sees the close frame.
       if (now - this.closedAt > closeWaitMsMax) this.terminate()
@@ -230,6 +237,10 @@ export class Connection
 
   disconnect(reason: string): void {
     this.close(closeCode.goingAway, reason)
+  }
+
+  abort(): void {
+    this.close(closeCode.internal, 'an internal broker error: connect again')
   }
 
   /** Destroys the socket without a close frame. */
@@ -304,8 +315,10 @@ export class Connection
     }
     this.peer.onMessage()
     let frame: Frame
+    let elements: number
     try {
       frame = unpackFrame(bytes)
+      elements = lastFrameElements()
       if (this.operations.get(frame.op as string)?.hasByteStrings?.(frame) === true)
         frame = preserveByteStrings(bytes, frame)
     } catch (error) {
@@ -324,7 +337,7 @@ export class Connection
     else if (frame.op === 'stay' && frame.id === undefined) this.balanced?.onStay(frame.reason)
     else if (frame.op === 'arrive' && frame.id === undefined) this.arrive(frame)
     else if (frame.op !== 'heartbeat' || this.heartbeats === undefined)
-      this.request(frame, bytes.length, authenticated)
+      this.request(frame, bytes.length, elements, authenticated)
     else if (this.heartbeats.onHeartbeat()) this.output.onProgress()
   }
 
@@ -354,7 +367,12 @@ export class Connection
     }
   }
 
-  private request(frame: Frame, bytes: number, { pipeline }: Authenticated): void {
+  private request(
+    frame: Frame,
+    bytes: number,
+    elements: number,
+    { pipeline }: Authenticated,
+  ): void {
     const { id, op, acks } = frame
     if (typeof id !== 'number' || !Number.isSafeInteger(id) || id < 0) {
       const error = invalidRequest(`field id must be a non-negative integer, got ${describe(id)}`, {
@@ -378,12 +396,15 @@ export class Connection
     this.inbound.onRequestStart(bytes)
     const onComplete = this.balanced?.onRequest(String(op), operation.api !== 'fetch')
     const silent = acks === 0 && operation.api === 'produce'
+    const { api } = operation
+    const rejection = this.inFlight.add(api, bytes, elements)
     const parse = (): unknown => {
+      if (rejection !== undefined) throw rejection
       // A mirror's `acks` has other values, which its parser checks.
       if (op !== 'changeMirror') checkAcks(acks)
       return operation.parse(frame)
     }
-    const respond = ({ reply, error, throttleMs }: Outcome): void => {
+    const respond = ({ reply, error, throttleMs }: Outcome): Promise<void> | undefined => {
       const response = {
         id,
         ...(error === undefined ? reply : { error: error.toWire() }),
@@ -393,6 +414,7 @@ export class Connection
       const sent = longList === undefined ? undefined : this.replyInSlices(response, longList)
       const finish = (): void => {
         this.inbound.onRequestEnd(bytes)
+        this.inFlight.remove(api, bytes, elements)
         onComplete?.()
         if (sent === undefined && !silent) this.reply(response)
         if (throttleMs > 0) this.inbound.mute(throttleMs)
@@ -400,7 +422,7 @@ export class Connection
         this.closeIfLeft()
       }
       if (sent === undefined) finish()
-      else void sent.then(finish)
+      return sent?.then(finish)
     }
     const request = { op: String(op), operation, parse, bytes }
     if (op === 'produceMany') runProduceMany(pipeline, this.inbound, request, respond)
@@ -480,8 +502,8 @@ export class Connection
     if (this.heartbeats !== undefined || this.socket.partialBytes > 0) this.peer.onInput()
     this.heartbeats?.onInput(bytes)
     this.receivedAt = this.context.broker.clock.now()
-    if (this.isAuthenticated) this.inbound.checkPartialMessage()
-    if (isSliceOver()) this.inbound.defer()
+    if (!this.isAuthenticated) this.handshake.onPartialMessage(this.socket.partialBytes)
+    if (!this.closed) this.inbound.onInput()
   }
 
   /** Called when the send buffer drains, to resume pushes and reading. */
@@ -498,7 +520,6 @@ export class Connection
     this.closedAt = this.context.broker.clock.now()
     this.handshake.end()
     this.inbound.end()
-    this.peer.end()
     if (this.balanced !== undefined) this.context.cluster?.balancer.remove(this.balanced)
     count(this.context.stats.closed, code)
     this.authenticated?.session.end()

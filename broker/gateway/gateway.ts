@@ -13,6 +13,7 @@ import {
   type UpgradeVerdict,
 } from '../../wire/transport/server.ts'
 import { flagName } from '../config/settings.ts'
+import { RepeatedLines } from '../host/repeated-lines.ts'
 import { count } from '../load/count.ts'
 import { LoadControl } from '../load/load-control.ts'
 import type { RenderMetrics } from '../load/metric-registry.ts'
@@ -48,18 +49,18 @@ import {
 import type { ClientConnection } from './client-connection.ts'
 import { eventSubprotocol, isEventPath, parseEventRequest } from './cloud-events/event-request.ts'
 import { EventSocket } from './cloud-events/event-socket.ts'
-import { Connection } from './connection.ts'
+import { Connection, closeCode } from './connection.ts'
 import { drainConnections } from './drain.ts'
 import { Handover } from './handover.ts'
 import { failoverBrokers } from './hello.ts'
 import { HttpApi } from './http/http-api.ts'
+import { HttpConnections } from './http/http-connection.ts'
 import { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf } from './http/request.ts'
 import { createHttpServer, headersTimeoutMsMax } from './http-server.ts'
 import { KafkaListener, type ProtocolAdapter } from './kafka-listener.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
-import { Pipelining } from './pipelining.ts'
 import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
 import { respondError, StatusRoutes } from './status-routes.ts'
@@ -104,10 +105,12 @@ export class Gateway {
   private readonly sockets: SocketServer
   private readonly clock: Clock
   private readonly timers: Timers
-  private readonly pipelining = new Pipelining(socket => this.load.connectionLimiter.onIdle(socket))
+  private readonly httpConnections: HttpConnections
   private readonly denials: DenialLog
   private readonly stopListening: () => void
   private readonly connections = new Set<ClientConnection>()
+  /** Includes all connections that are not authenticated, oldest first. */
+  private readonly pending = new Set<ClientConnection>()
   private readonly intervals: CancelTimer[] = []
   private readonly httpApi: HttpApi
   private readonly status: StatusRoutes
@@ -123,6 +126,7 @@ export class Gateway {
   private unwatch: () => void = () => {}
   /** The ACL version for which reauthorization was last scheduled. */
   private checkedAclVersion = -1
+  private readonly repeatedLines = new RepeatedLines()
   private isStopping = false
   private isReauthorizeScheduled = false
   private disconnectLoggedAt = Number.NEGATIVE_INFINITY
@@ -140,7 +144,13 @@ export class Gateway {
         `${name}=* has no effect without authentication, since any web page would have full access: ` +
           'list the allowed values, or set authentication=required',
       )
-    this.load = new LoadControl(settings, broker.security, options.stats.rejected, this.clock)
+    this.load = new LoadControl(
+      settings,
+      broker.security,
+      options.stats.rejected,
+      this.clock,
+      error => this.context.onInternalError(error, 'read the send queues'),
+    )
     this.load.budget.backlog = () => broker.backlogBytes
     this.load.admission.saturatingBytes = () => broker.saturatingBytes
     options.stats.load = this.load
@@ -210,34 +220,37 @@ export class Gateway {
         this.disconnectLoggedAt = now
         logger.warn({ address, client, reason }, 'disconnected a client after invalid input')
       },
-      onInternalError: (error, op) =>
+      onInternalError: (error, op) => {
+        options.stats.internalErrors++
         logger.error(
           { op, error: error instanceof Error ? (error.stack ?? error.message) : String(error) },
           'internal error while handling a request',
-        ),
+        )
+      },
     }
     this.services = startApplications(options.applications ?? [], this.context)
     this.operations = new Map(Object.entries(this.services.operations))
+    this.httpConnections = new HttpConnections(this.context)
     this.httpApi = new HttpApi(
       this.context,
       this.services,
       options.certificate !== undefined || settings.tlsTerminatedUpstream,
       this.requests,
+      this.httpConnections,
     )
     this.status = new StatusRoutes(this.context, this.requests, options.metrics)
     this.http = createHttpServer(
       options.certificate,
       this.services.protocols,
       (request, response) => {
-        if (!this.pipelining.enter(request, response)) {
-          count(options.stats.rejected, 'LIMIT_EXCEEDED')
-          return
-        }
+        const start = (): void =>
+          void this.handle(request, response).catch(error => {
+            this.context.onInternalError(error, 'http')
+            response.destroy()
+          })
         this.requests.add(response)
-        this.handle(request, response).catch(error => {
-          this.context.onInternalError(error, 'http')
-          response.destroy()
-        })
+        if (!this.httpConnections.enter(request, response, start))
+          count(options.stats.rejected, 'LIMIT_EXCEEDED')
       },
     )
     this.sockets = createSocketServer({
@@ -247,9 +260,14 @@ export class Gateway {
         isEventPath(url) ? eventSubprotocol : chosenProtocol(offered),
       onSocket: (socket, request) => this.accept(socket, request),
     })
-    this.http.on('upgrade', (request, socket, head) =>
-      this.sockets.handleUpgrade(request, socket, head),
-    )
+    this.http.on('upgrade', (request, socket, head) => {
+      try {
+        this.sockets.handleUpgrade(request, socket, head)
+      } catch (error) {
+        this.context.onInternalError(error, 'upgrade')
+        socket.destroy()
+      }
+    })
     const { certificate, openKafka } = options
     if (openKafka !== undefined)
       this.kafka = new KafkaListener({
@@ -299,12 +317,32 @@ export class Gateway {
     for (const task of [...this.services.tasks, this.keyIndexes.task])
       this.options.broker.startJob(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
-    this.forEachPeriodically(connectionCheckMs, connection =>
-      connection.checkOutput(this.clock.now()),
-    )
+    const check = (): void => this.checkConnections()
+    this.intervals.push(runEvery(this.clock, connectionCheckMs, check, { unref: true }))
     if (this.options.authenticator.required) this.watchCredentials()
     this.options.stats.bufferedBytes = () =>
       [...this.connections].reduce((sum, connection) => sum + connection.output.bytes, 0)
+  }
+
+  /** Closes the connections that hold memory without progress while others need it, and those that have timed out. */
+  private checkConnections(): void {
+    const now = this.clock.now()
+    for (const connection of [...this.connections, ...this.httpConnections.active]) {
+      const reason = connection.checkMemory(now)
+      if (reason === undefined) {
+        connection.checkOutput(now)
+        continue
+      }
+      const { logger, stats } = this.context
+      const text = `${reason}, and memory is short (memoryBudgetBytes)`
+      stats.evicted++
+      const omitted = this.repeatedLines.admit('evicted', now)
+      if (omitted !== undefined)
+        logger.warn({ address: connection.address, omitted }, `disconnected a client: ${text}`)
+      if ('close' in connection) connection.close(closeCode.slow, `slow: ${text}`)
+      // A graceful close would keep the buffers.
+      connection.terminate()
+    }
   }
 
   private async listenFor({ setting, accept }: ProtocolListener): Promise<void> {
@@ -393,12 +431,20 @@ export class Gateway {
     const { connectionsMax } = this.options.settings
     if (this.isStopping)
       return { status: 503, code: 'SHUTTING_DOWN', message: 'the broker is shutting down' }
-    if (this.connections.size >= connectionsMax)
+    if (this.connections.size >= connectionsMax && this.oldestPending() === undefined)
       return {
         status: 503,
         code: 'LIMIT_EXCEEDED',
         message: `${connectionsMax} connections are open (connectionsMax)`,
       }
+    return undefined
+  }
+
+  private oldestPending(): ClientConnection | undefined {
+    for (const connection of this.pending) {
+      if (!connection.isAuthenticated) return connection
+      this.pending.delete(connection)
+    }
     return undefined
   }
 
@@ -412,8 +458,17 @@ export class Gateway {
     reader?.start(bearerOf(request) ?? token)
   }
 
+  /** At the limit, a new connection replaces one that has not authenticated, so that those cannot block logins. */
   private register(connection: ClientConnection): void {
+    const isFull = this.connections.size >= this.options.settings.connectionsMax
+    const replaced = isFull ? this.oldestPending() : undefined
+    if (replaced !== undefined) {
+      count(this.options.stats.rejected, 'STRANGER_LIMIT')
+      this.pending.delete(replaced)
+      replaced.terminate()
+    }
     this.connections.add(connection)
+    this.pending.add(connection)
     this.options.stats.opened++
     this.options.stats.connections++
   }
@@ -433,6 +488,7 @@ export class Gateway {
 
   private readonly unregister = (connection: ClientConnection): void => {
     this.connections.delete(connection)
+    this.pending.delete(connection)
     this.options.stats.connections--
   }
 

@@ -9,7 +9,7 @@ import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
 import { HistoryTracker } from './history-tracker.ts'
 
 /** Maximum frame size before authentication. */
-const helloBytesMax = 65_536
+export const helloBytesMax = 65_536
 /** Maximum number of frames queued during authentication. */
 const waitingFramesMax = 64
 
@@ -49,18 +49,25 @@ export class Handshake {
   }
 
   handleMessage(bytes: Uint8Array): void {
-    const isTooLarge = this.context.authenticator.required && bytes.length > helloBytesMax
-    if (isTooLarge || (this.waiting?.length ?? 0) >= waitingFramesMax)
-      this.connection.reject(
-        new LogloomError(
-          'BAD_FRAME',
-          isTooLarge
-            ? `${bytes.length} bytes before authentication, the limit is ${helloBytesMax} (helloBytesMax)`
-            : `more than ${waitingFramesMax} frames before the hello response (waitingFramesMax)`,
-        ),
-      )
-    else if (this.waiting === undefined) this.hello(bytes)
-    else this.waiting.push(bytes)
+    if (!this.checkSize(bytes.length)) return
+    if (this.waiting === undefined) this.hello(bytes)
+    else if (this.waiting.push(bytes) > waitingFramesMax) {
+      const problem = `more than ${waitingFramesMax} frames before the hello response (waitingFramesMax)`
+      this.connection.reject(new LogloomError('BAD_FRAME', problem))
+    }
+  }
+
+  /** Call with the bytes received of an incomplete message. Nothing more is read once the hello has arrived. */
+  onPartialMessage(bytes: number): void {
+    if (this.waiting === undefined) this.checkSize(bytes)
+  }
+
+  /** @returns false if it has rejected the connection */
+  private checkSize(bytes: number): boolean {
+    if (!this.context.authenticator.required || bytes <= helloBytesMax) return true
+    const problem = `${bytes} bytes before authentication, the limit is ${helloBytesMax} (helloBytesMax)`
+    this.connection.reject(new LogloomError('BAD_FRAME', problem))
+    return false
   }
 
   /** Call when the handshake completes or the connection closes. */

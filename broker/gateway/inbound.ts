@@ -2,12 +2,11 @@
 // slice when the event loop is busy.
 //
 // Reading pauses while too many requests or bytes are in flight, the principal is throttled, the send buffer is full,
-// messages are deferred, a large message waits for memory, or authentication is pending.
+// messages are deferred, its input waits for memory, or authentication is pending.
 
 import type { ServerSocket } from '../../wire/transport/server.ts'
-import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
-import { LargeRequestPermit } from '../load/large-request-permit.ts'
+import { freeInputBytes, type Input, InputMemory } from '../load/input-memory.ts'
 import {
   currentSlice,
   deferRequest,
@@ -35,12 +34,19 @@ export interface MessageHandler {
   readonly keepsReading?: boolean
   /** True if it carries only renewals and acks, which the principal's data in flight must not delay. */
   readonly isControl?: boolean
+  /** True if requests wait in the connection instead of being rejected, so that they count as its input. */
+  readonly queuesRequests?: boolean
+  /** True while such requests wait for something that the client controls, such as a long poll. */
+  readonly isParked?: boolean
   handleMessage(bytes: Uint8Array): void
+  /** Closes the connection after `handleMessage` has thrown. */
+  abort(): void
   /** The remaining throttle time of a quota that is not the principal's. */
   clientDebtMs?(): number
 }
 
-export class InboundFlow {
+export class InboundFlow implements Input {
+  readonly memory: InputMemory
   private readonly context: ServiceContext
   private readonly socket: ServerSocket
   private readonly handler: MessageHandler
@@ -57,9 +63,7 @@ export class InboundFlow {
   /** The end of the current throttle. */
   private mutedUntil: number | undefined
   private cancelMute: (() => void) | undefined
-  /** Held while a message above `frameBytesMax` is being received. */
-  private permit: LargeRequestPermit | undefined
-  private isWaitingForPermit = false
+  private deferredBytes = 0
   private sheds = 0
   private shedsSince = 0
 
@@ -67,6 +71,7 @@ export class InboundFlow {
     this.context = context
     this.socket = socket
     this.handler = handler
+    this.memory = new InputMemory(context, this)
   }
 
   get isPaused(): boolean {
@@ -81,34 +86,62 @@ export class InboundFlow {
     return this.requests
   }
 
-  /** Call after each input chunk. A browser sends a message in fragments, so its size is not known in advance. */
-  checkPartialMessage(): void {
-    const { load, settings } = this.context
-    if (this.permit !== undefined || this.socket.partialBytes <= settings.frameBytesMax) return
-    this.permit = new LargeRequestPermit(load.largeRequests, writeFrameBytesMax(settings))
-    this.isWaitingForPermit = true
-    this.pause()
-    void this.permit.granted.then(() => {
-      this.isWaitingForPermit = false
-      this.resumeIfPossible()
-    })
+  get partialBytes(): number {
+    return this.socket.partialBytes
+  }
+
+  get expectedBytes(): number {
+    return this.socket.expectedBytes ?? this.partialBytes
+  }
+
+  get pendingBytes(): number {
+    return this.deferredBytes + (this.handler.queuesRequests === true ? this.bytes : 0)
+  }
+
+  get isDelayed(): boolean {
+    if (this.pendingBytes > freeInputBytes) return this.handler.isParked !== true
+    return this.paused || this.isSuspended
+  }
+
+  onMemory(): void {
+    this.resumeIfPossible()
+  }
+
+  /** Call after each input chunk. */
+  onInput(): void {
+    if (!this.updateMemory()) this.pause()
+    if (isSliceOver()) this.defer()
+  }
+
+  /** The input before authentication has its own bound (pending-sockets.ts). @returns whether to read on */
+  private updateMemory(): boolean {
+    return this.handler.account === undefined || this.memory.update()
   }
 
   receive(bytes: Uint8Array): void {
     if (this.handler.closed) return
-    this.permit?.release()
-    this.permit = undefined
+    this.memory.onRequest(bytes.length)
     if (this.deferred === undefined) {
       const isBusy = mustYield()
       const isLowPriority = isBusy && isJoinRequest(bytes)
       if (!isBusy || (this.lastServedSlice !== currentSlice() && !isLowPriority)) {
         this.lastServedSlice = currentSlice()
-        this.handler.handleMessage(bytes)
+        this.handle(bytes)
         return
       }
       this.defer(isLowPriority)
     }
     this.deferred?.push(bytes)
+    this.deferredBytes += bytes.length
+  }
+
+  private handle(bytes: Uint8Array): void {
+    try {
+      this.handler.handleMessage(bytes)
+    } catch (error) {
+      this.context.onInternalError(error, 'request')
+      this.handler.abort()
+    }
   }
 
   /** Defers messages to the next time slice. With `isLowPriority`, other connections go first. */
@@ -126,7 +159,8 @@ export class InboundFlow {
     let handled = 0
     do {
       const next = deferred[handled++]
-      if (next !== undefined && !this.handler.closed) this.handler.handleMessage(next)
+      this.deferredBytes -= next?.length ?? 0
+      if (next !== undefined && !this.handler.closed) this.handle(next)
     } while (handled < deferred.length && !mustYield())
     this.deferred = undefined
     if (handled < deferred.length && !this.handler.closed) {
@@ -147,8 +181,11 @@ export class InboundFlow {
   unsuspend(waiting: readonly Uint8Array[]): void {
     this.isSuspended = false
     if (!this.paused) this.socket.resume()
-    if (this.deferred !== undefined) this.deferred.unshift(...waiting)
-    else for (const bytes of waiting) this.receive(bytes)
+    if (this.deferred === undefined) for (const bytes of waiting) this.receive(bytes)
+    else {
+      this.deferred.unshift(...waiting)
+      for (const { length } of waiting) this.deferredBytes += length
+    }
     this.resumeIfPossible()
   }
 
@@ -254,6 +291,7 @@ export class InboundFlow {
   }
 
   readonly resumeIfPossible = (): void => {
+    const hasMemory = this.updateMemory()
     if (!this.paused || this.handler.closed) return
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     // Hysteresis: resume at half the limits, so that a busy socket is not paused and resumed on every response.
@@ -263,7 +301,7 @@ export class InboundFlow {
       this.mutedUntil !== undefined ||
       this.deferred !== undefined ||
       this.isSuspended ||
-      this.isWaitingForPermit ||
+      !hasMemory ||
       this.isOutputFull
     )
       return
@@ -279,7 +317,7 @@ export class InboundFlow {
 
   end(): void {
     this.cancelMute?.()
-    this.permit?.release()
+    this.memory.end()
     if (this.paused) this.context.stats.pausedConnections--
   }
 }

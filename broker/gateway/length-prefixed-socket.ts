@@ -2,19 +2,16 @@
 // implements the same interface as a WebSocket, so that the gateway can handle both alike.
 
 import type { Socket } from 'node:net'
-import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
-import { LargeRequestPermit } from '../load/large-request-permit.ts'
 
-/** Larger requests must first reserve memory for their declared length. */
-const largeRequestBytes = 2 << 20
 /** Requests framed between time slice checks. */
 const requestsPerCheck = 256
 /** Size of the length field. */
 const headBytes = 4
-/** A request gets a buffer of its declared length once this much of it has arrived, or memory is reserved for it. */
-const initialBufferBytes = 256 << 10
-/** Until then, this many of its chunks are kept as they are. More are copied into an initial buffer. */
+/** The sizes through which a request's buffer grows, so that a declared length alone allocates little. */
+const bufferSizes = [16 << 10, 256 << 10, 3 << 20]
+/** Until it has this many bytes, a request keeps up to `chunksMax` chunks as they are. */
+const unbufferedBytesMax = 256 << 10
 const chunksMax = 8
 
 export class LengthPrefixedSocket implements ServerSocket {
@@ -34,7 +31,6 @@ export class LengthPrefixedSocket implements ServerSocket {
   readonly remoteAddress: string
   readonly remotePort: number
   readonly stream: Socket
-  private readonly receiveMemory: WeightedSemaphore
   private onProgress: (bytes: number) => void = () => {}
   private readonly head = Buffer.alloc(headBytes)
   private headBytes = 0
@@ -45,14 +41,10 @@ export class LengthPrefixedSocket implements ServerSocket {
   private size = 0
   private filled = 0
   private isDiscarding = false
-  /** The bytes received so far of a large request that is waiting for memory. */
-  private pending: Buffer | undefined
-  private permit: LargeRequestPermit | undefined
   private isPaused = false
 
-  constructor(stream: Socket, requestBytesMax: number, receiveMemory: WeightedSemaphore) {
+  constructor(stream: Socket, requestBytesMax: number) {
     this.stream = stream
-    this.receiveMemory = receiveMemory
     this.requestBytesMax = requestBytesMax
     this.remoteAddress = stream.remoteAddress ?? ''
     this.remotePort = stream.remotePort ?? 0
@@ -77,6 +69,10 @@ export class LengthPrefixedSocket implements ServerSocket {
 
   get partialBytes(): number {
     return this.filled + this.headBytes
+  }
+
+  get expectedBytes(): number {
+    return this.size
   }
 
   send(bytes: Uint8Array): void {
@@ -106,7 +102,7 @@ export class LengthPrefixedSocket implements ServerSocket {
 
   resume(): void {
     this.isPaused = false
-    if (this.pending === undefined) this.stream.resume()
+    this.stream.resume()
   }
 
   /** Buffered data is still sent. */
@@ -124,7 +120,6 @@ export class LengthPrefixedSocket implements ServerSocket {
 
   discardInput(): void {
     this.isDiscarding = true
-    this.pending = undefined
     this.endRequest()
   }
 
@@ -133,8 +128,6 @@ export class LengthPrefixedSocket implements ServerSocket {
     this.chunks = []
     this.size = 0
     this.filled = 0
-    this.permit?.release()
-    this.permit = undefined
   }
 
   /** A chunk may contain thousands of requests. If reading is paused, the rest is pushed back onto the stream. */
@@ -168,10 +161,6 @@ export class LengthPrefixedSocket implements ServerSocket {
           continue
         }
         this.size = size
-        if (size > largeRequestBytes) {
-          this.waitForMemory(chunk.subarray(at))
-          return
-        }
       }
       at += this.fill(chunk, at)
     }
@@ -201,7 +190,7 @@ export class LengthPrefixedSocket implements ServerSocket {
   private fill(chunk: Buffer, at: number): number {
     const length = Math.min(chunk.length - at, this.size - this.filled)
     const filled = this.filled + length
-    const isSmall = filled < Math.min(this.size, initialBufferBytes)
+    const isSmall = filled < Math.min(this.size, unbufferedBytesMax)
     let { request } = this
     if (request === undefined && isSmall && this.chunks.length < chunksMax) {
       this.chunks.push(chunk.subarray(at, at + length))
@@ -209,7 +198,9 @@ export class LengthPrefixedSocket implements ServerSocket {
       return length
     }
     if (request === undefined || filled > request.length)
-      request = this.allocate(isSmall ? Math.min(this.size, initialBufferBytes) : this.size)
+      request = this.allocate(
+        Math.min(this.size, bufferSizes.find(size => size >= filled) ?? this.size),
+      )
     chunk.copy(request, this.filled, at, at + length)
     this.filled = filled
     if (filled === this.size) {
@@ -217,19 +208,5 @@ export class LengthPrefixedSocket implements ServerSocket {
       this.onMessage(request)
     }
     return length
-  }
-
-  private waitForMemory(rest: Buffer): void {
-    this.pending = rest
-    this.stream.pause()
-    this.permit = new LargeRequestPermit(this.receiveMemory, this.size)
-    void this.permit.granted.then(() => {
-      const { pending } = this
-      this.pending = undefined
-      if (pending === undefined) return
-      this.allocate(this.size)
-      this.onData(pending)
-      if (!this.isPaused && this.pending === undefined) this.stream.resume()
-    })
   }
 }

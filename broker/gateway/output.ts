@@ -1,4 +1,4 @@
-// The send buffer of a connection and its memory accounting (docs/reference/configuration.md).
+// The send buffer of a connection, for all protocols (docs/reference/configuration.md).
 //
 // Guarantees: everything sent in one event loop iteration goes out in one write. Large responses reserve capacity
 // first, in FIFO order, so that together they use at most half of `outputBytesMax`. A read returns at least one batch,
@@ -10,52 +10,56 @@ import { wireLimits } from '../../wire/limits.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
-import type { MemoryBudget } from '../load/memory-budget.ts'
-import type { Reservation, ResponseBudget } from '../service/caller.ts'
+import { sendBufferBytesMax } from '../load/kernel-send-queues.ts'
+import type { LoadControl } from '../load/load-control.ts'
+import { ResponseMemory, type SendBuffer } from '../load/response-memory.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { fragmentsOf } from './fragments.ts'
 
-type OutputSocket = Pick<
+export type OutputSocket = Pick<
   ServerSocket,
-  'bufferedAmount' | 'sendChunks' | 'sendShared' | 'cork' | 'uncork'
+  'bufferedAmount' | 'sendChunks' | 'sendShared' | 'cork' | 'uncork' | 'stream'
 >
-
-interface Waiter {
-  readonly holder: Reservation
-  readonly bytes: number
-  readonly resolve: () => void
-}
 
 /** Reads that were started together may all return a large batch. */
 const oversizedBytesMax = 8 * wireLimits.topicBatchBytesMax
-/** A socket reports no progress within a write, so an oversized frame gets `slowConsumerMs` per this many bytes. */
+/** A socket may report no progress within a write, so an oversized frame gets `slowConsumerMs` per this many bytes. */
 const oversizedStepBytes = 2 << 20
+/** The client's kernel takes in some output within this time, even if the client reads nothing. */
+const settleMs = 1000
+/** Under pressure, the fraction of `slowConsumerMs` that a client gets until it is first seen to read. */
+const firstProgressShare = 2 / 5
 
-export class Output implements ResponseBudget {
+export class Output implements SendBuffer {
+  readonly memory: ResponseMemory
   /** Whether to split large frames (fragments.ts). */
   isFragmented = false
   private readonly socket: OutputSocket
   private readonly settings: Settings
-  private readonly budget: MemoryBudget
+  private readonly load: LoadControl
   /** Buffered bytes already counted in the memory budget. */
   private countedBytes = 0
   private corked = false
   private ended = false
   private isSocketClosed = false
-  /** Since when the buffer has been above `outputBytesHigh` without the client reading. */
+  /** Since when the buffer has been above `outputBytesHigh`. */
   private fullSince: number | undefined
-  private fullBytes = 0
+  /** When a periodic check first found the buffer not empty. */
+  private backlogSince: number | undefined
+  private progressAt = 0
+  /** True once the client has been seen to read a backlog. */
+  private hasProgressed = false
+  private kernelBytes: number | undefined
   /** An upper bound on the buffered bytes of oversized frames. */
   private oversizedBytes = 0
-  private reservedBytes = 0
-  private waiters: Waiter[] | undefined
   private readonly clock: Clock
 
   constructor(socket: OutputSocket, { broker, load, settings }: ServiceContext) {
     this.clock = broker.clock
     this.socket = socket
     this.settings = settings
-    this.budget = load.budget
+    this.load = load
+    this.memory = new ResponseMemory(load.budget, this)
   }
 
   /** Bytes in the send buffer. */
@@ -67,12 +71,20 @@ export class Output implements ResponseBudget {
   get isFull(): boolean {
     if (this.ended) return true
     const { bufferedAmount } = this.socket
-    if (bufferedAmount <= this.settings.outputBytesHigh * this.budget.outputShare) return false
-    if (this.fullSince === undefined) {
-      this.fullSince = this.clock.now()
-      this.fullBytes = bufferedAmount
-    }
+    if (bufferedAmount <= this.settings.outputBytesHigh * this.load.budget.outputShare) return false
+    this.fullSince ??= this.clock.now()
     return true
+  }
+
+  get isProven(): boolean {
+    const writtenBytes = (this.socket.stream?.bytesWritten ?? 0) - this.socket.bufferedAmount
+    return this.hasProgressed || writtenBytes > 1.5 * sendBufferBytesMax
+  }
+
+  hasCapacity(reservedBytes: number, bytes: number): boolean {
+    if (this.isFull) return false
+    const capacity = this.settings.outputBytesMax / 2
+    return reservedBytes === 0 || this.socket.bufferedAmount + reservedBytes + bytes <= capacity
   }
 
   /** Sends one frame, given as one or more chunks. Returns false if the buffer exceeds `outputBytesMax`. */
@@ -138,30 +150,10 @@ export class Output implements ResponseBudget {
   recount(): void {
     const bytes = this.isSocketClosed ? 0 : this.socket.bufferedAmount
     if (bytes === this.countedBytes) return
-    this.budget.add('output', bytes - this.countedBytes)
+    if (bytes < this.countedBytes && this.backlogSince !== undefined) this.onProgress()
+    if (bytes === 0) this.backlogSince = undefined
+    this.memory.add('output', bytes - this.countedBytes)
     this.countedBytes = bytes
-  }
-
-  /** Reserves about `bytes` for a response. Returns undefined if granted immediately, otherwise a promise. */
-  reserve(holder: Reservation, bytes: number): Promise<void> | undefined {
-    if (this.waiters === undefined && this.hasCapacity(bytes)) {
-      this.allocate(holder, bytes)
-      return undefined
-    }
-    return new Promise(resolve => {
-      this.waiters ??= []
-      this.waiters.push({ holder, bytes, resolve })
-      this.budget.onceAvailable(this.grantLater)
-    })
-  }
-
-  /** Releases a reservation except for `keepBytes`. */
-  release(holder: Reservation, keepBytes = 0): void {
-    if (holder.reservedBytes <= keepBytes) return
-    this.reservedBytes -= holder.reservedBytes - keepBytes
-    this.budget.add('reserved', keepBytes - holder.reservedBytes)
-    holder.reservedBytes = keepBytes
-    this.grant()
   }
 
   /** Call when the socket drains. Returns true if the buffer was full and no longer is. */
@@ -169,71 +161,64 @@ export class Output implements ResponseBudget {
     this.recount()
     if (this.fullSince === undefined || this.isFull) return false
     this.fullSince = undefined
-    this.grant()
+    this.memory.grant()
     return true
   }
 
   /** Call when the client reports that it is reading. The socket shows that only once a whole write has completed. */
   onProgress(): void {
-    if (this.fullSince !== undefined) this.fullSince = this.clock.now()
+    this.progressAt = this.clock.now()
+    this.hasProgressed ||= this.progressAt - (this.backlogSince ?? this.progressAt) >= settleMs
   }
 
-  /** Called periodically. True if the buffer is full and the client has read nothing for `slowConsumerMs`. */
+  /**
+   * Called periodically, before {@link isStalled}.
+   * @returns why the connection must be closed to free its memory, if it must
+   */
+  check(now: number): string | undefined {
+    this.recount()
+    if (this.countedBytes === 0) return undefined
+    const { stream } = this.socket
+    const kernelBytes = stream && this.load.sendQueues.bytesOf(stream)
+    if (this.backlogSince === undefined) {
+      this.backlogSince = now
+      this.progressAt = now
+      // The sample may be from an earlier backlog.
+      this.kernelBytes = undefined
+      return undefined
+    }
+    if (kernelBytes !== undefined && kernelBytes !== (this.kernelBytes ?? kernelBytes))
+      this.onProgress()
+    this.kernelBytes = kernelBytes ?? this.kernelBytes
+    const stalledMs = this.stalledMs(now)
+    const msMax = this.settings.slowConsumerMs * (this.hasProgressed ? 1 : firstProgressShare)
+    if (stalledMs < msMax || !this.load.budget.responses.isUnderPressure) return undefined
+    return `it read nothing for ${Math.round(stalledMs)} ms`
+  }
+
+  /** For how long output has been waiting without progress. */
+  stalledMs(now: number): number {
+    return this.backlogSince === undefined ? 0 : now - this.progressAt
+  }
+
+  /** True if the buffer is full and the client has read nothing for `slowConsumerMs`. */
   isStalled(now: number): boolean {
     if (this.fullSince === undefined || !this.isFull) return false
-    const { bufferedAmount } = this.socket
-    // A client that reads, however slowly, is not stalled.
-    if (bufferedAmount < this.fullBytes) this.fullSince = now
-    this.fullBytes = bufferedAmount
     const { fetchBytesMax, slowConsumerMs } = this.settings
-    const excess = Math.min(this.oversizedBytes, bufferedAmount) - fetchBytesMax
-    return now - this.fullSince >= slowConsumerMs * (1 + Math.max(0, excess) / oversizedStepBytes)
+    const excess = Math.min(this.oversizedBytes, this.socket.bufferedAmount) - fetchBytesMax
+    const stalledMs = now - Math.max(this.fullSince, this.progressAt)
+    return stalledMs >= slowConsumerMs * (1 + Math.max(0, excess) / oversizedStepBytes)
   }
 
-  /** Ends the output and wakes pending reservations, whose owners then see the closed connection. */
+  /** Ends the output, and rejects the pending reservations. */
   end(): void {
     this.ended = true
-    this.grant()
+    this.memory.end()
   }
 
   /** Call when the socket has closed, to release its buffered bytes from the budget. */
   onSocketClosed(): void {
     this.isSocketClosed = true
     this.recount()
-  }
-
-  private hasCapacity(bytes: number): boolean {
-    if (this.ended) return true
-    if (this.isFull) return false
-    const capacity = this.settings.outputBytesMax / 2
-    const fits =
-      this.reservedBytes === 0 ||
-      this.socket.bufferedAmount + this.reservedBytes + bytes <= capacity
-    return fits && this.budget.hasCapacity(bytes)
-  }
-
-  private allocate(holder: Reservation, bytes: number): void {
-    holder.reservedBytes += bytes
-    this.reservedBytes += bytes
-    this.budget.add('reserved', bytes)
-  }
-
-  private readonly grantLater = (): void => this.grant()
-
-  private grant(): void {
-    const { waiters } = this
-    if (waiters === undefined) return
-    for (
-      let next = waiters[0];
-      next !== undefined && this.hasCapacity(next.bytes);
-      next = waiters[0]
-    ) {
-      waiters.shift()
-      this.allocate(next.holder, next.bytes)
-      next.resolve()
-    }
-    if (waiters.length === 0) this.waiters = undefined
-    // The waiter may be blocked on memory that another connection holds.
-    else this.budget.onceAvailable(this.grantLater)
   }
 }

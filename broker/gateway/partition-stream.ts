@@ -9,7 +9,7 @@ import type { ServiceContext } from '../service/context.ts'
 import { FilterCursor } from '../service/read/filter/filter-cursor.ts'
 import type { ScanTarget } from '../service/read/filter/filter-scan.ts'
 import type { RecordFilter } from '../service/read/filter/record-filter.ts'
-import type { ReadFormat } from '../service/read/items.ts'
+import { type ReadFormat, recordBytesMax } from '../service/read/items.ts'
 import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
 import type { PackedRead, ReadParams } from '../service/read/shared-reads.ts'
 import { managerOf } from '../service/topic-hooks.ts'
@@ -98,6 +98,13 @@ export class PartitionStream {
   /** The offset up to which the subscriber may read. */
   get end(): number {
     return this.until ?? lastStableOffset(this.state)
+  }
+
+  /** A read returns at least one batch. Decoded records fill a frame if they compress well. */
+  get nextBytesMin(): number {
+    const { partition, topicId } = this.state
+    const bytes = this.context.broker.batchBytesAt(topicId, partition, this.next)
+    return this.format.records ? Math.max(bytes, recordBytesMax) : bytes
   }
 
   /** True if the next batch needs no read from the log. This costs an index lookup. */

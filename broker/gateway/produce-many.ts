@@ -69,7 +69,7 @@ export function runProduceMany<C extends Caller>(
   pipeline: RequestPipeline<C>,
   inbound: Pick<InboundFlow, 'onRequestStart' | 'onRequestEnd'>,
   { op, operation, parse, bytes }: IncomingRequest<unknown, C>,
-  respond: (outcome: Outcome) => void,
+  respond: (outcome: Outcome) => Promise<void> | void,
 ): void {
   let requests: readonly ProduceRequest[]
   try {
@@ -84,7 +84,7 @@ export function runProduceMany<C extends Caller>(
   inbound.onRequestStart(0, requests.length - 1)
   pipeline.runProduces(op, requests, bytes, outcomes => {
     inbound.onRequestEnd(0, requests.length - 1)
-    respond(combine(outcomes))
+    return respond(combine(outcomes))
   })
 }
 

@@ -5,8 +5,10 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
 import { type ReadQuota, withinQuota } from '../load/read-quota.ts'
+import type { ResponseMemory } from '../load/response-memory.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { Pushable } from '../service/read/push-loop.ts'
+import { smallReadBytes } from '../service/read/read-size.ts'
 import { Replay } from '../service/read/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
 import { throttleCheckMs } from './inbound.ts'
@@ -27,8 +29,15 @@ export interface PushSource {
 /** What the scheduler runs. */
 type Pump = Pick<PushSource, 'isAtTail' | 'pump'>
 
+/** What is about to be pushed. */
+interface NextPush extends Pick<PushSource, 'isAtTail'> {
+  /** The size of the next push however small its limit is, if that is known. It may cost an index lookup. */
+  readonly nextBytesMin?: number
+}
+
 /** The send buffer of the connection. */
 interface PushOutput {
+  readonly memory: ResponseMemory
   readonly isFull: boolean
   readonly bytes?: number
   /** Holds back writes until `flush`. */
@@ -45,11 +54,14 @@ export const pumpMsMax = 2
 const readingShare = 1 / 2
 /** Subscriptions that catch up stop earlier, so that their slow reads do not block those at the tail. */
 const catchUpReadingShare = 3 / 8
+/** Memory that a subscription has waited for is kept this long, since it may start its read later. */
+const grantMsMax = 100
 
 export class PushScheduler implements Pushable {
   private readonly context: ServiceContext
   private readonly output: PushOutput
   private readonly account: Account
+  private readonly abort: () => void
   private subscriptions: Map<number, PushSource> | undefined
   private sharedReplay: Replay | undefined
   private nextSubscription = 1
@@ -60,11 +72,18 @@ export class PushScheduler implements Pushable {
   private cancelRetry: (() => void) | undefined
   /** Expected size of the in-flight log reads. */
   private readingBytes = 0
+  /** The memory that the last push lacked. */
+  private neededBytes = 0
+  private stopWaiting: (() => void) | undefined
+  /** Set while the memory that it waited for is reserved. */
+  private releaseGrant: (() => void) | undefined
   private ended = false
   /** When the quota has repaid the last push, and what was charged before it. */
   private resumeAt: number | undefined
 
-  constructor(context: ServiceContext, output: PushOutput, account: Account) {
+  /** `abort` closes the connection after an internal error. */
+  constructor(context: ServiceContext, output: PushOutput, account: Account, abort: () => void) {
+    this.abort = abort
     this.context = context
     this.output = output
     this.account = account
@@ -80,7 +99,8 @@ export class PushScheduler implements Pushable {
    * keep sharing reads.
    */
   get pushBytes(): number {
-    const { outputShare } = this.context.load.budget
+    const { outputShare, responses } = this.context.load.budget
+    if (responses.isUnderPressure) return Math.min(this.quota?.bytesMax ?? Infinity, smallReadBytes)
     const share = outputShare > Math.SQRT1_2 ? 1 : 2 ** Math.round(Math.log2(outputShare))
     // A push that overflowed a small send buffer would disconnect even a fast reader.
     const bytesMax = Math.min(pushBytesMax, this.context.settings.outputBytesMax / 8)
@@ -144,10 +164,34 @@ export class PushScheduler implements Pushable {
     for (const subscription of this.subscriptions?.values() ?? []) subscription.reauthorize()
   }
 
-  mayPush(subscription: Pick<PushSource, 'isAtTail'>): boolean {
-    return (
-      !this.isFull(subscription) && !this.context.load.budget.isExhausted && this.throttleMs === 0
-    )
+  mayPush(next: NextPush): boolean {
+    return !this.isFull(next) && this.throttleMs === 0 && this.hasMemory(next)
+  }
+
+  private hasMemory(next: NextPush): boolean {
+    if (this.context.load.budget.responses.isAmple || this.releaseGrant !== undefined) return true
+    const bytes = Math.max(next.isAtTail ? pushBytesMin : this.pushBytes, next.nextBytesMin ?? 0)
+    if (this.output.memory.hasCapacity(bytes)) return true
+    this.neededBytes = bytes
+    return false
+  }
+
+  private waitForMemory(): void {
+    const { memory } = this.output
+    const bytes = this.neededBytes
+    this.stopWaiting ??= memory.wait(bytes, () => {
+      const release = (): void => {
+        cancel()
+        this.releaseGrant = undefined
+        memory.add('reserved', -bytes)
+      }
+      const cancel = this.context.timers.after(grantMsMax, release)
+      this.releaseGrant?.()
+      this.releaseGrant = release
+      this.stopWaiting = undefined
+      this.neededBytes = 0
+      this.pumpStalled()
+    })
   }
 
   /** In-flight reads count too, so that they cannot overflow the send buffer by completing together. */
@@ -162,16 +206,20 @@ export class PushScheduler implements Pushable {
   /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
   async trackRead<T>(bytes: number, reading: Promise<T>): Promise<T> {
     this.readingBytes += bytes
+    this.output.memory.add('reserved', bytes)
+    this.releaseGrant?.()
     try {
       return await reading
     } finally {
       this.readingBytes -= bytes
+      this.output.memory.add('reserved', -bytes)
       if (!this.output.isFull) this.pumpStalled()
     }
   }
 
   /** Charges pushed bytes to the quota. @returns the throttle time in ms */
   charge(bytes: number): number {
+    this.releaseGrant?.()
     if (this.account.isUnthrottled) return 0
     const ms = chargeQuota(this.context, this.account, 'consume', bytes)
     this.resumeAt = this.context.broker.clock.now() + ms
@@ -204,10 +252,9 @@ export class PushScheduler implements Pushable {
     this.stalled.add(subscription)
     // A draining send buffer or a completed read will wake it.
     if (this.isFull(subscription)) return
-    const { load, timers } = this.context
     const waitMs = Math.min(this.throttleMs, throttleCheckMs)
-    if (waitMs === 0 && load.budget.isExhausted) load.budget.onceAvailable(this.pumpStalled)
-    else this.cancelRetry ??= timers.after(waitMs, this.pumpStalled)
+    if (waitMs === 0 && this.neededBytes > 0) this.waitForMemory()
+    else this.cancelRetry ??= this.context.timers.after(waitMs, this.pumpStalled)
   }
 
   pumpReady(): number {
@@ -229,8 +276,14 @@ export class PushScheduler implements Pushable {
 
   private tryPump(subscription: Pump): boolean {
     const isFull = this.isFull(subscription)
-    if (isFull) this.pumpLater(subscription)
-    else subscription.pump()
+    try {
+      if (isFull) this.pumpLater(subscription)
+      else subscription.pump()
+    } catch (error) {
+      // The push loop serves other connections too.
+      this.context.onInternalError(error, 'push')
+      this.abort()
+    }
     return !isFull
   }
 
@@ -253,6 +306,8 @@ export class PushScheduler implements Pushable {
     if (this.ended) return
     this.ended = true
     this.cancelRetry?.()
+    this.stopWaiting?.()
+    this.releaseGrant?.()
     for (const subscription of this.subscriptions?.values() ?? []) subscription.end()
     this.context.load.subscriptions.remove(this.account, this.units)
     this.units = 0

@@ -5,6 +5,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { Account } from '../load/account.ts'
+import type { ResponseBudget } from '../load/response-memory.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import { userKey } from '../security/subject.ts'
@@ -32,6 +33,7 @@ export interface SessionConnection {
   pushShared(message: SharedMessage, endsWithGap: boolean): void
   beginLongPoll?(): () => void
   reject(error: LogloomError): void
+  abort(): void
 }
 
 export class Session implements MemberCaller, Receiver {
@@ -39,7 +41,7 @@ export class Session implements MemberCaller, Receiver {
   readonly kafkaCodecs: ClientInfo['kafkaCodecs']
   readonly isControl: boolean
   readonly address: string
-  readonly output: Output
+  readonly output: ResponseBudget
   readonly account: Account
   readonly pushes: PushScheduler
   access: Access | undefined
@@ -65,11 +67,11 @@ export class Session implements MemberCaller, Receiver {
     this.kafkaCodecs = client.kafkaCodecs
     this.isControl = client.isControl === true
     this.address = connection.address
-    this.output = connection.output
+    this.output = connection.output.memory
     this.principal = principal
     this.access = context.authorizer.accessOf(principal, this.address)
     this.account = context.load.accounts.connect(principal, this.isControl)
-    this.pushes = new PushScheduler(context, connection.output, this.account)
+    this.pushes = new PushScheduler(context, connection.output, this.account, () => this.abort())
   }
 
   /**
@@ -147,6 +149,10 @@ export class Session implements MemberCaller, Receiver {
     this.lazyMemberships?.reauthorize(access)
     this.reauthorizeListeners = undefined
     for (const wake of reauthorizeListeners ?? []) wake()
+  }
+
+  abort(): void {
+    this.connection.abort()
   }
 
   reportDenied(op: string, error: LogloomError): void {

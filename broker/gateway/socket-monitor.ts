@@ -81,7 +81,6 @@ export class SocketMonitor {
     this.pings = 0
     const { frameBytesMax, messageTimeoutMs } = this.context.settings
     const { partialBytes } = this.socket
-    this.context.load.budget.add('partial', partialBytes - this.partialBytes)
     this.partialBytes = partialBytes
     // Nothing can arrive while the socket is paused.
     if (partialBytes === 0 || !isReading) this.partialSince = undefined
@@ -115,10 +114,5 @@ export class SocketMonitor {
     this.socket.pause()
     if (this.discardedBytes <= discardBytesMax)
       runSoon(this.context.broker.clock, () => this.socket.resume())
-  }
-
-  end(): void {
-    this.context.load.budget.add('partial', -this.partialBytes)
-    this.partialBytes = 0
   }
 }

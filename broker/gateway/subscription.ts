@@ -84,7 +84,7 @@ export class Subscription implements PushSource {
     let deadline: number | undefined
     for (let isFirst = true; !this.ended && this.credit > 0 && stream.isReady; ) {
       // This queues up after the subscriptions that are still waiting for the send buffer.
-      if (!pushes.mayPush(this)) return pushes.pumpLater(this)
+      if (!pushes.mayPush(stream)) return pushes.pumpLater(this)
       if (!isFirst) {
         deadline ??= sliceClock.now() + pumpMsMax
         if (sliceClock.now() >= deadline) return pushes.pumpSoon(this)

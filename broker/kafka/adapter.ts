@@ -32,11 +32,7 @@ export class KafkaAdapter implements ProtocolAdapter {
 
   accept(socket: Socket, onDisconnect: (connection: ClientConnection) => void): ClientConnection {
     const { context, shared } = this
-    const messages = new LengthPrefixedSocket(
-      socket,
-      context.settings.socketRequestMaxBytes,
-      context.load.largeRequests,
-    )
+    const messages = new LengthPrefixedSocket(socket, context.settings.socketRequestMaxBytes)
     return new KafkaConnection(context, shared, messages, onDisconnect)
   }
 

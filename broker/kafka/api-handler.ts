@@ -31,7 +31,7 @@ export interface RequestContext {
   /** Runs a service operation for the client, with authorization, metrics and auditing. @throws its error */
   run<Op extends GeneralOperation>(op: Op, request: Requests[Op]): Promise<Frame>
   /** Memory accounting for requests with many elements. */
-  readonly large: Pick<LargeRequest, 'withoutPermit' | 'mayWait'>
+  readonly large: Pick<LargeRequest, 'elements' | 'withoutPermit' | 'mayWait' | 'reserve'>
   /** Closes the connection, if the protocol has no other way to report an error. */
   closeConnection(): void
   /** The address that the client connected to. */

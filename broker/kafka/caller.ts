@@ -4,6 +4,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Output } from '../gateway/output.ts'
 import { type Account, rateOf } from '../load/account.ts'
+import type { ResponseBudget } from '../load/response-memory.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { ByteRateKind } from '../security/client-quota.ts'
 import type { Principal } from '../security/principal.ts'
@@ -16,10 +17,16 @@ import { FirstBatches } from './first-batches.ts'
 import type { MemberCounter } from './groups/member-connection.ts'
 import { ReadReplicas } from './read-replicas.ts'
 
+interface CallerConnection {
+  readonly address: string
+  readonly output: Output
+  abort(): void
+}
+
 export class KafkaCaller implements Caller {
   readonly principal: Principal
   readonly address: string
-  readonly output: Output
+  readonly output: ResponseBudget
   readonly account: Account
   /** The client id of the latest request. */
   name = 'kafka'
@@ -35,18 +42,21 @@ export class KafkaCaller implements Caller {
   readonly fetchReader: FetchReader
   readonly readReplicas: ReadReplicas
   private readonly context: ServiceContext
+  private readonly connection: CallerConnection
   private readonly clock: Clock
   /** The client quota that last throttled this connection. */
   private throttledBy: readonly [clientId: string, ByteRateKind] | undefined
   private readonly closeListeners = new Set<() => void>()
   private readonly reauthorizeListeners = new Set<() => void>()
 
-  constructor(context: ServiceContext, principal: Principal, address: string, output: Output) {
+  constructor(context: ServiceContext, principal: Principal, connection: CallerConnection) {
+    const { address } = connection
+    this.connection = connection
     this.context = context
     this.clock = context.broker.clock
     this.principal = principal
     this.address = address
-    this.output = output
+    this.output = connection.output.memory
     this.fetchReader = new FetchReader(context)
     this.readReplicas = new ReadReplicas(context)
     this.access = context.authorizer.accessOf(principal, address)
@@ -56,6 +66,10 @@ export class KafkaCaller implements Caller {
   /** Whether the client is Apache Kafka's own. */
   get isJava(): boolean {
     return this.software === 'apache-kafka-java'
+  }
+
+  abort(): void {
+    this.connection.abort()
   }
 
   onClosing(fn: () => void): () => void {

@@ -15,7 +15,6 @@ import { Output } from '../gateway/output.ts'
 import { SocketMonitor } from '../gateway/socket-monitor.ts'
 import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
-import { isSliceOver } from '../load/request-scheduler.ts'
 import { anonymous, describePrincipal, type Principal } from '../security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { KafkaCaller } from './caller.ts'
@@ -30,6 +29,7 @@ const idleMsMax = 600_000
 export class KafkaConnection implements ClientConnection, MessageHandler {
   readonly id = nextConnectionId()
   readonly output: Output
+  readonly queuesRequests = true
   closed = false
   private readonly context: ServiceContext
   private readonly clock: Clock
@@ -77,9 +77,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
       this.output.onSocketClosed()
       onDisconnect(this)
     }
-    socket.watchBytes(() => {
-      if (isSliceOver()) this.inbound.defer()
-    })
+    socket.watchBytes(() => this.inbound.onInput())
     const { authenticator, settings, timers } = context
     this.cancelTimeout = timers.after(settings.helloTimeoutMs, () => {
       if (this.requests === undefined)
@@ -99,6 +97,14 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
 
   get account(): Account | undefined {
     return this.requests?.caller.account
+  }
+
+  get address(): string {
+    return this.socket.remoteAddress
+  }
+
+  get isParked(): boolean {
+    return this.requests?.isParked === true
   }
 
   get idle(): boolean {
@@ -133,8 +139,11 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     if (this.idle && this.clock.now() - this.lastRequestAt > idleMsMax) this.close()
   }
 
+  checkMemory(now: number): string | undefined {
+    return this.output.check(now) ?? this.inbound.memory.check(now)
+  }
+
   checkOutput(now: number): void {
-    this.output.recount()
     if (this.closed) {
       if (now - this.closedAt > 5000) this.terminate()
       return
@@ -170,6 +179,10 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
 
   disconnect(): void {
     this.close()
+  }
+
+  abort(): void {
+    this.close(closeCode.internal)
   }
 
   terminate(): void {
@@ -223,6 +236,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
       ({ response, isRejected, principal }) => {
         if (this.closed) return
         this.output.write(...response)
+        this.inbound.pauseIfFull()
         if (isRejected === true) this.close(closeCode.policy)
         else if (principal !== undefined) this.onAuthenticated(principal)
         this.inbound.unsuspend([])
@@ -234,7 +248,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   private onAuthenticated(principal: Principal): void {
     const { context, socket } = this
     try {
-      const caller = new KafkaCaller(context, principal, socket.remoteAddress, this.output)
+      const caller = new KafkaCaller(context, principal, this)
       this.requests = new RequestQueue(context, this.shared, this, caller)
     } catch (error) {
       // The principal has too many connections.
@@ -247,7 +261,9 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   }
 
   private afterOutput(): void {
-    if (!this.closed && this.output.drained()) this.inbound.resumeIfPossible()
+    if (this.closed) return
+    if (this.output.drained()) this.requests?.onDrain()
+    this.inbound.resumeIfPossible()
   }
 
   private end(code: number): void {
@@ -255,7 +271,6 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     this.closed = true
     this.closedAt = this.clock.now()
     this.inbound.end()
-    this.peer.end()
     count(this.context.stats.closed, code)
     this.cancelTimeout()
     this.requests?.end()

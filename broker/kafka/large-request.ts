@@ -6,11 +6,13 @@
 //                        └─ releases the permit while it waits for records or memory
 //
 // Guarantees: the requests being processed have at most `concurrentElementsMax` elements in total, unless there is only
-// one. Parsed requests that wait count toward the memory budget and use at most half of the share for writes.
+// one. Parsed requests that wait count toward the memory budget and use at most 3/8 of it.
 
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
+import type { Reservation, ResponseBudget } from '../load/response-memory.ts'
 
 /** Requests with more elements than this need a permit. */
 const unlimitedElementsMax = 1000
@@ -19,9 +21,10 @@ export const concurrentElementsMax = 16_384
 const elementBytes = 384
 
 export class LargeRequest {
+  /** 0 for a request that needs no permit. */
+  elements = 0
   private readonly semaphore: WeightedSemaphore
   private readonly budget: MemoryBudget
-  private elements = 0
   private wantsPermit = false
   private isEnded = false
   private releasePermit: (() => void) | undefined
@@ -51,7 +54,18 @@ export class LargeRequest {
 
   /** True if there is enough memory for the request to long-poll. */
   get mayWait(): boolean {
-    return this.elements === 0 || this.budget.heldOf('requests') < this.budget.softBytes / 2
+    return this.elements === 0 || this.budget.requestBytes('parsed') < this.budget.softBytes / 2
+  }
+
+  /** Reserves memory for the response, like `output.reserve`. @throws TIMEOUT if the request may not wait for it */
+  reserve(output: ResponseBudget, call: Reservation, bytes: number): Promise<void> | undefined {
+    if (!this.mayWait && !output.hasCapacity(bytes))
+      throw new LogloomError(
+        'TIMEOUT',
+        'too many large requests wait for memory (memoryBudgetBytes)',
+      )
+    const reservation = output.reserve(call, bytes)
+    return reservation && this.withoutPermit(reservation)
   }
 
   /** Releases the permit while awaiting something slow, or something that depends on other requests. */
@@ -81,7 +95,7 @@ export class LargeRequest {
   }
 
   private account(elements: number): void {
-    this.budget.add('requests', (elements - this.elements) * elementBytes)
+    this.budget.addRequest('parsed', (elements - this.elements) * elementBytes)
     this.elements = elements
   }
 

@@ -34,6 +34,7 @@ import type { Endpoint } from './cluster-metadata.ts'
 import { kafkaCodeOf } from './errors.ts'
 import { LargeRequest } from './large-request.ts'
 import { ProducerPacer } from './producer-pacer.ts'
+import { needsReservation, reserveResponse } from './response-size.ts'
 import { TopicResolver } from './topic-resolver.ts'
 
 const producesMax = 16
@@ -90,6 +91,8 @@ export class RequestQueue {
   private pacer: ProducerPacer | undefined
   private producing = 0
   private running = 0
+  /** Of the request that was started last. */
+  private category: AnyApiHandler['category']
   /** True while a write waits for admission or a large request is being parsed. Later requests must wait. */
   private isBlocked = false
   /** True if the next request is scheduled for a later time slice. */
@@ -114,6 +117,17 @@ export class RequestQueue {
   /** True while requests are queued or writes are in flight. */
   get hasPending(): boolean {
     return this.queue.length > 0 || this.producing > 0
+  }
+
+  /** True while the queued requests wait for a long poll, a rebalance or the client's reading. */
+  get isParked(): boolean {
+    const isWaiting = this.running > 0 && (this.category === 'fetch' || this.category === 'group')
+    return isWaiting || this.connection.output.isFull
+  }
+
+  /** Call when the send buffer has capacity again. */
+  onDrain(): void {
+    this.startNext()
   }
 
   /** Drops the queued requests and ends the caller. */
@@ -152,7 +166,7 @@ export class RequestQueue {
       const isProduce = next.handler.category === 'produce'
       const isNext = isProduce
         ? this.running === this.producing && this.producing < producesMax
-        : this.running === 0
+        : this.running === 0 && !this.connection.output.isFull
       if (!isNext || this.isBlocked) return
       if (!mayStart && isSliceOver()) {
         this.isScheduled = true
@@ -210,6 +224,7 @@ export class RequestQueue {
     const isProduce = handler.category === 'produce'
     this.slots.push(slot)
     this.running++
+    this.category = handler.category
     if (isProduce) this.producing++
     let parsed: unknown
     let activeCall: Call | undefined
@@ -225,12 +240,12 @@ export class RequestQueue {
       this.inbound.resumeIfPossible()
       this.connection.closeIfDone()
     }
-    const done = (outcome: Outcome): void => {
+    const done = (outcome: Outcome): Promise<void> | undefined => {
       const { error, reply } = outcome
       if (error?.code === 'THROTTLED' && this.retryAdmission(request, slot, error)) {
         ended()
         large.release()
-        return
+        return undefined
       }
       const ms = this.clock.now() - start - (activeCall?.parkedMs ?? 0)
       this.context.stats.kafkaRequest(handler.api.name, ms / 1000)
@@ -238,7 +253,7 @@ export class RequestQueue {
       const throttleMs = Math.max(outcome.throttleMs, this.chargeClient(request, activeCall))
       const writing = this.finish(request, slot, parsed, { error, reply, throttleMs })
       if (writing === undefined) proceed()
-      else void writing.then(proceed)
+      return writing?.then(proceed)
     }
     const parse = (): unknown => {
       parsed = request.parsed ?? parseRequest(request)
@@ -265,13 +280,19 @@ export class RequestQueue {
         version: header.version,
         clientId: header.clientId ?? '',
       }
-      return { response: await handler.handle(ctx, parsed as never) }
+      const mustReserve = !isProduce && needsReservation(handler, ctx)
+      const distinct = mustReserve ? await reserveResponse(ctx, handler, parsed) : parsed
+      return { response: await handler.handle(ctx, distinct as never) }
     }
     const { category } = handler
     if (category === undefined) {
       // The service operations that it runs go through admission control themselves.
       large.release()
-      void this.handleUnmetered(parse, handle, handler.api.name).then(done)
+      const call: Call = { parkedMs: 0, readBytes: 0, reservedBytes: 0 }
+      void this.handleUnmetered(parse, () => handle(call), handler.api.name)
+        .then(done)
+        .catch(error => this.abort(handler, error))
+        .finally(() => this.caller.output.release(call))
       return
     }
     const operation = {
@@ -281,6 +302,12 @@ export class RequestQueue {
     }
     const op = `kafka ${handler.api.name}`
     this.pipeline.run({ op, operation, parse, bytes: request.bytes.length }, done)
+  }
+
+  /** After a broker bug, closes this connection and keeps serving the others. */
+  private abort({ api }: AnyApiHandler, cause: unknown): void {
+    this.context.onInternalError(cause, `kafka ${api.name}`)
+    this.caller.abort()
   }
 
   private limitToClientQuota(call: Call, clientId: string): void {
@@ -305,12 +332,12 @@ export class RequestQueue {
   /** Runs a handler without metering, for APIs whose service operations are counted and charged individually. */
   private async handleUnmetered(
     parse: () => unknown,
-    handle: (call: Call) => Promise<Frame>,
+    handle: () => Promise<Frame>,
     name: string,
   ): Promise<Outcome> {
     try {
       parse()
-      const reply = await handle({ parkedMs: 0, readBytes: 0, reservedBytes: 0 })
+      const reply = await handle()
       return { reply, error: undefined, throttleMs: 0 }
     } catch (error) {
       const failure = toClientError(this.context, error, `kafka ${name}`)
@@ -321,7 +348,8 @@ export class RequestQueue {
   /** @throws the operation's error */
   private readonly runOperation: RequestContext['run'] = (op, request) =>
     new Promise((resolve, reject) => {
-      const operation = operations[op] as Operation<unknown>
+      // The Kafka request has reserved the memory for its response.
+      const { responseRows: _, ...operation } = operations[op] as Operation<unknown>
       this.pipeline.run(
         { op, operation, parse: () => request, bytes: 0 },
         ({ error, reply = {} }) => {
@@ -365,11 +393,7 @@ export class RequestQueue {
     const { throttleTimeMs: backoffMs = 0 } = body as { throttleTimeMs?: number }
     // Mute the connection for the throttle time that the handler set.
     if (backoffMs > 0 && throttleTimeMs === 0) this.inbound.mute(backoffMs)
-    // A broker bug: close this connection and keep serving the others.
-    const failed = (cause: unknown): void => {
-      this.context.onInternalError(cause, `kafka ${handler.api.name}`)
-      this.connection.close()
-    }
+    const failed = (cause: unknown): void => this.abort(handler, cause)
     if (isLargeResponse(body as object))
       return writeLargeResponse(handler.api, header, body as never).then(
         chunks => this.respond(slot, chunks),

@@ -26,6 +26,8 @@ export const loadTickMs = 20
 const windowBytesMin = 1 << 20
 /** The minimum share of one connection or principal, as long as any capacity is left. */
 const shareBytesMin = 64 << 10
+/** What small writes may add to a queue that is full. */
+const smallWritesBytes = 256 << 10
 const sampleMs = 200
 /** Samples per rate measurement, and the number of measurements whose maximum is used. */
 const samplesPerRate = 5
@@ -184,7 +186,10 @@ export class Admission {
   }
 
   private shedReason(account: Account, bytes: number): ShedReason | undefined {
-    if (this.options.budget.isOverSoftLimit) return 'memory'
+    const { budget } = this.options
+    // Large writes of many clients must not take the last capacity from one that writes little.
+    const isSmall = account.admittedBytes + bytes <= shareBytesMin
+    if (!budget.hasWriteCapacity(isSmall)) return 'memory'
     const after = this.admittedBytes + bytes
     if (after <= this.window || this.admittedBytes === 0) return undefined
     // Otherwise, any steady load would starve a write that is too large for the limit below.
@@ -192,7 +197,8 @@ export class Admission {
     const sharers = this.activeAccounts + (account.admittedBytes === 0 ? 1 : 0)
     const share = Math.max(shareBytesMin, this.window / sharers)
     const isBelowShare = account.admittedBytes === 0 || account.admittedBytes + bytes <= share
-    return isBelowShare && after <= 2 * this.window + this.excess ? undefined : 'queue'
+    const afterMax = 2 * this.window + this.excess + (isSmall ? smallWritesBytes : 0)
+    return isBelowShare && after <= afterMax ? undefined : 'queue'
   }
 
   private throttledError(reason: ShedReason): LogloomError {
@@ -201,8 +207,8 @@ export class Admission {
     if (reason === 'memory')
       return new LogloomError(
         'THROTTLED',
-        `the broker is holding ${budget.heldBytes} bytes for clients and rejects writes above ` +
-          `${budget.softBytes} (memoryBudgetBytes ${budget.hardBytes})`,
+        `the broker is holding ${budget.heldBytes} bytes for clients, ${budget.writeBytes} of them for ` +
+          `writes, and has no memory for more (memoryBudgetBytes ${budget.hardBytes})`,
         { limit: budget.softBytes, actual: budget.heldBytes, retryAfterMs },
       )
     return new LogloomError(

@@ -3,11 +3,11 @@
 //
 //   TCP accept ──► HTTP headers ──► upgrade ──► hello ──► a connection with an account
 //    └ connectionsPerAddressMax      └ handshakesPerSecondMax (503, Retry-After)
-//    └────────── strangersMax: the oldest is evicted ──────────┘
+//    └────────── strangersMax: an old one is evicted ──────────┘
 //
-// The socket that has been idle longest is closed first, because a legitimate client sends its hello within a round
-// trip or two. An HTTP connection may stay open for minutes between requests, so at each limit an idle one is closed
-// to admit a new connection.
+// An old socket is closed first, because a legitimate client sends its hello within a round trip or two. An HTTP
+// connection may stay open for minutes between requests, so at each limit an idle one is closed to admit a new
+// connection.
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../loglets/ports/ports.ts'
@@ -17,6 +17,7 @@ import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
 import { isLoopback } from '../security/origin.ts'
 import { count } from './count.ts'
+import { PendingSockets, socketName } from './pending-sockets.ts'
 import { TokenBucket } from './token-bucket.ts'
 
 /** The largest fraction of the handshake rate that one address may use. */
@@ -34,10 +35,11 @@ export class ConnectionLimiter {
   private readonly rejected: Map<string, number>
   private readonly handshakes: TokenBucket
   private readonly addresses = new Map<string, Address>()
-  /** Sockets with a pending handshake, the longest idle first. */
-  private readonly pending = new Map<string, Socket>()
-  /** HTTP connections between requests, the longest idle first. Most are also in `pending`. */
+  private readonly pending = new PendingSockets()
+  /** HTTP connections between requests, the longest idle first. */
   private readonly idle = new Map<string, Address>()
+  /** Those of them that have never authenticated, and so are also in `pending`. */
+  private readonly pendingIdle = new Map<string, Address>()
   private sockets = 0
   private readonly clock: Clock
 
@@ -50,7 +52,7 @@ export class ConnectionLimiter {
 
   /** Number of sockets that have not sent a hello, except idle HTTP connections. */
   get pendingHandshakes(): number {
-    return [...this.pending.keys()].filter(name => !this.idle.has(name)).length
+    return this.pending.size - this.pendingIdle.size
   }
 
   /** Registers an accepted TCP connection. May destroy it immediately. */
@@ -64,40 +66,47 @@ export class ConnectionLimiter {
         socket.destroy()
         return
       }
-      this.closeLongestIdle(address)
+      const [oldest] = address.idle.keys()
+      this.closeIdle(oldest as string, address)
     }
     const name = socketName(socket)
     address.sockets++
     this.sockets++
-    this.pending.set(name, socket)
+    this.pending.add(socket, key)
     socket.once('close', () => {
-      if (this.pending.get(name) === socket) this.pending.delete(name)
+      this.pending.delete(name)
       this.endIdle(name)
       address.sockets--
       this.sockets--
     })
     this.keepSlotFree()
-    while (this.pending.size > strangersMax && this.idle.size > 0) this.closeLongestIdle()
     if (this.pending.size <= strangersMax) return
-    const [, oldest] = evictOldest(this.pending)
     count(this.rejected, 'STRANGER_LIMIT')
-    oldest.destroy()
+    this.pending.closeOne()
+  }
+
+  /** Bounds what the pending sockets have received beyond the size of a login. Call it periodically. */
+  limitInput(bytesMax: number): void {
+    for (let closed = this.pending.limitInput(bytesMax); closed > 0; closed--)
+      count(this.rejected, 'STRANGER_LIMIT')
   }
 
   /** Call this when a complete HTTP request arrives on the socket. */
   onRequest(socket: Socket): void {
     const name = socketName(socket)
     this.endIdle(name)
-    const pending = this.pending.get(name)
-    if (pending === undefined) return
-    this.pending.delete(name)
-    this.pending.set(name, pending)
+    this.pending.touch(name)
   }
 
   /** Call this when an HTTP connection has no request left. */
   onIdle(socket: Socket): void {
     const name = socketName(socket)
-    const address = this.addressOf(addressKey(socket.remoteAddress ?? ''))
+    const key = addressKey(socket.remoteAddress ?? '')
+    const address = this.addressOf(key)
+    if (this.pending.has(name)) {
+      this.pending.add(socket, key)
+      this.pendingIdle.set(name, address)
+    }
     address.idle.set(name, socket)
     this.idle.set(name, address)
     this.keepSlotFree()
@@ -111,7 +120,7 @@ export class ConnectionLimiter {
     return this.handshakes.tryTake(now)
   }
 
-  /** Call this after the hello. The socket no longer counts as pending. */
+  /** Call this once a connection or an HTTP request is authenticated. The socket no longer counts as pending. */
   onHandshake(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): void {
     const name = socketName(socket)
     this.pending.delete(name)
@@ -124,23 +133,31 @@ export class ConnectionLimiter {
       if (sockets === 0 && handshakes.isFull(now)) this.addresses.delete(key)
   }
 
-  /** A full listener drops new connections without an event. */
+  /** Closes idle connections at the limits. A full listener would drop new connections without an event. */
   private keepSlotFree(): void {
     const { connectionsMax, strangersMax } = this.settings
     if (this.sockets >= connectionsMax + strangersMax && this.idle.size > 0) this.closeLongestIdle()
+    if (this.idle.size - this.pendingIdle.size > strangersMax) this.closeLongestIdle()
+    if (this.pending.size > strangersMax && this.pendingIdle.size > 0)
+      this.closeIdle(...evictOldest(this.pendingIdle))
   }
 
   private endIdle(name: string): void {
     this.idle.get(name)?.idle.delete(name)
     this.idle.delete(name)
+    this.pendingIdle.delete(name)
   }
 
-  /** Of one address, or of all. */
-  private closeLongestIdle(address: Address = evictOldest(this.idle)[1]): void {
-    const [name, socket] = evictOldest(address.idle)
-    this.idle.delete(name)
+  private closeLongestIdle(): void {
+    this.closeIdle(...evictOldest(this.idle))
+  }
+
+  private closeIdle(name: string, address: Address): void {
+    const socket = address.idle.get(name)
+    address.idle.delete(name)
+    this.endIdle(name)
     this.pending.delete(name)
-    socket.destroy()
+    socket?.destroy()
   }
 
   private addressOf(key: string): Address {
@@ -149,9 +166,4 @@ export class ConnectionLimiter {
       return { sockets: 0, idle: new Map(), handshakes: new TokenBucket(rate, this.clock.now()) }
     })
   }
-}
-
-/** A key that is the same for a TCP socket and the TLS socket that wraps it. */
-export function socketName(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
-  return `${socket.remoteAddress ?? ''} ${socket.remotePort ?? ''}`
 }

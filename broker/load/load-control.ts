@@ -3,23 +3,21 @@
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
-import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { Settings } from '../config/settings.ts'
 import { Accounts, type QuotaSource } from './accounts.ts'
 import { Admission, loadTickMs } from './admission.ts'
 import { type ClientQuotaSource, ClientThrottle } from './client-throttle.ts'
 import { ConnectionLimiter } from './connection-limiter.ts'
+import { KernelSendQueues } from './kernel-send-queues.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { SubscriptionLimiter } from './subscription-limiter.ts'
 
 const sweepMs = 1000
-/** Total size of the large requests being received on all connections, also capped at half of the memory budget. */
-const largeRequestsBytesMax = 128 << 20
+const loginCheckMs = 100
 
 export class LoadControl {
   readonly budget: MemoryBudget
-  /** The memory for receiving large requests. Further ones pause their connections. */
-  readonly largeRequests: WeightedSemaphore
+  readonly sendQueues: KernelSendQueues
   readonly subscriptions: SubscriptionLimiter
   readonly admission: Admission
   readonly accounts: Accounts
@@ -33,11 +31,10 @@ export class LoadControl {
     quotas: QuotaSource & ClientQuotaSource,
     rejected: Map<string, number>,
     clock: Clock,
+    onError: (error: unknown) => void,
   ) {
     this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock)
-    this.largeRequests = new WeightedSemaphore(
-      Math.min(largeRequestsBytesMax, this.budget.hardBytes / 2),
-    )
+    this.sendQueues = new KernelSendQueues(() => clock.now(), onError)
     this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
     this.admission = new Admission({
       budget: this.budget,
@@ -48,7 +45,9 @@ export class LoadControl {
     this.accounts = new Accounts(settings, quotas, clock)
     this.clients = new ClientThrottle(quotas)
     this.connectionLimiter = new ConnectionLimiter(settings, rejected, clock)
+    const limitLogins = (): void => this.connectionLimiter.limitInput(this.budget.shareBytes / 2)
     this.intervals = [
+      runEvery(clock, loginCheckMs, limitLogins, { unref: true }),
       runEvery(clock, loadTickMs, () => this.admission.tick(clock.now()), { unref: true }),
       runEvery(clock, sweepMs, () => this.sweep(clock.now()), { unref: true }),
     ]

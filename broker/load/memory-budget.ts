@@ -1,18 +1,20 @@
-// Tracks the bytes that the process holds for its clients against one budget (docs/reference/operations.md, "Under
-// load").
+// Divides the memory that the process holds for its clients, so that no kind of work can take another's share
+// (docs/reference/operations.md, "Under load").
 //
-//   0 ────────────── soft ──────────── hard
-//      unrestricted   │ writes rejected │ reads wait as well
+//   responses   being built or unsent       1/2             reads wait (response-memory.ts)
+//   input       received, but not admitted  1/4, then 1/2   reading pauses (input-memory.ts)
+//   requests    in flight, for each API     1/4             THROTTLED, beyond a connection's allowance
+//   writes      admitted                    1/4 to 3/4      THROTTLED (admission.ts)
 //
-// The budget covers in-flight requests with their overhead, partially received messages, send buffers, responses being
-// built and read-ahead. The append backlog shares its bytes with the requests, so the broker's own proposals count only
-// to the extent that the backlog exceeds them. Caches have their own limits. So do subscriptions
-// (subscription-limiter.ts): they are long-lived, so waiting would not free their memory for writes.
+// The shares add up to more than the budget, because they are rarely all in use. Writes and read-ahead take only what
+// the others leave. The append backlog shares its bytes with the requests, so the broker's own proposals count only to
+// the extent that the backlog exceeds them. Caches have their own limits. So do subscriptions
+// (subscription-limiter.ts): they are long-lived, so waiting would not free their memory.
 
 import { getHeapStatistics } from 'node:v8'
 import { memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import { runSoon } from '../../loglets/ports/timers.ts'
+import { MemoryPool } from './memory-pool.ts'
 
 /** Memory cost of a request in addition to its payload. */
 export const requestOverheadBytes = 1024
@@ -21,15 +23,27 @@ const defaultShare = 0.25
 const softShare = 0.75
 const defaultBytesMin = 64 << 20
 const defaultBytesMax = 1 << 30
+/** More memory for uploads would not make them faster. */
+const uploadsBytesMax = 128 << 20
 /** The fraction of `outputBytesHigh` that each connection keeps, however full the send buffers are in total. */
 const outputShareMin = 1 / 16
 
 export const heldKinds = ['requests', 'partial', 'output', 'reserved', 'ahead'] as const
 export type HeldKind = (typeof heldKinds)[number]
 
+/** An API other than `produce`, `parsed` for the elements of Kafka's requests, or `prepared` for SQL statements. */
+export type RequestClass = 'fetch' | 'group' | 'admin' | 'parsed' | 'prepared'
+
 export class MemoryBudget {
   readonly softBytes: number
   readonly hardBytes: number
+  /** A quarter of the budget. */
+  readonly shareBytes: number
+  readonly responses: MemoryPool
+  /** Reservations for requests that are being received. */
+  readonly uploads: MemoryPool
+  /** The input that connections hold without a reservation. */
+  unreservedInputBytes = 0
   /** Size of the broker's pending proposals. */
   backlog: () => number = () => 0
   private readonly held: Record<HeldKind, number> = {
@@ -39,25 +53,49 @@ export class MemoryBudget {
     reserved: 0,
     ahead: 0,
   }
-  private waiters: Set<() => void> | undefined
-  private isWakeScheduled = false
-  private readonly clock: Clock
+  private readonly requests: Record<RequestClass, number> = {
+    fetch: 0,
+    group: 0,
+    admin: 0,
+    parsed: 0,
+    prepared: 0,
+  }
+  /** The total of `requests`. */
+  private otherRequestBytes = 0
 
   /** If `bytes` is 0, the budget is a quarter of the memory available to the process. */
   constructor(bytes: number, clock: Clock) {
-    this.clock = clock
     this.hardBytes = bytes === 0 ? defaultBudgetBytes() : bytes
     this.softBytes = Math.floor(this.hardBytes * softShare)
+    this.shareBytes = Math.floor(this.hardBytes / 4)
+    this.responses = new MemoryPool(this.hardBytes / 2, clock)
+    this.uploads = new MemoryPool(Math.min(uploadsBytesMax, this.hardBytes / 2), clock)
   }
 
   /** Adds `bytes`, which is negative when memory is released. */
   add(kind: HeldKind, bytes: number): void {
     this.held[kind] += bytes
-    if (bytes < 0 && this.waiters !== undefined) this.scheduleWake()
+  }
+
+  /** Like {@link add}, for an in-flight request. */
+  addRequest(kind: RequestClass | 'produce', bytes: number): void {
+    this.held.requests += bytes
+    if (kind === 'produce') return
+    this.requests[kind] += bytes
+    this.otherRequestBytes += bytes
   }
 
   heldOf(kind: HeldKind): number {
     return this.held[kind]
+  }
+
+  requestBytes(kind: RequestClass): number {
+    return this.requests[kind]
+  }
+
+  /** The in-flight writes. */
+  get writeBytes(): number {
+    return Math.max(this.held.requests - this.otherRequestBytes, this.backlog())
   }
 
   get heldBytes(): number {
@@ -65,20 +103,16 @@ export class MemoryBudget {
     return Math.max(requests, this.backlog()) + partial + output + reserved + ahead
   }
 
-  /** Above the soft limit, new writes are rejected. */
+  /** Above the soft limit, nothing is read ahead. */
   get isOverSoftLimit(): boolean {
     return this.heldBytes > this.softBytes
   }
 
-  /** Above the hard limit, reads wait. */
-  get isExhausted(): boolean {
-    return this.heldBytes > this.hardBytes
-  }
-
-  /** Whether a response of `bytes` may be built. One response at a time is allowed whatever its size. */
-  hasCapacity(bytes: number): boolean {
-    if (this.held.reserved === 0) return !this.isExhausted
-    return this.heldBytes + bytes <= this.hardBytes
+  /** Whether a write that is already counted may be admitted. A sixteenth of the budget is kept for small ones. */
+  hasWriteCapacity(isSmall: boolean): boolean {
+    const { writeBytes } = this
+    if (isSmall) return writeBytes <= this.softBytes
+    return writeBytes <= this.shareBytes || this.heldBytes <= this.softBytes - this.shareBytes / 4
   }
 
   /**
@@ -87,23 +121,6 @@ export class MemoryBudget {
    */
   get outputShare(): number {
     return Math.max(outputShareMin, 1 - this.held.output / (this.softBytes / 2))
-  }
-
-  /** Calls `fn` once, after memory has been released. */
-  onceAvailable(fn: () => void): void {
-    this.waiters ??= new Set()
-    this.waiters.add(fn)
-  }
-
-  private scheduleWake(): void {
-    if (this.isWakeScheduled) return
-    this.isWakeScheduled = true
-    runSoon(this.clock, () => {
-      this.isWakeScheduled = false
-      const { waiters } = this
-      this.waiters = undefined
-      if (waiters !== undefined) for (const wake of waiters) wake()
-    })
   }
 }
 

@@ -86,6 +86,10 @@ export class GatewayStats {
   connections = 0
   pausedConnections = 0
   opened = 0
+  /** Connections that were closed to free their memory. */
+  evicted = 0
+  /** Exceptions while handling requests. */
+  internalErrors = 0
   /** Total size of all send buffers, read on each scrape. */
   bufferedBytes: () => number = () => 0
   keyIndexes: () => { readonly bytes: number; readonly lagRecords: number } = () => ({

@@ -138,6 +138,24 @@ export function loadMetrics(families: Families, gateway: GatewayStats): void {
     () => load()?.budget.hardBytes,
   )
   families.scalarGauge(
+    'logloom_memory_waiting_requests',
+    'Requests that wait for memory to be received or responded to',
+    () => {
+      const budget = load()?.budget
+      return budget && budget.responses.waiting + budget.uploads.waiting
+    },
+  )
+  families.scalarCounter(
+    'logloom_memory_evictions_total',
+    'Connections closed because they held memory without progress while it was short',
+    () => gateway.evicted,
+  )
+  families.scalarCounter(
+    'logloom_internal_errors_total',
+    'Exceptions while handling requests; each is logged, and fails only its request or connection',
+    () => gateway.internalErrors,
+  )
+  families.scalarGauge(
     'logloom_subscriptions',
     'Open subscriptions',
     () => load()?.subscriptions.open,

@@ -4,15 +4,11 @@ import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
 import type { ReadQuota } from '../load/read-quota.ts'
+import type { Reservation, ResponseBudget } from '../load/response-memory.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { Memberships } from './groups/memberships.ts'
 import type { LaneSlot, LaneTarget } from './write/lanes.ts'
-
-/** Send buffer memory reserved for a response. */
-export interface Reservation {
-  reservedBytes: number
-}
 
 /** Per-request accounting. */
 export interface Call extends Reservation {
@@ -44,14 +40,6 @@ export type OnResult = (
   isDecided: boolean,
 ) => void
 
-/** Memory for one caller's responses. Large responses are built one at a time. */
-export interface ResponseBudget {
-  /** Reserves `bytes`. Returns undefined if granted immediately, otherwise a promise. */
-  reserve(call: Reservation, bytes: number): Promise<void> | undefined
-  /** Releases everything except `needed`. */
-  release(call: Reservation, needed?: number): void
-}
-
 export interface Caller {
   readonly principal: Principal
   readonly name: string
@@ -75,6 +63,8 @@ export interface Caller {
   beginLongPoll?(): () => void
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */
   enterLane(producerId: number, target?: LaneTarget): LaneSlot
+  /** Closes the connection after an internal error that leaves a request without its response. */
+  abort?(): void
   /** Counts and logs an authorization failure, of a new request or of work in progress. */
   reportDenied(op: string, error: LogloomError): void
 }

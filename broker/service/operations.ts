@@ -4,7 +4,12 @@
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Api } from '../load/stats.ts'
 import type { AclOperation } from '../security/grant.ts'
-import { closeConnection, describeBroker, listConnections } from './admin/describe-broker.ts'
+import {
+  closeConnection,
+  connectionsListedMax,
+  describeBroker,
+  listConnections,
+} from './admin/describe-broker.ts'
 import { drainLogDir } from './admin/drain-log-dir.ts'
 import * as imports from './admin/imports.ts'
 import * as logAdmin from './admin/log-admin.ts'
@@ -36,6 +41,7 @@ import { fetchMany } from './read/fetch-many.ts'
 import { fetchMatching } from './read/filter/fetch-filtered.ts'
 import { searchRecords } from './read/search/search-records.ts'
 import type { Requests } from './requests.ts'
+import * as rows from './response-rows.ts'
 import type { HandlerResponse } from './responses.ts'
 import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share/share.ts'
 import { shareFetch } from './share/share-fetch.ts'
@@ -57,6 +63,8 @@ export interface Operation<R, C extends Caller = Caller, T = Frame, Context = Se
    * it holds no views of mutable data.
    */
   readonly isListing?: boolean
+  /** For a response that grows with the state: about how many rows it has. Their memory is reserved first. */
+  readonly responseRows?: (context: Context, request: R) => number
   /** For an application's `admin` operation that changes something: the request's fields for the audit log. */
   readonly auditedFields?: readonly string[]
 }
@@ -90,6 +98,18 @@ const clusterAdmin = <R, T>(
   clusterPermission,
 })
 
+/** An operation whose response grows with the state. */
+const listing = <R, T>(
+  responseRows: (context: ServiceContext, request: R) => number,
+  operation: Operation<R, Caller, T>,
+): Operation<R, Caller, T> => ({ ...operation, responseRows })
+
+const ofTopic = (context: ServiceContext, request: { readonly topic: string }): number =>
+  rows.partitionRows(context, request.topic)
+
+const ofGroup = (context: ServiceContext, request: { readonly group: string }): number =>
+  rows.memberRows(context, request.group) + rows.offsetRows(context, request.group)
+
 export const operations: Operations = {
   // Both auto-create topics only with the create permission (topic-directory.ts).
   produce: { api: 'produce', rule: mayProduce, handle: produce },
@@ -113,9 +133,15 @@ export const operations: Operations = {
   alterTopic: admin(mayAlterTopic, topicAdmin.alterTopic),
   deleteRecords: admin(topic('delete'), topicAdmin.deleteRecords),
   // Lists only the topics that the caller may describe.
-  listTopics: admin(anyPrincipal, topicAdmin.listTopics),
-  describeTopic: admin(topic('describe'), topicAdmin.describeTopic),
-  listOffsets: admin(topic('describe'), topicAdmin.listOffsets),
+  listTopics: listing(rows.allTopicRows, admin(anyPrincipal, topicAdmin.listTopics)),
+  describeTopic: listing(
+    (context, request) => (request.brief ? 1 : ofTopic(context, request)),
+    admin(topic('describe'), topicAdmin.describeTopic),
+  ),
+  listOffsets: listing(
+    (context, request) => (request.partition === undefined ? ofTopic(context, request) : 1),
+    admin(topic('describe'), topicAdmin.listOffsets),
+  ),
   joinGroup: { api: 'group', rule: mayJoin, handle: groups.joinGroup },
   leaveGroup: { api: 'group', rule: group('read'), handle: groups.leaveGroup },
   releasePartitions: { api: 'group', rule: group('read'), handle: groups.releasePartitions },
@@ -124,15 +150,25 @@ export const operations: Operations = {
     api: 'group',
     rule: group('describe'),
     handle: groups.fetchOffsets,
+    responseRows: (context, request) => rows.offsetRows(context, request.group),
     isListing: true,
   },
   openShareGroup: { api: 'group', rule: mayShareConsume, handle: openShareGroup },
   shareFetch: { api: 'fetch', rule: mayShareConsume, handle: shareFetch },
   shareAcknowledge: { api: 'group', rule: mayAcknowledge, handle: shareAcknowledge },
   leaveShareGroup: { api: 'group', rule: group('read'), handle: leaveShareGroup },
-  listGroups: admin(anyPrincipal, listGroups),
-  describeGroup: admin(group('describe'), describeGroup),
-  resetOffsets: admin(mayReset, resetOffsets),
+  listGroups: listing(rows.allGroupRows, admin(anyPrincipal, listGroups)),
+  describeGroup: listing(ofGroup, admin(group('describe'), describeGroup)),
+  resetOffsets: listing(
+    (context, request) =>
+      request.topics === undefined
+        ? ofGroup(context, request)
+        : rows.sumRows(
+            new Set(request.topics.map(each => (typeof each === 'string' ? each : each.topic))),
+            name => rows.partitionRows(context, name),
+          ),
+    admin(mayReset, resetOffsets),
+  ),
   deleteGroup: admin(group('delete'), groups.deleteGroup),
   describeLog: clusterAdmin('describe', logAdmin.describeLog),
   // Returns only a position. Reading at that position requires permissions on the topic.
@@ -164,28 +200,43 @@ export const operations: Operations = {
   verifyLog: clusterAdmin('alter', logAdmin.verifyLog),
   describeCluster: clusterAdmin('describe', logAdmin.describeCluster),
   describeBroker: clusterAdmin('describe', describeBroker),
-  listConnections: clusterAdmin('describe', listConnections),
+  listConnections: listing(
+    ({ stats }) => Math.min(stats.connections, connectionsListedMax),
+    clusterAdmin('describe', listConnections),
+  ),
   closeConnection: clusterAdmin('alter', closeConnection),
-  listTransactions: clusterAdmin('describe', listTransactions),
+  listTransactions: listing(
+    ({ broker }) => broker.transactions.openCount,
+    clusterAdmin('describe', listTransactions),
+  ),
   abortTransaction: clusterAdmin('clusterAction', abortTransaction),
   addNode: clusterAdmin('alter', logAdmin.addNode),
   drainNode: clusterAdmin('alter', logAdmin.drainNode),
   describeDrain: clusterAdmin('describe', logAdmin.describeDrain),
   removeNode: clusterAdmin('alter', logAdmin.removeNode),
   createToken: clusterAdmin('alter', securityAdmin.createToken),
-  listTokens: clusterAdmin('describe', securityAdmin.listTokens),
+  listTokens: listing(
+    ({ broker }) => broker.security.apiKeyCount,
+    clusterAdmin('describe', securityAdmin.listTokens),
+  ),
   revokeToken: clusterAdmin('alter', securityAdmin.revokeToken),
   // The handler checks that the caller is the minter or an administrator.
   revokeSubject: admin(anyPrincipal, revokeSubject),
   createAcls: clusterAdmin('alter', securityAdmin.createAcls),
   deleteAcls: clusterAdmin('alter', securityAdmin.deleteAcls),
-  listAcls: clusterAdmin('describe', securityAdmin.listAcls),
+  listAcls: listing(rows.aclRows, clusterAdmin('describe', securityAdmin.listAcls)),
   setQuota: clusterAdmin('alterConfigs', securityAdmin.setQuota),
-  listQuotas: clusterAdmin('describeConfigs', securityAdmin.listQuotas),
+  listQuotas: listing(rows.quotaRows, clusterAdmin('describeConfigs', securityAdmin.listQuotas)),
   setClientQuota: clusterAdmin('alterConfigs', securityAdmin.setClientQuota),
-  listClientQuotas: clusterAdmin('describeConfigs', securityAdmin.listClientQuotas),
+  listClientQuotas: listing(
+    rows.quotaRows,
+    clusterAdmin('describeConfigs', securityAdmin.listClientQuotas),
+  ),
   setScramCredential: clusterAdmin('alter', securityAdmin.setScramCredential),
-  listScramCredentials: clusterAdmin('describe', securityAdmin.listScramCredentials),
+  listScramCredentials: listing(
+    rows.scramRows,
+    clusterAdmin('describe', securityAdmin.listScramCredentials),
+  ),
   health: admin(anyPrincipal, logAdmin.health),
   ping: admin(anyPrincipal, () => ({})),
 }

@@ -22,6 +22,7 @@ import type { ServiceContext } from './context.ts'
 import type { Operation } from './operations.ts'
 import { mayProduce } from './permissions.ts'
 import type { ProduceRequest } from './requests.ts'
+import { reserveRows } from './response-rows.ts'
 import { produceAll } from './write/produce.ts'
 
 export interface IncomingRequest<R, C extends Caller> {
@@ -56,15 +57,18 @@ export class RequestPipeline<C extends Caller> {
     this.onShed = onShed
   }
 
-  /** Calls `respond` exactly once, synchronously or later, and never throws. */
+  /**
+   * Calls `respond` exactly once, synchronously or later, and never throws. If `respond` returns a promise, the
+   * response's memory stays reserved until that settles.
+   */
   run<R>(
     { op, operation, parse, bytes }: IncomingRequest<R, C>,
-    respond: (outcome: Outcome) => void,
+    respond: (outcome: Outcome) => Promise<void> | void,
   ): void {
     const { api } = operation
     const { context, caller } = this
     const call = this.newCall()
-    this.hold(bytes)
+    this.hold(api, bytes)
     const { clock } = context.broker
     const start = clock.now()
     let isAdmitted = false
@@ -82,11 +86,13 @@ export class RequestPipeline<C extends Caller> {
         cause,
       )
       if (outcome.error?.code !== 'AUTHORIZATION_FAILED') audit?.(outcome.error, reply)
-      respond(outcome)
+      const sent = this.deliver(op, respond, outcome)
       if (call.decidedAt !== undefined)
         context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000)
-      caller.output.release(call)
+      if (sent === undefined) caller.output.release(call)
+      else void sent.then(() => caller.output.release(call))
     }
+    let reply: Frame | Promise<Frame>
     try {
       if (caller.isClosing) throw shuttingDown()
       if (api === 'admin') audit = this.auditOf(op, {})
@@ -100,16 +106,21 @@ export class RequestPipeline<C extends Caller> {
         this.admit(request as LaneBatch, bytes, start)
         isAdmitted = true
       }
-      const reply = operation.handle(context, request, caller, call)
-      if (reply instanceof Promise)
-        reply.then(
-          value => done(value, undefined),
-          error => done(undefined, error ?? new Error('unknown')),
-        )
-      else done(reply, undefined)
+      const reserving = reserveRows(caller, call, operation.responseRows?.(context, request) ?? 0)
+      reply =
+        reserving === undefined
+          ? operation.handle(context, request, caller, call)
+          : reserving.then(() => operation.handle(context, request, caller, call))
     } catch (error) {
-      done(undefined, error)
+      done(undefined, error ?? new Error('unknown'))
+      return
     }
+    if (reply instanceof Promise)
+      reply.then(
+        value => done(value, undefined),
+        error => done(undefined, error ?? new Error('unknown')),
+      )
+    else done(reply, undefined)
   }
 
   /**
@@ -120,7 +131,7 @@ export class RequestPipeline<C extends Caller> {
     op: string,
     requests: readonly ProduceRequest[],
     bytes: number,
-    respond: (outcomes: readonly Outcome[]) => void,
+    respond: (outcomes: readonly Outcome[]) => Promise<void> | void,
   ): void {
     const { context, caller } = this
     const { clock } = context.broker
@@ -135,7 +146,7 @@ export class RequestPipeline<C extends Caller> {
     const indexes: number[] = []
     let authorizedTopic: string | undefined
     requests.forEach((request, i) => {
-      this.hold(bytesAt(i))
+      this.hold('produce', bytesAt(i))
       try {
         if (caller.isClosing) throw shuttingDown()
         if (caller.access !== undefined && request.topic !== authorizedTopic)
@@ -165,12 +176,34 @@ export class RequestPipeline<C extends Caller> {
       outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), true, start, now, reply, error)
       if (isDecided) decided++
       if (--pending > 0) return
-      respond(outcomes)
+      void this.deliver(op, respond, outcomes)
       if (call.decidedAt !== undefined)
         context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000, decided)
     }
-    if (pending === 0) respond(outcomes)
+    if (pending === 0) void this.deliver(op, respond, outcomes)
     else produceAll(context, admitted, caller, call, onResult)
+  }
+
+  /**
+   * An exception from `respond` may leave the client without a response, so its connection is closed. It must not reach
+   * the caller, which can be apply. @returns a promise that never rejects, if `respond` returns one
+   */
+  private deliver<T>(
+    op: string,
+    respond: (outcome: T) => Promise<void> | void,
+    outcome: T,
+  ): Promise<void> | undefined {
+    try {
+      return respond(outcome)?.catch(error => this.abort(op, error))
+    } catch (error) {
+      this.abort(op, error)
+      return undefined
+    }
+  }
+
+  private abort(op: string, error: unknown): void {
+    this.context.onInternalError(error, op)
+    this.caller.abort?.()
   }
 
   private newCall(): Call {
@@ -179,9 +212,9 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Counts a request's memory until {@link complete}. */
-  private hold(bytes: number): void {
+  private hold(api: Api, bytes: number): void {
     this.account.acquire(bytes)
-    this.context.load.budget.add('requests', bytes + requestOverheadBytes)
+    this.context.load.budget.addRequest(api, bytes + requestOverheadBytes)
   }
 
   /** Releases what a request holds, charges it and counts it. It has failed if there is a `cause`. */
@@ -198,7 +231,7 @@ export class RequestPipeline<C extends Caller> {
   ): Outcome {
     const { context, account } = this
     account.release(bytes)
-    context.load.budget.add('requests', -(bytes + requestOverheadBytes))
+    context.load.budget.addRequest(api, -(bytes + requestOverheadBytes))
     const throttleMs =
       account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
     const error = cause === undefined ? undefined : toClientError(context, cause, op)
@@ -270,8 +303,16 @@ export class RequestPipeline<C extends Caller> {
     if (!isAudited(this.context, op)) return undefined
     const { principal, address, name } = this.caller
     const identity = { ...identityOf(principal), address, client: name }
-    return (error, reply) =>
-      this.context.onAudit({ ...identity, ...auditLine(this.context, op, subject, error, reply) })
+    const { context } = this
+    return (error, reply) => {
+      try {
+        context.onAudit({ ...identity, ...auditLine(context, op, subject, error, reply) })
+      } catch (cause) {
+        // The request may have taken effect, so its client still gets the outcome, and the log a line.
+        context.onInternalError(cause, op)
+        context.onAudit({ ...identity, audit: true, op, outcome: error?.code ?? 'ok' })
+      }
+    }
   }
 }
 

@@ -20,6 +20,12 @@ const depthHardMax = 64
 const remaining = new Float64Array(depthHardMax + 1)
 /** 1 for levels that are maps, where keys and values alternate. */
 const mapLevel = new Uint8Array(depthHardMax + 1)
+let walkedElements = 0
+
+/** The array items and map pairs of the frame that was checked last. */
+export function lastFrameElements(): number {
+  return walkedElements
+}
 
 /**
  * Checks that `bytes` is exactly one map with string keys.
@@ -68,6 +74,7 @@ function walk(
     while (remaining[depth] === 0) {
       if (depth === 0) {
         if (at !== end) badFrame('trailing', `${end - at} bytes after the end of the value`)
+        walkedElements = elements
         return bomPositions
       }
       depth--

@@ -17,6 +17,8 @@ import { ChunkedFrame, type ChunkReceiver } from './chunked-frame.ts'
 export const framesPerSlice = 256
 
 const closeOpcode = 8
+/** When input is discarded, a frame that lacks more than this is not completed, since ws would buffer it. */
+const completedBytesMax = 16 << 10
 
 type Deliver = (slice: Uint8Array) => void
 
@@ -31,6 +33,8 @@ export class FrameGate {
   private isCloseOnly = false
   /** The current frame is being dropped. */
   private isDropping = false
+  /** True if ws is left in the middle of a frame, and so cannot parse the close frame. */
+  private isCutOff = false
   /** All further input is dropped. */
   private isEnded = false
   /** The current frame, while it is collected for the receiver. */
@@ -60,9 +64,17 @@ export class FrameGate {
     return this.frame?.bytes ?? 0
   }
 
+  /** The bytes that the current message still lacks; undefined if more fragments will follow. */
+  get missingBytes(): number | undefined {
+    return this.boundaries.isFragmented ? undefined : this.boundaries.payloadRemaining
+  }
+
   /** From now on, forwards only the peer's close frame. */
   allowOnlyClose(): void {
     this.isCloseOnly = true
+    if (this.boundaries.payloadRemaining <= completedBytesMax) return
+    this.isDropping = true
+    this.isCutOff = true
   }
 
   /** From now on, forwards nothing. */
@@ -83,7 +95,7 @@ export class FrameGate {
     }
   }
 
-  /** A frame that ws has started reading is always forwarded to its end. */
+  /** A frame that ws has started reading is forwarded to its end, unless it is cut off. */
   private shouldDrop(chunk: Uint8Array, at: number): boolean {
     if (this.isEnded || !this.isCloseOnly) return this.isEnded
     return this.boundaries.isAtBoundary ? opcodeOf(chunk, at) !== closeOpcode : this.isDropping
@@ -92,6 +104,11 @@ export class FrameGate {
   /** @returns the end of the forwarded range */
   private forward(chunk: Uint8Array, from: number): number {
     const { boundaries } = this
+    if (this.isCutOff) {
+      this.isEnded = true
+      this.stream.end()
+      return chunk.length
+    }
     if (this.isForReceiver(chunk, from)) this.frame = new ChunkedFrame()
     if (this.frame !== undefined) return this.collect(this.frame, chunk as Buffer, from)
     let at = from
@@ -150,7 +167,7 @@ export class FrameBoundaries {
   /** True between the first and the last fragment of a message. */
   isFragmented = false
   /** Remaining bytes of the current frame after its header. */
-  private payloadRemaining = 0
+  payloadRemaining = 0
   /** The part of an incomplete header received so far. */
   private readonly header = new Uint8Array(14)
   private headerBytes = 0

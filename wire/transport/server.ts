@@ -43,6 +43,10 @@ export interface ServerSocket extends FrameSocket {
   readonly remotePort: number
   /** Bytes received of an incomplete message. */
   readonly partialBytes: number
+  /** The size of that message, or the limit if it is not known yet. */
+  readonly expectedBytes?: number
+  /** The TCP or TLS socket, if there is one. */
+  readonly stream?: Socket | undefined
   onPong: () => void
   /** Called for each ping; the pong is sent automatically. */
   onPing: () => void
@@ -151,7 +155,7 @@ export class WsStreamSocket implements ServerSocket {
   readonly remoteAddress: string
   readonly remotePort: number
   private readonly ws: WebSocket
-  private readonly stream: Duplex
+  readonly stream: Socket
   private readonly gate: FrameGate
   private readonly isClient: boolean
 
@@ -159,7 +163,7 @@ export class WsStreamSocket implements ServerSocket {
   constructor(ws: WebSocket, stream: Duplex, peer: Peer, isClient = false) {
     this.isClient = isClient
     this.ws = ws
-    this.stream = stream
+    this.stream = stream as Socket
     this.remoteAddress = peer.remoteAddress ?? ''
     this.remotePort = peer.remotePort ?? 0
     this.gate = new FrameGate(stream)
@@ -201,6 +205,14 @@ export class WsStreamSocket implements ServerSocket {
   get partialBytes(): number {
     const { gate, receiver } = this
     return gate.collectedBytes + (receiver?._bufferedBytes ?? 0) + (receiver?._messageLength ?? 0)
+  }
+
+  get expectedBytes(): number {
+    const { missingBytes } = this.gate
+    const bytesMax = this.receiver?._maxPayload ?? 0
+    return missingBytes === undefined
+      ? bytesMax
+      : Math.min(bytesMax, this.partialBytes + missingBytes)
   }
 
   send(bytes: Uint8Array): void {
@@ -251,7 +263,7 @@ export class WsStreamSocket implements ServerSocket {
   reset(): void {
     if (this.isClient || !this.stream.writable) return
     // Node can reset only the TCP socket below a TLS socket.
-    const socket = this.stream as Socket & { readonly _parent?: Socket | null }
+    const socket: Socket & { readonly _parent?: Socket | null } = this.stream
     const tcp = socket._parent ?? socket
     tcp.resetAndDestroy()
   }

@@ -10,6 +10,7 @@ import {
   appendOrTimeout,
   existingTopic,
   GroupWatch,
+  smallReadBytes,
   topicRule,
 } from '../../application-api.ts'
 import { checkJobLimit, parseId } from './requests.ts'
@@ -55,6 +56,15 @@ export function getJobsOperation({
           now >= deadline ||
           caller.isClosing
         ) {
+          if (call.reservedBytes === 0 && bytes > smallReadBytes) {
+            const reservation = caller.output.reserve(call, bytes)
+            if (reservation !== undefined) {
+              // The response is built again afterwards, so that it is not held meanwhile.
+              jobs.length = 0
+              await reservation
+              continue
+            }
+          }
           call.readBytes += bytes
           return { jobs }
         }

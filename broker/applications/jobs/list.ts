@@ -19,6 +19,7 @@ import {
   type ApplicationContext,
   type ApplicationOperation,
   existingTopic,
+  sumRows,
   type TopicState,
   unpackTrusted,
 } from '../../application-api.ts'
@@ -101,6 +102,7 @@ export const describeJobsOperation: ApplicationOperation<DescribeJobsRequest> = 
     }
   },
   isListing: true,
+  responseRows: ({ broker }, { topic }) => (topic === undefined ? sumRows(jobTopics(broker)) : 1),
 }
 
 export const listJobsOperation: ApplicationOperation<ListJobsRequest> = {
@@ -110,7 +112,8 @@ export const listJobsOperation: ApplicationOperation<ListJobsRequest> = {
     access.require('topic', topic, 'read')
     if (state === 'failed') access.require('topic', failedTopicName(topic), 'read')
   },
-  handle: async (context, request, _caller, call) => {
+  handle: async (context, request, { output }, call) => {
+    await output.reserve(call, pageBytes + recordBytesMax)
     await context.broker.fresh()
     const topic = await existingTopic(context, request.topic)
     const list = {

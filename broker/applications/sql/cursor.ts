@@ -11,7 +11,7 @@ import type { SqlEvent, SqlSession } from './session/session.ts'
 /** A page is due after this time even without rows, so that the client can cancel and its request never times out. */
 const pageWaitMs = 1000
 /** The row that reaches this size ends the page. */
-const pageBytes = 256 << 10
+export const pageBytes = 256 << 10
 const cellOverheadBytes = 8
 
 interface Page {

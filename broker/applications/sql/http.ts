@@ -104,8 +104,6 @@ async function run(http: HttpRequest, service: SqlService): Promise<void> {
   })
   const handle = async (_context: unknown, query: Query, _caller: unknown, call: Call) => {
     const session = await service.open(caller, account)
-    // A slow query must not be evicted like a socket that never sent its hello.
-    http.markLongLived()
     const start = context.broker.clock.now()
     call.reportsDenials = true
     try {

@@ -6,7 +6,7 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { type AnyOperation, anyPrincipal, type Call } from '../../application-api.ts'
 import type { Session } from '../../gateway/session.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { Cursor } from './cursor.ts'
+import { Cursor, pageBytes } from './cursor.ts'
 import { parseQuery, type Query } from './query.ts'
 import type { SqlService } from './service.ts'
 
@@ -53,6 +53,11 @@ export function sqlOperations(service: SqlService): Record<string, AnyOperation>
       )
     const start = broker.clock.now()
     call.reportsDenials = true
+    // While memory is short, no further page is built. The engines limit how many are in progress.
+    if (!session.output.hasCapacity(pageBytes)) {
+      await session.output.reserve(call, pageBytes)
+      session.output.release(call)
+    }
     const { page, bytes } = await cursor.nextPage()
     // Reserved only now, so that a slow query does not hold up the connection's other responses.
     await session.output.reserve(call, bytes)

@@ -5,10 +5,10 @@ import { abortable } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { Caller } from '../../application-api.ts'
-import { responseBudgetOf } from '../../gateway/http/http-caller.ts'
 import { throttleCheckMs } from '../../gateway/inbound.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { type Account, throttleKinds } from '../../load/account.ts'
+import { ResponseMemory } from '../../load/response-memory.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { RequestPipeline } from '../../service/request-pipeline.ts'
 import { Lanes } from '../../service/write/lanes.ts'
@@ -92,7 +92,7 @@ function innerCaller(
     },
     name: outer.name,
     address: outer.address,
-    output: responseBudgetOf(context.load.budget),
+    output: new ResponseMemory(context.load.budget),
     onClosing: fn => outer.onClosing(fn),
     onReauthorize: () => () => {},
     enterLane: (producerId, target) => lanes.enter(producerId, target),

@@ -218,6 +218,7 @@ export const deleteOperation: ApplicationOperation<StreamRequest> = {
 const listOperation: ApplicationOperation<{ readonly prefix: string; readonly after: number }> = {
   api: 'admin',
   isListing: true,
+  responseRows: () => streamLimits.streamsPerPageMax,
   rule: anyPrincipal,
   parse: frame => {
     const prefix = optStr(frame, 'prefix') ?? ''

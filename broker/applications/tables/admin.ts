@@ -7,6 +7,7 @@ import { tableConfigKey } from '../../../wire/tables.ts'
 import {
   type ApplicationContext,
   type ApplicationOperation,
+  allTopicRows,
   anyPrincipal,
   type Caller,
 } from '../../application-api.ts'
@@ -29,6 +30,7 @@ export const listTablesOperation: ApplicationOperation<NoParams> = {
   parse: () => undefined,
   rule: anyPrincipal,
   handle: listTables,
+  responseRows: allTopicRows,
   isListing: true,
 }
 

@@ -55,13 +55,17 @@ export async function lookup(
   if (broker.clockGuard.status.kind === 'jumped') await broker.clockGuard.check()
   await broker.fresh()
   const bytesMax = key === undefined ? pageBytesMax : rowKeyBytesMax + rowValueBytesMax
-  const reservation = caller.output.reserve(call, bytesMax)
+  const machine = broker.machineOf(tableState)
+  // While memory is short, a small row must not wait for the size of the largest.
+  const rowBytes = (key: Uint8Array): number =>
+    key.length + (machine.get(tableNamed(context, request.table).id, key)?.value.length ?? 0)
+  const isShort = key !== undefined && !caller.output.hasCapacity(bytesMax)
+  const reservation = caller.output.reserve(call, isShort ? rowBytes(key) : bytesMax)
   if (reservation !== undefined) {
     await reservation
     if (caller.access !== undefined) mayLookup(caller.access, request)
   }
   const topic = tableNamed(context, request.table, request.topicId)
-  const machine = broker.machineOf(tableState)
   const unexpired = new UnexpiredRows(broker)
   const read = (keys: KeyRange): Page | undefined =>
     unexpired.filter(

@@ -10,6 +10,8 @@ import { LengthPrefixedSocket } from '../../gateway/length-prefixed-socket.ts'
 import { Output } from '../../gateway/output.ts'
 import type { SharedPort } from '../../gateway/protocol-detection.ts'
 import { count } from '../../load/count.ts'
+import { type Input, InputMemory } from '../../load/input-memory.ts'
+import type { ResponseBudget } from '../../load/response-memory.ts'
 import { anonymous } from '../../security/principal.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import { fourLetterResponse } from './four-letter.ts'
@@ -25,36 +27,42 @@ const closeWaitMsMax = 5000
 /** Responses are joined into one write of up to this size. */
 const joinedBytesMax = 64 << 10
 
-export class Connection implements ClientConnection, Channel {
+export class Connection implements ClientConnection, Channel, Input {
   readonly id = nextConnectionId()
   readonly address: string
   readonly output: Output
   closed = false
   private readonly dependencies: Dependencies
   private readonly socket: LengthPrefixedSocket
+  private readonly input: InputMemory
   private readonly processor: RequestProcessor
   private readonly openedAt: number
   private readonly handshakeDueAt: number
   private hasRequests = false
   private unsent: Buffer[] = []
   private unsentBytes = 0
-  private partialBytes = 0
   private isScheduled = false
 
   constructor(stream: Socket, dependencies: Dependencies, port: SharedPort) {
     const { context, stats } = dependencies
-    const socket = new LengthPrefixedSocket(stream, handshakeBytesMax, context.load.largeRequests)
+    const socket = new LengthPrefixedSocket(stream, handshakeBytesMax)
     this.dependencies = dependencies
     this.socket = socket
     this.openedAt = context.broker.clock.wall()
     this.handshakeDueAt = context.broker.clock.now() + handshakeMsMax
     this.address = socket.remoteAddress
     this.output = new Output(socket, context)
+    this.input = new InputMemory(context, this)
     this.processor = new RequestProcessor(this, dependencies)
     stats.connections.add(this)
     socket.onMessage = bytes => {
       this.hasRequests = true
-      this.processor.receive(bytes)
+      this.input.onRequest(bytes.length)
+      try {
+        this.processor.receive(bytes)
+      } catch (error) {
+        this.fail(error)
+      }
       if (this.processor.isFull) socket.pause()
     }
     socket.watchBytes(() => this.run())
@@ -77,8 +85,33 @@ export class Connection implements ClientConnection, Channel {
     return this.processor.isIdle
   }
 
+  get memory(): ResponseBudget {
+    return this.output.memory
+  }
+
   get isFull(): boolean {
     return this.output.isFull
+  }
+
+  get partialBytes(): number {
+    return this.socket.partialBytes
+  }
+
+  get expectedBytes(): number {
+    return this.socket.expectedBytes
+  }
+
+  get pendingBytes(): number {
+    return this.processor.queuedBytes
+  }
+
+  /** Queued requests wait for the log or for the send buffer, which has its own timeout. */
+  get isDelayed(): boolean {
+    return this.processor.queued > 0
+  }
+
+  onMemory(): void {
+    this.schedule()
   }
 
   get summary(): string {
@@ -135,10 +168,13 @@ export class Connection implements ClientConnection, Channel {
     }
   }
 
+  checkMemory(now: number): string | undefined {
+    return this.output.check(now) ?? this.input.check(now)
+  }
+
   checkOutput(now: number): void {
     if (this.closed) return
     const { lease, isAttached } = this.processor
-    this.countPartial(this.socket.partialBytes)
     lease?.renewIfDue(now)
     if (lease?.isStalled(now) === true)
       this.closeWithWarning(
@@ -185,7 +221,7 @@ export class Connection implements ClientConnection, Channel {
     this.socket.discardInput()
     this.socket.resume()
     this.socket.close()
-    this.countPartial(0)
+    this.input.end()
     this.processor.end()
     count(context.stats.closed, code)
     context.timers.after(closeWaitMsMax, () => this.terminate())
@@ -209,7 +245,9 @@ export class Connection implements ClientConnection, Channel {
     this.isScheduled = isScheduled
     this.write()
     this.output.flush()
-    if (!this.processor.isFull) this.socket.resume()
+    if (this.closed) return
+    if (this.isAuthenticated && !this.input.update()) this.socket.pause()
+    else if (!this.processor.isFull) this.socket.resume()
   }
 
   /** A client that misses an event must lose its connection, so that it checks its watches again. */
@@ -221,11 +259,6 @@ export class Connection implements ClientConnection, Channel {
     const bytes = unsent.length === 1 ? (unsent[0] as Buffer) : Buffer.concat(unsent, unsentBytes)
     if (!this.output.write(bytes))
       this.closeWithWarning(closeCode.slow, 'its send buffer is full (outputBytesMax)')
-  }
-
-  private countPartial(bytes: number): void {
-    this.dependencies.context.load.budget.add('partial', bytes - this.partialBytes)
-    this.partialBytes = bytes
   }
 
   /** The letters of a four-letter command read as a length above the limit. */

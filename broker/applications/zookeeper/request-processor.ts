@@ -11,6 +11,7 @@ import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { type Clock, logUnexpected, unavailableCodes } from '../../application-api.ts'
 import { closeCode } from '../../gateway/connection.ts'
 import { count } from '../../load/count.ts'
+import type { Reservation, ResponseBudget } from '../../load/response-memory.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { Renewals } from '../leases/renewals.ts'
 import { Credentials } from './credentials.ts'
@@ -47,6 +48,7 @@ export interface Channel {
   readonly closed: boolean
   /** Whether the send buffer applies backpressure. */
   readonly isFull: boolean
+  readonly memory: ResponseBudget
   send(frame: Buffer): void
   /** Calls {@link RequestProcessor.run} soon, but not during apply. */
   schedule(): void
@@ -67,6 +69,8 @@ const headerBytes = 8
 /** Reading pauses at this much queued input. Each request also counts `requestOverheadBytes`. */
 const queuedBytesMax = 1 << 20
 const requestOverheadBytes = 256
+/** Smaller responses never wait for memory: backpressure bounds them. */
+const unreservedBytesMax = 16 << 10
 /** An operation writes a node, its data and its parent. */
 const rowsPerOperation = 3
 
@@ -76,18 +80,20 @@ export class RequestProcessor implements Reader {
   /** Set once the session is attached to this connection. */
   lease: SessionLease | undefined
   isDraining = false
+  queuedBytes = 0
   private readonly channel: Channel
   private readonly dependencies: Dependencies
   private readonly clock: Clock
   private readonly throttle: WriteThrottle
   private readonly queue: Request[] = []
-  private queuedBytes = 0
   /** The number of requests at the head of the queue that are proposed writes. */
   private proposed = 0
   private isWaiting = false
   private hasConnected = false
   private request: SessionRequest | undefined
   private epoch = 0
+  /** For the response to the request at the head of the queue, if it had to wait for memory. */
+  private readonly reservation: Reservation = { reservedBytes: 0 }
 
   constructor(channel: Channel, dependencies: Dependencies) {
     this.channel = channel
@@ -117,11 +123,10 @@ export class RequestProcessor implements Reader {
     return this.proposed === 0 && !this.isWaiting
   }
 
-  /** Whether reading must pause. Under memory pressure, a connection queues one request at a time. */
+  /** Whether reading must pause. */
   get isFull(): boolean {
     if (this.queue.length === 0) return this.isWaiting && !this.isAttached
-    const { budget } = this.dependencies.context.load
-    return this.queuedBytes >= queuedBytesMax || !this.isAttached || budget.isOverSoftLimit
+    return this.queuedBytes >= queuedBytesMax || !this.isAttached
   }
 
   receive(bytes: Uint8Array): void {
@@ -180,6 +185,7 @@ export class RequestProcessor implements Reader {
   end(): void {
     const { attached, watches, machine, renewals, context } = this.dependencies
     for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
+    this.channel.memory.release(this.reservation)
     this.throttle.end('failed', this.clock.now())
     if (attached.get(this.session) === this) attached.delete(this.session)
     // After the caller: apply may be ending or moving the session, and `setWatches` may still be adding watches.
@@ -268,9 +274,20 @@ export class RequestProcessor implements Reader {
       result = failures.marshallingError
     }
     if (result instanceof Promise) return this.waitFor(result.then(each => this.respond(xid, each)))
+    if (!(result instanceof Failure) && this.mustWaitForMemory(result.body().length)) return
     this.respond(xid, result)
     const lostWatches = result instanceof Failure && isSetWatches(type)
     if (lostWatches || !stats.requests.has(type)) this.channel.close(closeCode.policy)
+  }
+
+  /** A large response is dropped if there is no memory for it. Its read has no effect but a watch, so it is repeated. */
+  private mustWaitForMemory(bytes: number): boolean {
+    const { memory } = this.channel
+    const isReserved = this.reservation.reservedBytes > 0
+    if (isReserved || bytes <= unreservedBytesMax || memory.hasCapacity(bytes)) return false
+    const granted = memory.reserve(this.reservation, bytes) ?? Promise.resolve()
+    this.waitFor(granted)
+    return true
   }
 
   /** Proposes the valid writes at the head of the queue, unless admission control delays them. */
@@ -309,6 +326,7 @@ export class RequestProcessor implements Reader {
     const { stats, warn } = this.dependencies
     const request = this.queue.shift()
     if (request === undefined) return
+    this.channel.memory.release(this.reservation)
     this.account(request.bytes, -1)
     stats.complete(request.type, now - request.receivedAt)
     if (failure !== undefined) count(stats.errors, failure.name)
@@ -325,7 +343,7 @@ export class RequestProcessor implements Reader {
     const cost = sign * (bytes.length + requestOverheadBytes)
     this.queuedBytes += cost
     stats.outstanding += sign
-    context.load.budget.add('requests', cost)
+    context.load.budget.addRequest('parsed', cost)
   }
 }
 

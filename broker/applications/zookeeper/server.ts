@@ -21,7 +21,7 @@ export class Server {
   constructor(context: ServiceContext, stats: Stats) {
     const { broker, logger } = context
     const machine = broker.machineOf(zookeeperState)
-    const watches = new Watches(stats)
+    const watches = new Watches(stats, context.load.budget.hardBytes)
     const attached = new Map<number, RequestProcessor>()
     const logThrottle = new LogThrottle(broker.clock)
     machine.observer = {

@@ -31,11 +31,13 @@ const watchOverheadBytes = 256
 
 export class Watches {
   private readonly stats: Stats
+  private readonly budgetBytes: number
   private readonly byPath = new Map<string, Set<Watcher>>()
   private bytes = 0
   private recursiveCount = 0
 
-  constructor(stats: Stats) {
+  constructor(stats: Stats, budgetBytes: number) {
+    this.budgetBytes = budgetBytes
     this.stats = stats
   }
 
@@ -49,6 +51,10 @@ export class Watches {
         return overLimit(failures.quotaExceeded, 'watchesPerConnectionMax', count, 'watches')
       if (bytes > limits.watchBytesMax)
         return overLimit(failures.quotaExceeded, 'watchBytesMax', bytes, 'bytes of watches')
+      if (bytes > this.budgetBytes)
+        return failures.quotaExceeded.because(
+          `${bytes} bytes of watches exceed the limit of ${this.budgetBytes} (memoryBudgetBytes)`,
+        )
     }
     this.update(watcher, path, kinds, kinds | kind)
     return undefined

@@ -10,10 +10,8 @@ export const messageChunksMax = 65_536
 export const handshakeBytesMax = 4096
 /** One step of connecting, on either side: DNS, TCP, TLS, the WebSocket upgrade, the handshake or the MTU probe. */
 export const handshakeMsMax = 2000
-/** Sockets that are not authenticated yet. */
-export const unauthenticatedMax = 64
-/** All TCP connections to the listener. */
-export const listenerSocketsMax = 1024
+/** Sockets that are not authenticated yet. A further one replaces an old one. */
+export const unauthenticatedMax = 1024
 /** Unsent calls on one connection; the same limit applies to replies. */
 export const peerOutputBytesMax = 64 << 20
 /** Unsent replies; above this, the node's requests are no longer read. */

@@ -16,6 +16,8 @@ import {
   type SocketServer,
   type UpgradeVerdict,
 } from '../../../wire/transport/server.ts'
+import { PendingSockets, socketName } from '../../load/pending-sockets.ts'
+import { addressKey } from '../../security/address-key.ts'
 import { type Certificate, minVersion } from '../../security/certificate.ts'
 import {
   type Channel,
@@ -30,7 +32,6 @@ import { PeerConnection } from './peer-connection.ts'
 import {
   handshakeBytesMax,
   handshakeMsMax,
-  listenerSocketsMax,
   messageChunksMax,
   peerFrameBytesMax,
   unauthenticatedMax,
@@ -54,6 +55,8 @@ export class PeerListener {
   private readonly sockets: SocketServer
   /** Unauthenticated sockets, with the time at which each was opened. */
   private readonly pendingHandshakes = new Map<ServerSocket, number>()
+  /** The TCP connections of those, and the ones that have not been upgraded. */
+  private readonly pendingSockets = new PendingSockets()
 
   constructor(options: PeerListenerOptions) {
     this.options = options
@@ -65,7 +68,7 @@ export class PeerListener {
       })
       response.end('this port is for the nodes of the cluster\n')
     })
-    this.http.maxConnections = listenerSocketsMax
+    this.http.prependListener('connection', socket => this.onAccept(socket as Socket))
     this.sockets = createSocketServer({
       frameBytesMax: peerFrameBytesMax,
       messageChunksMax,
@@ -134,6 +137,13 @@ export class PeerListener {
     await closed
   }
 
+  private onAccept(socket: Socket): void {
+    const name = socketName(socket)
+    this.pendingSockets.add(socket, addressKey(socket.remoteAddress ?? ''))
+    socket.once('close', () => this.pendingSockets.delete(name))
+    if (this.pendingSockets.size > unauthenticatedMax) this.pendingSockets.closeOne()
+  }
+
   private verify(request: IncomingMessage): UpgradeVerdict {
     // Browsers send an Origin header, nodes do not.
     if (request.headers.origin !== undefined)
@@ -150,12 +160,6 @@ export class PeerListener {
         400,
         'UNSUPPORTED_PROTOCOL',
         `the subprotocol must be ${peerSubprotocol}`,
-      )
-    if (this.pendingHandshakes.size >= unauthenticatedMax)
-      return rejectUpgrade(
-        503,
-        'LIMIT_EXCEEDED',
-        `${unauthenticatedMax} sockets are not authenticated yet (unauthenticatedMax)`,
       )
     return { ok: true }
   }
@@ -184,11 +188,17 @@ export class PeerListener {
         const rejection = admit(peer)
         if (rejection !== undefined) throw rejection
         this.pendingHandshakes.delete(socket)
+        this.pendingSockets.delete(socketName(socket))
         socket.send(packFrame(welcome))
         onConnection(new PeerConnection(socket, peer, peerTimeoutMs, now), channel)
       } catch (error) {
-        if (!(error instanceof LogloomError)) throw error
-        this.reject(socket, error)
+        const problem = `the handshake failed: ${String(error)}`
+        this.reject(
+          socket,
+          error instanceof LogloomError
+            ? error
+            : new LogloomError('INTERNAL', problem, {}, { cause: error }),
+        )
       }
     }
     socket.send(packFrame(challengeFrame(challenge)))

@@ -100,6 +100,14 @@ export class EventSocket implements ServerSocket {
     return this.inner.partialBytes
   }
 
+  get expectedBytes(): number {
+    return this.inner.expectedBytes ?? this.partialBytes
+  }
+
+  get stream(): ServerSocket['stream'] {
+    return this.inner.stream
+  }
+
   pause(): void {
     this.inner.pause()
   }

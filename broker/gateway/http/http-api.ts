@@ -11,6 +11,7 @@ import { toClientError } from '../../service/request-pipeline.ts'
 import { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import type { Services } from '../application.ts'
 import { HttpCaller } from './http-caller.ts'
+import type { HttpConnections } from './http-connection.ts'
 import { errorBody, invalid, sendError } from './http-error.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
 import { openApi } from './openapi.ts'
@@ -47,6 +48,7 @@ const withPattern = (route: Route): { readonly route: Route; readonly pattern: R
 export class HttpApi {
   private readonly context: ServiceContext
   private readonly requests: InFlightRequests
+  private readonly connections: HttpConnections
   private readonly routeContext: RouteContext
   private readonly patterns: readonly ReturnType<typeof withPattern>[]
   private readonly openApi: (prefix: string) => string
@@ -56,7 +58,9 @@ export class HttpApi {
     services: Services,
     isSecure: boolean,
     requests: InFlightRequests,
+    connections: HttpConnections,
   ) {
+    this.connections = connections
     const all = [...routes, ...services.routes]
     this.patterns = all.map(withPattern)
     this.openApi = prefix => openApi(context.version, all, services.schemas, prefix)
@@ -113,7 +117,11 @@ export class HttpApi {
       response.end(this.openApi(forwardedPrefixOf(message)))
       return true
     }
-    void this.dispatch(message, response, match.route, match.pattern.exec(path) as RegExpExecArray)
+    const names = match.pattern.exec(path) as RegExpExecArray
+    this.dispatch(message, response, match.route, names).catch(error => {
+      this.context.onInternalError(error, 'http')
+      response.destroy()
+    })
     return true
   }
 
@@ -137,9 +145,16 @@ export class HttpApi {
         : anonymous
       account = accounts.connect(principal)
       stopWatching = this.disconnectIfRevoked(principal, message)
-      const caller = new HttpCaller(this.context, principal, message, response, this.requests)
-      const http = new HttpRequest(this.context, message, response, caller, account)
-      await route.run(http, namesOf(match), this.routeContext)
+      const { context, requests } = this
+      const connection = this.connections.activate(message.socket)
+      const { memory } = connection.output
+      const caller = new HttpCaller(context, principal, message, response, requests, memory)
+      const http = new HttpRequest(context, message, response, caller, account, connection)
+      try {
+        await route.run(http, namesOf(match), this.routeContext)
+      } finally {
+        http.end()
+      }
     } catch (error) {
       await sendError(
         this.context.broker.clock,

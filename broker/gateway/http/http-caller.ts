@@ -2,16 +2,18 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { LogloomError } from '../../../wire/errors.ts'
-import type { MemoryBudget } from '../../load/memory-budget.ts'
+import type { ResponseBudget } from '../../load/response-memory.ts'
 import type { Access } from '../../security/authorizer.ts'
 import type { Principal } from '../../security/principal.ts'
-import type { Caller, Reservation, ResponseBudget } from '../../service/caller.ts'
+import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
 import { type LaneSlot, noLane } from '../../service/write/lanes.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
 
 const clientNameLengthMax = 100
+/** While a response is built, its content is also held as escaped strings, as their concatenation and as UTF-8. */
+const textFactor = 4
 
 export class HttpCaller implements Caller {
   readonly principal: Principal
@@ -29,13 +31,14 @@ export class HttpCaller implements Caller {
     { headers, socket }: IncomingMessage,
     response: ServerResponse,
     requests: InFlightRequests,
+    memory: ResponseBudget,
   ) {
     this.context = context
     this.principal = principal
     this.name = `http ${headers['user-agent'] ?? ''}`.trim().slice(0, clientNameLengthMax)
     this.address = socket.remoteAddress ?? ''
     this.access = context.authorizer.accessOf(principal, this.address)
-    this.output = responseBudgetOf(context.load.budget)
+    this.output = forText(memory)
     this.response = response
     this.requests = requests
   }
@@ -69,22 +72,20 @@ export class HttpCaller implements Caller {
     return noLane
   }
 
+  abort(): void {
+    this.response.req.socket.destroy()
+  }
+
   reportDenied(op: string, error: LogloomError): void {
     reportDenied(this.context, this, op, error)
   }
 }
 
-/** For responses that never wait for each other: reservations only count toward the memory budget. */
-export function responseBudgetOf(budget: MemoryBudget): ResponseBudget {
-  const setReserved = (holder: Reservation, bytes: number): void => {
-    budget.add('reserved', bytes - holder.reservedBytes)
-    holder.reservedBytes = bytes
-  }
+/** Reserves for the text of a response instead of its bytes. */
+function forText(memory: ResponseBudget): ResponseBudget {
   return {
-    reserve: (holder, bytes) => {
-      setReserved(holder, holder.reservedBytes + bytes)
-      return undefined
-    },
-    release: (holder, needed = 0) => setReserved(holder, Math.min(holder.reservedBytes, needed)),
+    reserve: (call, bytes) => memory.reserve(call, bytes * textFactor),
+    release: (call, needed = 0) => memory.release(call, needed * textFactor),
+    hasCapacity: bytes => memory.hasCapacity(bytes * textFactor),
   }
 }

@@ -1,10 +1,8 @@
 // An HTTP request to the service: its caller, its size-limited body, and its response.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Account } from '../../load/account.ts'
-import { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import type { Handler, ServiceContext } from '../../service/context.ts'
 import { type GeneralOperation, type Operation, operations } from '../../service/operations.ts'
 import type { FetchOptions } from '../../service/read/fetch.ts'
@@ -16,25 +14,15 @@ import {
 } from '../../service/request-pipeline.ts'
 import type { Requests } from '../../service/requests.ts'
 import type { HttpCaller } from './http-caller.ts'
-import { invalid } from './http-error.ts'
+import type { HttpConnection } from './http-connection.ts'
+import { type BodyLimit, RequestBody } from './request-body.ts'
 
 /** Maximum delay of a throttled response. The client is informed of any remaining throttle time. */
 const throttleMsMax = 5000
 /** The reconnect delay sent to an EventSource. */
 const retryMs = 1000
-/** Less than on a WebSocket, because a client's concurrent requests share its link. */
-const progressBytes = 32 << 10
-/** The default limit of a TCP send buffer on Linux. */
-const sendBufferBytesMax = 4 << 20
-/** What a link of 30 kB/s reads in the default `slowConsumerMs`. */
-const slowReadBytes = 300_000
-
-/** A limit on the size of a body, with its name and the remedy for the error. */
-export interface BodyLimit {
-  readonly name: string
-  readonly bytesMax: number
-  readonly hint: string
-}
+/** A longer text is sent as bytes: a socket would keep both the string and its own copy. */
+const textLengthMax = 16 << 10
 
 export class HttpRequest {
   readonly context: ServiceContext
@@ -42,9 +30,14 @@ export class HttpRequest {
   readonly response: ServerResponse
   readonly caller: HttpCaller
   readonly account: Account
+  readonly connection: HttpConnection
   /** The part of the URL after the first question mark. */
   readonly query: string
   private readonly pipeline: RequestPipeline<HttpCaller>
+  private lazyInput: RequestBody | undefined
+  private running = 0
+  /** Releases the memory of the last reply, which is held until it has been written. */
+  private releaseReply: () => void = () => {}
 
   constructor(
     context: ServiceContext,
@@ -52,7 +45,9 @@ export class HttpRequest {
     response: ServerResponse,
     caller: HttpCaller,
     account: Account,
+    connection: HttpConnection,
   ) {
+    this.connection = connection
     this.context = context
     this.message = message
     this.response = response
@@ -89,8 +84,17 @@ export class HttpRequest {
 
   /** Runs a request through the pipeline, and waits out its throttle time. */
   async run<R>(request: IncomingRequest<R, HttpCaller>): Promise<Frame> {
+    this.releaseReply()
+    this.running++
     const { reply, error, throttleMs } = await new Promise<Outcome>(resolve =>
-      this.pipeline.run(request, resolve),
+      this.pipeline.run(request, outcome => {
+        resolve(outcome)
+        // A concurrent request may be waiting for this memory.
+        if (--this.running > 0) return undefined
+        return new Promise<void>(release => {
+          this.releaseReply = release
+        })
+      }),
     )
     const waitMs = Math.min(throttleMs, throttleMsMax)
     if (waitMs > 0) await new Promise<void>(resolve => this.context.timers.after(waitMs, resolve))
@@ -98,129 +102,53 @@ export class HttpRequest {
     return reply ?? {}
   }
 
-  /**
-   * The next chunk of the body: undefined at the end, and empty after `waitMs` without data or when shutdown starts.
-   * @throws INVALID_REQUEST for a compressed body, CONNECTION_CLOSED
-   */
-  async readChunk(waitMs: number): Promise<Buffer | undefined> {
-    const { message } = this
-    const encoding = message.headers['content-encoding'] ?? 'identity'
-    if (encoding !== 'identity')
-      throw invalid(
-        `content-encoding ${encoding.slice(0, 40)} is not supported: send the body uncompressed`,
-      )
-    if (message.readableLength === 0 && !message.complete && !message.destroyed)
-      await new Promise<void>(resolve => {
-        const wake = (): void => {
-          message.off('readable', wake).off('close', wake)
-          for (const stop of stops) stop()
-          resolve()
-        }
-        const stops = [this.context.timers.after(waitMs, wake), this.caller.onClosing(wake)]
-        message.on('readable', wake).on('close', wake)
-      })
-    const chunk = message.read() as Buffer | null
-    if (chunk !== null || message.complete) return chunk ?? undefined
-    if (message.destroyed) throw new LogloomError('CONNECTION_CLOSED', 'the body is incomplete')
-    return Buffer.alloc(0)
+  /** The body, for a route that reads it in chunks. */
+  get input(): RequestBody {
+    this.lazyInput ??= new RequestBody(this.context, this.message, this.caller, this.connection)
+    return this.lazyInput
   }
 
-  /** Waits for the memory to receive `bytesMax`, and holds it until it is released or the response ends. */
-  async reserveLarge(bytesMax: number): Promise<LargeRequestPermit> {
-    const permit = new LargeRequestPermit(this.context.load.largeRequests, bytesMax)
-    if (this.response.closed) permit.release()
-    else this.response.once('close', permit.release)
-    await permit.granted
-    return permit
+  /** Reads the whole body. @throws see {@link RequestBody.readAll} */
+  body(limit?: BodyLimit): Promise<Buffer> {
+    return this.input.readAll(
+      limit ?? {
+        name: 'frameBytesMax',
+        bytesMax: this.context.settings.frameBytesMax,
+        hint: 'send smaller requests, or NDJSON with ?atomic=false',
+      },
+    )
   }
 
-  /**
-   * Reads the whole body. A client is disconnected after `messageTimeoutMs` without progress. As on a WebSocket, bytes
-   * beyond `frameBytesMax` are no progress, because other requests wait for their memory.
-   * @throws MESSAGE_TOO_LARGE, and the errors of {@link readChunk}
-   */
-  async body(limit?: BodyLimit): Promise<Buffer> {
-    const { budget } = this.context.load
-    const { frameBytesMax, messageTimeoutMs } = this.context.settings
-    const { name, bytesMax, hint } = limit ?? {
-      name: 'frameBytesMax',
-      bytesMax: frameBytesMax,
-      hint: 'send smaller requests, or NDJSON with ?atomic=false',
-    }
-    const chunks: Uint8Array[] = []
-    let size = 0
-    const startTimer = (): (() => void) =>
-      this.context.timers.after(messageTimeoutMs, () => this.message.destroy())
-    let cancel = startTimer()
-    let sizeAtTimer = 0
-    try {
-      for (;;) {
-        const chunk = await this.readChunk(messageTimeoutMs)
-        if (chunk === undefined) return Buffer.concat(chunks)
-        if (size + chunk.length > bytesMax)
-          throw new LogloomError(
-            'MESSAGE_TOO_LARGE',
-            `the body has more than ${bytesMax} bytes (${name})`,
-            { limit: bytesMax },
-            { hint },
-          )
-        if (size <= frameBytesMax && size + chunk.length > frameBytesMax)
-          await this.reserveLarge(bytesMax)
-        chunks.push(chunk)
-        budget.add('partial', chunk.length)
-        size += chunk.length
-        if (Math.min(size, frameBytesMax) < sizeAtTimer + progressBytes) continue
-        cancel()
-        cancel = startTimer()
-        sizeAtTimer = size
-      }
-    } finally {
-      cancel()
-      budget.add('partial', -size)
-    }
-  }
-
-  /**
-   * Writes to a streaming response and waits for backpressure to clear, except during shutdown. A client that reads
-   * nothing for `slowConsumerMs` is disconnected. Its progress is invisible while it reads from the kernel's send
-   * buffer, so it gets time for that too, unless many clients are stalled.
-   */
+  /** Writes to a streaming response and waits for backpressure to clear, except during shutdown. */
   async write(chunk: string | Uint8Array): Promise<void> {
-    const { caller, context, response } = this
-    if (response.write(chunk) || caller.isInterrupted) return
-    const { socket } = this.message
-    const { budget } = context.load
-    const { slowConsumerMs } = context.settings
-    let unreadBytes = Math.min(socket.bytesWritten, sendBufferBytesMax)
-    const onTimeout = (): void => {
-      unreadBytes -= slowReadBytes
-      if (unreadBytes > 0 && budget.outputShare > 0.5) socket.setTimeout(slowConsumerMs)
-      else socket.destroy()
-    }
-    socket.setTimeout(slowConsumerMs)
-    budget.add('output', chunk.length)
+    const { caller, connection, response } = this
+    const hasCapacity = response.write(toChunk(chunk))
+    this.releaseReply()
+    if (hasCapacity || caller.isInterrupted) return
+    connection.output.recount()
+    connection.blockedWriters++
     await new Promise<void>(resolve => {
       const done = (): void => {
-        socket.setTimeout(0)
-        response.off('drain', done).off('timeout', onTimeout)
+        response.off('drain', done)
         stop()
         resolve()
       }
       const stop = caller.onClosing(done)
-      response.once('drain', done).on('timeout', onTimeout)
+      response.once('drain', done)
     })
-    budget.add('output', -chunk.length)
+    connection.blockedWriters--
   }
 
-  /** From here on, the connection counts as authenticated, like a WebSocket after its handshake. */
-  markLongLived(): void {
-    this.context.load.connectionLimiter.onHandshake(this.message.socket)
+  /** Call when the route has finished. What is still unsent then counts as the connection's output. */
+  end(): void {
+    this.lazyInput?.end()
+    this.connection.output.recount()
+    this.releaseReply()
   }
 
   /** Starts a stream of server-sent events. `first` must end with an empty line. */
   startEvents(first = '\n', headers: Readonly<Record<string, string>> = {}): void {
     const { response } = this
-    this.markLongLived()
     response.writeHead(200, {
       'content-type': 'text/event-stream',
       'cache-control': 'no-store',
@@ -253,7 +181,12 @@ export function respond(
   headers: Readonly<Record<string, string>> = {},
 ): void {
   writeHead(response, status, contentType, headers)
-  response.end(body)
+  response.end(toChunk(body))
+}
+
+function toChunk(content: string | Uint8Array): string | Uint8Array {
+  const isLong = typeof content === 'string' && content.length > textLengthMax
+  return isLong ? Buffer.from(content) : content
 }
 
 /** Starts an uncacheable response. */

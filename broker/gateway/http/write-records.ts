@@ -5,7 +5,6 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
-import type { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import { grantedKeys } from '../../security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
@@ -14,7 +13,8 @@ import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
 import { parseRecord, parseRecords } from './json-body.ts'
-import type { BodyLimit, HttpRequest } from './request.ts'
+import type { HttpRequest } from './request.ts'
+import type { BodyLimit } from './request-body.ts'
 
 /** A part must fit in one log entry. */
 const partBytesMax = 512 << 10
@@ -93,9 +93,8 @@ class PartWriter {
   /** The incomplete last line. */
   private partialLine: Uint8Array[] = []
   private partialBytes = 0
-  /** Held while a line above `frameBytesMax` is being received. */
-  private permit: LargeRequestPermit | undefined
-  private permitDeadline = 0
+  /** Set while a line above `frameBytesMax` is being received, since other requests wait for its memory. */
+  private lineDeadline: number | undefined
   /** Number of lines parsed. */
   private lines = 0
   private part: PublishedRecord[] = []
@@ -109,6 +108,7 @@ class PartWriter {
     this.http = http
     this.clock = http.context.broker.clock
     this.limit = limit
+    http.input.expectedBytes = limit.bytesMax
     this.topic = topic
     this.deferredLines = http.message.headers['logloom-duplex'] === 'half' ? [] : undefined
   }
@@ -121,6 +121,7 @@ class PartWriter {
       if (!response.headersSent) throw invalid('the body is empty', 'send one line per record')
       response.end()
     } catch (error) {
+      this.http.input.end()
       await this.sendDeferredLines()
       if (!response.headersSent) throw error
       // All acknowledged parts are written, so the client can resume after them.
@@ -143,9 +144,10 @@ class PartWriter {
       const waitMs = caller.isInterrupted
         ? 0
         : Math.min(this.lingerDeadline, deadline) - this.clock.now()
-      const chunk = await this.http.readChunk(waitMs)
+      const chunk = await this.http.input.readChunk(waitMs)
       if (chunk === undefined) break
       await this.split(text.push(chunk))
+      await this.waitForMemory()
       const isStopping = caller.isInterrupted && !message.complete
       const isTimedOut = chunk.length === 0 && this.clock.now() >= deadline
       const isDue =
@@ -166,22 +168,27 @@ class PartWriter {
 
   private async split(chunk: Uint8Array): Promise<void> {
     if (chunk.length === 0) return
-    const { budget } = this.http.context.load
-    budget.add('partial', chunk.length)
-    try {
-      let from = 0
-      for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, from)) {
-        await this.extendLine(chunk.subarray(from, end))
-        await this.endLine()
-        from = end + 1
-      }
-      await this.extendLine(chunk.subarray(from))
-    } finally {
-      budget.add('partial', -chunk.length)
+    let from = 0
+    for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, from)) {
+      this.extendLine(chunk.subarray(from, end))
+      await this.endLine()
+      from = end + 1
     }
+    this.extendLine(chunk.subarray(from))
   }
 
-  private async extendLine(bytes: Uint8Array): Promise<void> {
+  /** While memory is short, the complete lines are written before more is read. */
+  private async waitForMemory(): Promise<void> {
+    const { input } = this.http
+    input.partialBytes = this.partialBytes
+    input.pendingBytes = this.bytes
+    if (input.memory.update()) return
+    await this.flush()
+    await input.waitForMemory()
+    this.lineDeadline = undefined
+  }
+
+  private extendLine(bytes: Uint8Array): void {
     const { bytesMax, name } = this.limit
     this.partialLine.push(bytes)
     this.partialBytes += bytes.length
@@ -189,10 +196,8 @@ class PartWriter {
       throw invalid(`line ${this.lines + 1} has more than ${bytesMax} bytes (${name})`)
     const { frameBytesMax, messageTimeoutMs } = this.http.context.settings
     if (this.partialBytes <= frameBytesMax) return
-    if (this.permit === undefined) {
-      this.permit = await this.http.reserveLarge(bytesMax)
-      this.permitDeadline = this.clock.now() + messageTimeoutMs
-    } else if (this.clock.now() > this.permitDeadline)
+    this.lineDeadline ??= this.clock.now() + messageTimeoutMs
+    if (this.clock.now() > this.lineDeadline)
       throw invalid(
         `line ${this.lines + 1} was not complete within ${messageTimeoutMs} ms (messageTimeoutMs)`,
       )
@@ -201,12 +206,10 @@ class PartWriter {
   private async endLine(): Promise<void> {
     const line = Buffer.concat(this.partialLine.splice(0))
     this.partialBytes = 0
+    this.lineDeadline = undefined
+    this.http.input.memory.onRequest(line.length)
     await this.addLine(line)
-    if (this.permit === undefined) return
-    await this.flush()
-    this.http.response.off('close', this.permit.release)
-    this.permit.release()
-    this.permit = undefined
+    if (line.length > this.http.context.settings.frameBytesMax) await this.flush()
   }
 
   private async addLine(line: Uint8Array): Promise<void> {
@@ -234,6 +237,8 @@ class PartWriter {
     this.bytes = 0
     this.lingerDeadline = Number.POSITIVE_INFINITY
     const reply = await http.call('publish', { records }, { bytes })
+    http.input.pendingBytes = 0
+    http.input.memory.update()
     const line = `${JSON.stringify({ lines: this.lines, ...toResponseBody(reply) })}\n`
     if (this.deferredLines === undefined) await this.send(line)
     else if (this.deferredLines.push(line) > deferredLinesMax) this.deferredLines.shift()

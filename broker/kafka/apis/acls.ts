@@ -1,5 +1,6 @@
 // DescribeAcls, CreateAcls, DeleteAcls.
 
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import {
   createAcls as createApi,
   deleteAcls as deleteApi,
@@ -62,6 +63,7 @@ export const deleteAcls = defineHandler({
     const results = []
     for (const filter of filters)
       try {
+        await yieldIfNeeded()
         const found = (await allAcls(ctx)).filter(([acl]) => matchesFilter(filter, acl))
         for (const [, bindings] of found)
           for (const binding of bindings)

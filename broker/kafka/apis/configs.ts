@@ -2,6 +2,7 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import {
   alterConfigs as alterApi,
   configSources,
@@ -50,21 +51,32 @@ export const describeConfigs = defineHandler({
   versions: [1, 4],
   async handle(ctx, { includeDocumentation, includeSynonyms, resources }) {
     const replication = ctx.metadata.replication(ctx.localEndpoint)
+    const format = (all: readonly DescribedConfig[]) =>
+      all.map(each => ({
+        ...each,
+        documentation: includeDocumentation ? each.documentation : null,
+        synonyms: includeSynonyms ? synonymsOf(each) : [],
+      }))
+    // Most topics have the same settings, and tools describe thousands of them at once.
+    const shared = new Map<string, ReturnType<typeof format>>()
+    const configsOfTopic = async (name: string) => {
+      ctx.caller.access?.require('topic', name, 'describeConfigs')
+      await ctx.topics.fresh()
+      const { config } = await ctx.topics.find(name)
+      return getOrInsert(shared, JSON.stringify(config), () =>
+        format(describeTopicConfigs(ctx.context, config, replication)),
+      )
+    }
     const describe = async ({ configNames, ...resource }: (typeof resources)[number]) => {
       try {
-        const all = await configsOf(ctx, resource, replication)
-        const selected = all.filter(
-          ({ name }) => !configNames?.length || configNames.includes(name),
-        )
-        return {
-          ...resource,
-          errorCode: 0,
-          configs: selected.map(each => ({
-            ...each,
-            documentation: includeDocumentation ? each.documentation : null,
-            synonyms: includeSynonyms ? synonymsOf(each) : [],
-          })),
-        }
+        const all =
+          resource.resourceType === resourceTypes.topic
+            ? await configsOfTopic(resource.resourceName)
+            : format(await configsOf(ctx, resource, replication))
+        const configs = configNames?.length
+          ? all.filter(({ name }) => configNames.includes(name))
+          : all
+        return { ...resource, errorCode: 0, configs }
       } catch (error) {
         return { ...resource, ...errorFields(ctx, error) }
       }
@@ -91,17 +103,13 @@ const withoutConfigs: ReadonlySet<number> = new Set([
   resourceTypes.clientMetrics,
 ])
 
+/** For a resource that is not a topic. */
 async function configsOf(
   ctx: RequestContext,
   { resourceName: name, resourceType }: Resource,
   replication: ReplicationDefaults,
 ): Promise<readonly DescribedConfig[]> {
   const { caller, context } = ctx
-  if (resourceType === resourceTypes.topic) {
-    caller.access?.require('topic', name, 'describeConfigs')
-    await ctx.topics.fresh()
-    return describeTopicConfigs(context, (await ctx.topics.find(name)).config, replication)
-  }
   if (resourceType === resourceTypes.group) return describeGroupConfigs(ctx, name)
   if (withoutConfigs.has(resourceType)) return []
   if (resourceType !== resourceTypes.broker) invalidRequest(`unknown resource type ${resourceType}`)

@@ -2,13 +2,14 @@
 // If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { fetch as api } from '../../../wire/kafka/messages/records.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { visibleEnd } from '../../engine/read/read-plan.ts'
 import { withinQuota } from '../../load/read-quota.ts'
 import { appendOrTimeout } from '../../service/read/fetch.ts'
+import { remainingBytes, smallReadBytes } from '../../service/read/read-size.ts'
 import { lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { kafkaCodeOf } from '../errors.ts'
@@ -76,7 +77,9 @@ class Fetch {
   private readonly clock: Clock
   private readonly session: FetchSession
   private readonly isFull: boolean
-  private readonly limits: FetchLimits
+  private readonly fullLimits: FetchLimits
+  /** Lower than `fullLimits` while memory is short. */
+  private limits: FetchLimits
   private readonly minBytes: number
   private readonly deadline: number
   /** Until when the request waits for reads from the log. */
@@ -90,7 +93,8 @@ class Fetch {
     this.clock = ctx.context.broker.clock
     this.session = session
     this.isFull = isFullFetch(request)
-    this.limits = { maxBytes, uncommitted: request.isolationLevel === 0 }
+    this.fullLimits = { maxBytes, uncommitted: request.isolationLevel === 0 }
+    this.limits = this.fullLimits
     this.minBytes = session.size === 0 ? 0 : Math.min(request.minBytes, maxBytes)
     this.deadline = now + waitMs
     this.readDeadline = now + (waitMs > 0 ? waitMs : zeroWaitReadMsMax)
@@ -117,11 +121,17 @@ class Fetch {
   }
 
   async run(): Promise<Response> {
-    const { ctx, deadline, limits, session } = this
+    const { ctx, deadline, fullLimits, session } = this
     const { call, caller, context, large } = ctx
+    const { batchBytesMax } = context.settings
     for (;;) {
-      const reservation = caller.output.reserve(call, Math.max(limits.maxBytes, 1))
-      if (reservation !== undefined) await large.withoutPermit(reservation)
+      const fullBytes = Math.max(fullLimits.maxBytes, 1)
+      const isShort = !caller.output.hasCapacity(Math.max(fullBytes, batchBytesMax))
+      const bytes = isShort ? await this.affordableBytes() : fullBytes
+      const limits = bytes < fullBytes ? { ...fullLimits, maxBytes: bytes } : fullLimits
+      this.limits = limits
+      const reservation = large.reserve(caller.output, call, bytes)
+      if (reservation !== undefined) await reservation
       const { hasErrors, readable, reads } = await this.read()
       const response = new ResponseRecords(context, limits.maxBytes)
       const gathered = reads.some(isPlain) ? await runSliced(gather(reads)) : undefined
@@ -157,6 +167,28 @@ class Fetch {
       await this.waitForNews(deadline)
       call.parkedMs += this.clock.now() - now
     }
+  }
+
+  /**
+   * The size of the response while memory is short: all that there is to read if that is little, or else what can be
+   * reserved without waiting. It is at least a partition's next batch, which is returned whatever the limit.
+   */
+  private async affordableBytes(): Promise<number> {
+    const { caller, context } = this.ctx
+    const { readable } = await this.session.refresh(caller, this.isFull)
+    let remaining = 0
+    let batchBytes = 1
+    await mapSliced(readable, ({ from, state }) => {
+      batchBytes = Math.max(
+        batchBytes,
+        context.broker.batchBytesAt(state.topicId, state.partition, from),
+      )
+      if (remaining <= smallReadBytes) remaining += remainingBytes(context, state, from) ?? Infinity
+    })
+    let bytes = this.fullLimits.maxBytes
+    while (bytes > smallReadBytes && !caller.output.hasCapacity(bytes)) bytes = Math.ceil(bytes / 4)
+    // A conversion to Kafka's format can make a batch larger.
+    return Math.max(batchBytes, Math.min(bytes, 2 * remaining))
   }
 
   /** Plans the reads, and waits for the log as long as the request allows. */

@@ -14,7 +14,7 @@ type Request = RequestOf<typeof api>
 type Topic = ResponseOf<typeof api>['topics'][number]
 
 /** Kafka's max.request.partition.size.limit. */
-const partitionsPerPageMax = 2000
+export const partitionsPerPageMax = 2000
 
 export const describeTopicPartitions = defineHandler({
   api,

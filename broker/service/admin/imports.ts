@@ -43,8 +43,9 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
 }
 
 /** The batches of the hidden topic, for a comparison with the source. */
-export const readImport: OpHandler<'readImport'> = async (context, request) => {
+export const readImport: OpHandler<'readImport'> = async (context, request, { output }, call) => {
   const { broker } = context
+  await output.reserve(call, readBytes)
   await broker.fresh()
   const topic = restoredTopic(context, checkId(request.restore, 'restore'), 0)
   // The ACLs of other topics must apply.

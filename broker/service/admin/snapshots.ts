@@ -94,8 +94,14 @@ export const openSnapshot: OpHandler<'openSnapshot'> = async (
   }
 }
 
-export const readSnapshot: OpHandler<'readSnapshot'> = ({ snapshots }, request) => {
+export const readSnapshot: OpHandler<'readSnapshot'> = async (
+  { snapshots },
+  request,
+  { output },
+  call,
+) => {
   const { type, page } = snapshots.page(checkId(request.snapshot, 'snapshot'), request.page)
+  await output.reserve(call, page.length)
   return { kind: type, page }
 }
 

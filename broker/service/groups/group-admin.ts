@@ -104,7 +104,7 @@ export async function resetOffsets(
       ? (sharePartitions(context, share) ??
         reserved?.partitions ??
         committedPartitions(context, group))
-      : topics.flatMap(topic => partitionsOf(context, topic))
+      : await distinctPartitions(context, topics)
   for (const topicId of new Set(partitions.map(entry => entry.topicId)))
     requireRead(access, broker.topicById(topicId)?.name ?? '')
   const resets = await mapSliced(partitions, async state => {
@@ -133,6 +133,18 @@ export async function resetOffsets(
       return { topic, partition, from: from ?? null, to, ...(skipped > 0 && { skipped }) }
     }),
   }
+}
+
+/** A request may name a topic thousands of times. */
+async function distinctPartitions(
+  context: ServiceContext,
+  topics: NonNullable<ResetOffsetsRequest['topics']>,
+): Promise<readonly PartitionState[]> {
+  const partitions = new Set<PartitionState>()
+  await mapSliced(topics, topic => {
+    for (const state of partitionsOf(context, topic)) partitions.add(state)
+  })
+  return [...partitions]
 }
 
 function nativeMembers(

@@ -16,7 +16,8 @@ import type { CatchUp } from '../topic-directory.ts'
 import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
-import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
+import { countRecords, formatItems, hasCompressedBatch, RecordBudget, readFormat } from './items.ts'
+import { remainingBytes } from './read-size.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
 
@@ -57,9 +58,16 @@ export async function fetch(
   const deadline = context.broker.clock.now() + maxWaitMs
   // A client that does not wait for new records still expects a full response.
   const readDeadline = maxWaitMs === 0 ? deadline + maxWaitMsDefault : deadline
+  // Compressed records can fill a response, however small their batches are.
+  let mayShrink = true
   for (;;) {
-    const firstBytes = broker.batchBytesAt(topic.id, partition, from)
-    const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
+    const fullBytes = Math.max(maxBytes, broker.batchBytesAt(topic.id, partition, from), 1)
+    const smallBytes =
+      mayShrink && !caller.output.hasCapacity(fullBytes)
+        ? remainingBytes(context, context.topics.partition(topic, partition), from)
+        : undefined
+    const readBytes = Math.min(maxBytes, Math.max(smallBytes ?? maxBytes, 1))
+    const reservation = caller.output.reserve(call, smallBytes ?? fullBytes)
     if (reservation !== undefined) await reservation
     check()
     const partitions = topic.partitions.length
@@ -74,10 +82,10 @@ export async function fetch(
     const reading =
       // The topic may have been deleted and recreated since the reader was created.
       reader?.topicId === topic.id
-        ? reader.read(from, maxBytes, { until, recordsMax })
+        ? reader.read(from, readBytes, { until, recordsMax })
         : readInTime(context, {
             from,
-            maxBytes,
+            maxBytes: readBytes,
             recordsMax,
             deadline: readDeadline,
             read: (at, bytes, options) =>
@@ -86,6 +94,11 @@ export async function fetch(
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
+    if (format.records && smallBytes !== undefined && hasCompressedBatch(read)) {
+      mayShrink = false
+      caller.output.release(call)
+      continue
+    }
     const result = format.records
       ? read
       : await context.converter.asNative(topic.id, partition, read, format)
@@ -97,7 +110,7 @@ export async function fetch(
       result.bytes >= minBytes ||
       (result.items.length > 0 && result.bytes === 0)
     if (isComplete || now >= deadline || caller.isClosing) {
-      caller.output.release(call, result.bytes)
+      if (!format.records) caller.output.release(call, result.bytes)
       const { items, next } = await formatItems(result, from, format, budget)
       context.stats.fetched(source.name, countRecords(result), result.bytes)
       call.readBytes = result.bytes

@@ -74,7 +74,7 @@ export interface FormattedItems {
 const recordElementsMax = 8000
 const elementsPerRecord = 6
 /** Soft limit on the keys, values and headers in a frame, because a small batch may decompress to a large size. */
-const recordBytesMax = 1 << 20
+export const recordBytesMax = 1 << 20
 /** Largest single record that this format can return, unless the topic allows more or it is stored uncompressed. */
 const singleRecordBytesMax = 4 << 20
 /** Codecs that this broker can decompress. */
@@ -110,6 +110,12 @@ export function batchItems(result: ReportedRead, format: ReadFormat): FormattedI
     items.push({ offset, lsn, timestamp, batch })
   }
   return { items, next: result.next }
+}
+
+const uncompressed: ReadonlySet<string> = new Set(['none'])
+
+export function hasCompressedBatch({ items }: ReportedRead): boolean {
+  return items.some(item => item.kind !== 'gap' && unacceptedCodec(item.batch, uncompressed))
 }
 
 async function recordItems(

@@ -11,7 +11,10 @@ import { closeCode } from '../../../gateway/connection.ts'
 import { Output } from '../../../gateway/output.ts'
 import type { SharedPort } from '../../../gateway/protocol-detection.ts'
 import { Session, type SessionConnection } from '../../../gateway/session.ts'
+import { StreamOutput } from '../../../gateway/stream-output.ts'
 import { count } from '../../../load/count.ts'
+import { type Input, InputMemory } from '../../../load/input-memory.ts'
+import type { MemoryBudget } from '../../../load/memory-budget.ts'
 import { anonymous } from '../../../security/principal.ts'
 import type { ServiceContext } from '../../../service/context.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
@@ -44,7 +47,7 @@ export const idleTransactionMsMax = 600_000
 const authenticationOk = message('R', [int32(0)])
 const authenticationCleartextPassword = message('R', [int32(3)])
 
-export class PostgresConnection implements ClientConnection, SessionConnection, Channel {
+export class PostgresConnection implements ClientConnection, SessionConnection, Channel, Input {
   readonly id = nextConnectionId()
   readonly address: string
   readonly output: Output
@@ -53,6 +56,9 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   readonly clock: Clock
   private readonly service: SqlService
   private readonly socket: PostgresSocket
+  private readonly input: InputMemory
+  /** The size of the message that is being handled. */
+  pendingBytes = 0
   private readonly parameters: ReadonlyMap<string, string>
   private readonly name: string
   /** The process id and the secret key of BackendKeyData. */
@@ -79,7 +85,9 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     this.parameters = parameters
     this.name = parameters.get('application_name')?.slice(0, 100) || 'postgres'
     this.address = socket.stream.remoteAddress ?? ''
-    this.output = new Output(socket, context)
+    this.output = new Output(new StreamOutput(socket.stream), context)
+    this.input = new InputMemory(context, this)
+    socket.mayRead = () => this.input.update()
     socket.stream.on('drain', () => this.afterOutput())
     socket.stream.on('end', () => this.end(1006))
     socket.stream.on('close', () => {
@@ -120,6 +128,27 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     return this.socket.isWaiting && this.queries?.isReady !== false
   }
 
+  get budget(): MemoryBudget {
+    return this.context.load.budget
+  }
+
+  get partialBytes(): number {
+    return this.socket.partialBytes
+  }
+
+  get expectedBytes(): number {
+    return this.socket.expectedBytes
+  }
+
+  /** A statement has its own timeout. */
+  get isDelayed(): boolean {
+    return !this.socket.isWaiting
+  }
+
+  onMemory(): void {
+    this.socket.retry()
+  }
+
   describe(): ConnectionDescription {
     return {
       id: this.id,
@@ -143,10 +172,16 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   }
 
   async receive(): Promise<MessageReader> {
+    this.pendingBytes = 0
+    this.input.update()
     await this.drained()
     this.waitingSince = this.clock.now()
     this.partialSince = undefined
-    return this.socket.read(this.context.settings.frameBytesMax, 'frameBytesMax')
+    const request = await this.socket.read(this.context.settings.frameBytesMax, 'frameBytesMax')
+    this.pendingBytes = request.bytes.length
+    this.input.onRequest(this.pendingBytes)
+    this.input.update()
+    return request
   }
 
   send(...messages: readonly Buffer[]): void {
@@ -168,10 +203,17 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     return toClientError(this.context, cause, 'postgres')
   }
 
+  checkMemory(now: number): string | undefined {
+    if (this.isAuthenticated) this.input.update()
+    return this.output.check(now) ?? this.input.check(now)
+  }
+
   checkOutput(now: number): void {
     this.afterOutput()
     const { messageTimeoutMs, slowConsumerMs } = this.context.settings
-    if (this.socket.partialBytes > 0) this.partialSince ??= now
+    // Nothing can arrive while the message waits for memory.
+    if (this.socket.stream.isPaused()) this.partialSince = undefined
+    else if (this.socket.partialBytes > 0) this.partialSince ??= now
     if (this.output.isStalled(now))
       this.close(
         closeCode.slow,
@@ -214,6 +256,10 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   reject(error: LogloomError): void {
     if (!this.closed) count(this.context.stats.rejected, error.code)
     this.shutDown(closeCode.policy, error)
+  }
+
+  abort(): void {
+    this.shutDown(closeCode.internal, new LogloomError('INTERNAL', 'an internal broker error'))
   }
 
   terminate(): void {
@@ -268,6 +314,8 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     this.queries?.cancel()
     this.caller?.end()
     this.output.end()
+    this.input.end()
+    this.socket.retry()
     this.onDrain?.()
     this.context.timers.after(closeWaitMsMax, () => this.terminate())
   }

@@ -6,6 +6,8 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { Clock } from '../../../application-api.ts'
+import type { MemoryBudget } from '../../../load/memory-budget.ts'
+import { allowanceBytes } from '../../../load/memory-pool.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'
@@ -26,6 +28,7 @@ import { binaryFlags, checkColumns, rowDescription, rowEncoder } from './results
 
 export interface Channel {
   readonly clock: Clock
+  readonly budget: MemoryBudget
   /** @throws if the connection cannot continue */
   receive(): Promise<MessageReader>
   send(...messages: readonly Buffer[]): void
@@ -54,6 +57,8 @@ export class Queries {
   private next: MessageReader | undefined
   /** True if the Execute in `next` responds to a Describe as well. */
   private isDescribeDeferred = false
+  /** What the memory budget counts for this connection. */
+  private countedBytes = 0
 
   constructor(channel: Channel, state: Omit<ClientState, 'statements' | 'closeCursors'>) {
     this.channel = channel
@@ -87,11 +92,18 @@ export class Queries {
         // Ignores Flush, since output is never held back, and like PostgreSQL the messages of a rejected COPY.
         if ('Hdcf'.includes(type)) continue
         this.isReady = false
-        if ('PDE'.includes(type)) this.next = await this.channel.receive()
+        if ('PDE'.includes(type)) {
+          this.count(request.bytes.length)
+          // Its bytes would be held for as long as the client likes.
+          if (request.bytes.length > this.sharedBytesMax()) throw this.noMemory()
+          this.next = await this.channel.receive()
+        }
         isSkipping = !(await this.tryHandle(request)) && !'QSF'.includes(type)
+        this.count(0)
         if ('QSF'.includes(type)) this.sendReady()
       }
     } finally {
+      this.channel.budget.addRequest('prepared', -this.countedBytes)
       await this.closePortals()
     }
   }
@@ -349,13 +361,45 @@ export class Queries {
     throw sqlError('invalidCursorName', `portal "${name}" does not exist`, hint)
   }
 
+  private heldBytes(): number {
+    let total = 0
+    for (const { bytes = 0 } of this.statements.values()) total += bytes
+    for (const { bytes = 0 } of this.portals.values()) total += bytes
+    return total
+  }
+
+  /** Updates the memory budget. `messageBytes` is for a message that waits for the next one. */
+  private count(messageBytes: number): void {
+    const bytes = this.heldBytes() + messageBytes
+    this.channel.budget.addRequest('prepared', bytes - this.countedBytes)
+    this.countedBytes = bytes
+  }
+
+  /** All connections share half of the memory budget, beyond an allowance for each. */
+  private sharedBytesMax(): number {
+    const { budget } = this.channel
+    const othersBytes = budget.requestBytes('prepared') - this.countedBytes
+    return Math.max(allowanceBytes, budget.hardBytes / 2 - othersBytes)
+  }
+
   private bytesLeft(): number {
-    const held = [...this.statements.values(), ...this.portals.values()]
-    return held.reduce((left, { bytes = 0 }) => left - bytes, sessionBytesMax)
+    return Math.min(sessionBytesMax, this.sharedBytesMax()) - this.heldBytes()
+  }
+
+  private noMemory(): LogloomError {
+    const { budget } = this.channel
+    return new LogloomError(
+      'LIMIT_EXCEEDED',
+      `the prepared statements and portals of all connections have ${budget.requestBytes('prepared')} bytes, ` +
+        `the limit is ${budget.hardBytes / 2} (half of memoryBudgetBytes)`,
+      {},
+      { hint: 'close those that are no longer needed, or raise memoryBudgetBytes' },
+    )
   }
 
   private checkLimits(name: string, count: number, countMax: number, bytes: number): void {
     if (count < countMax && bytes <= this.bytesLeft()) return
+    if (count < countMax && this.heldBytes() + bytes <= sessionBytesMax) throw this.noMemory()
     const limit =
       count < countMax ? `${sessionBytesMax} bytes (sessionBytesMax)` : `${count} (${name})`
     throw new LogloomError(

@@ -13,6 +13,10 @@ const readAheadBytes = 64 << 10
 
 export class PostgresSocket {
   readonly stream: Socket
+  /** The size of the message that is being read, once its header has arrived. */
+  expectedBytes = 0
+  /** Called before more of a message is read. If it returns false, reading waits for {@link retry}. */
+  mayRead: () => boolean = () => true
   /** The unread input is `[start, end)`. Bytes are never overwritten, so messages can be views. */
   private buffer = Buffer.alloc(0)
   private start = 0
@@ -38,11 +42,11 @@ export class PostgresSocket {
   }
 
   get partialBytes(): number {
-    return this.isWaiting ? this.unreadBytes : 0
+    return this.unreadBytes < this.expectedBytes ? this.unreadBytes : 0
   }
 
-  get bufferedAmount(): number {
-    return this.stream.writableLength
+  retry(): void {
+    this.wake?.()
   }
 
   /** A message without a type, including its length. @throws BAD_FRAME, CONNECTION_CLOSED */
@@ -70,18 +74,6 @@ export class PostgresSocket {
     this.stream.off('data', this.onData).pause()
   }
 
-  sendChunks(chunks: readonly Uint8Array[]): void {
-    for (const chunk of chunks) if (this.stream.writable) this.stream.write(chunk)
-  }
-
-  cork(): void {
-    this.stream.cork()
-  }
-
-  uncork(): void {
-    this.stream.uncork()
-  }
-
   /** Input is discarded from now on. Unread input would reset the connection, and the client would miss the error. */
   close(): void {
     this.stream.off('data', this.onData).resume().end()
@@ -90,6 +82,7 @@ export class PostgresSocket {
   private async take(length: number): Promise<Buffer> {
     const bytes = await this.peek(length)
     this.start += length
+    this.expectedBytes = 0
     // Otherwise an idle connection would keep the buffer of its largest message.
     if (this.unreadBytes === 0 && this.buffer.length > readAheadBytes) {
       this.buffer = Buffer.alloc(0)
@@ -101,7 +94,10 @@ export class PostgresSocket {
   private async peek(length: number): Promise<Buffer> {
     for (;;) {
       if (!this.stream.writable) throw new LogloomError('CONNECTION_CLOSED', 'the client is gone')
-      if (this.unreadBytes < Math.max(length, readAheadBytes)) this.stream.resume()
+      this.expectedBytes = length
+      const isWanted =
+        this.unreadBytes < readAheadBytes || (this.unreadBytes < length && this.mayRead())
+      if (isWanted) this.stream.resume()
       if (this.unreadBytes >= length) return this.buffer.subarray(this.start, this.start + length)
       await new Promise<void>(resolve => {
         this.wake = resolve
@@ -113,7 +109,12 @@ export class PostgresSocket {
   private readonly onData = (chunk: Buffer): void => {
     if (this.end + chunk.length > this.buffer.length) {
       const unread = this.buffer.subarray(this.start, this.end)
-      this.buffer = Buffer.allocUnsafe(2 * unread.length + chunk.length)
+      this.buffer = Buffer.allocUnsafe(
+        Math.min(
+          2 * unread.length,
+          Math.max(this.expectedBytes, 2 * readAheadBytes, unread.length),
+        ) + chunk.length,
+      )
       this.start = 0
       this.end = unread.copy(this.buffer)
     }

@@ -86,7 +86,6 @@ async function read(
   let page = await readPage(http, stream, from)
   if (live === 'sse') return sendEvents(http, stream, from, page, cursor)
   if (live !== undefined && page.values.length === 0) {
-    http.markLongLived()
     const deadline = http.context.broker.clock.now() + longPollMs
     const hasChanged = await waitForChange(http, stream, from, deadline)
     page = hasChanged ? await readPage(http, stream, from) : pageOf(stream, [], from)

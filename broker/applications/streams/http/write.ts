@@ -124,7 +124,6 @@ function appendInOrder(
     ...headers,
     deadline: http.context.broker.clock.now() + producerWaitMsMax,
   }
-  http.markLongLived()
   return order.run(request, async onProposed => {
     await retries.waitForMemory(request)
     const body = await readBody(http)

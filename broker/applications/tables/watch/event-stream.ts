@@ -12,6 +12,7 @@ import { errorBody } from '../../../gateway/http/http-error.ts'
 import { wantsJson } from '../../../gateway/http/read-records.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { PushScheduler } from '../../../gateway/push-scheduler.ts'
+import type { ResponseMemory } from '../../../load/response-memory.ts'
 import { tableNamed } from '../find-table.ts'
 import { keyParameters, rowText } from '../http/list-rows.ts'
 import { mayWatch, parseWatch } from './operation.ts'
@@ -61,6 +62,7 @@ export async function streamRows(
 
 class RowStream {
   readonly scheduler: PushScheduler
+  readonly memory: ResponseMemory
   private readonly http: HttpRequest
   private readonly asJson: boolean
   /** Whether the last event completed a state. */
@@ -70,7 +72,8 @@ class RowStream {
   constructor(http: HttpRequest, asJson: boolean) {
     this.http = http
     this.asJson = asJson
-    this.scheduler = new PushScheduler(http.context, this, http.account)
+    this.memory = http.connection.output.memory
+    this.scheduler = new PushScheduler(http.context, this, http.account, () => http.caller.abort())
   }
 
   get isFull(): boolean {

@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, Socket } from 'node:net'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LengthPrefixedSocket } from '../../../../broker/gateway/length-prefixed-socket.ts'
-import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { until } from '../../../support/until.ts'
 
 const server = createServer()
@@ -21,7 +20,7 @@ async function pair(): Promise<{
   await once(server, 'listening')
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
   const [socket] = (await once(server, 'connection')) as [Socket]
-  return { client, messages: new LengthPrefixedSocket(socket, 1 << 20, new WeightedSemaphore(1)) }
+  return { client, messages: new LengthPrefixedSocket(socket, 1 << 20) }
 }
 
 it('while paused, the requests after the current one wait and are delivered in order later', async () => {
@@ -62,7 +61,7 @@ it.each([
   'a request of $size bytes in chunks of $chunkBytes gets the buffers $buffers',
   ({ size, chunkBytes, buffers }) => {
     const stream = new Socket()
-    const messages = new LengthPrefixedSocket(stream, 1 << 20, new WeightedSemaphore(1))
+    const messages = new LengthPrefixedSocket(stream, 1 << 20)
     onTestFinished(() => messages.terminate())
     const request = Buffer.alloc(4 + size, 'logloom')
     request.writeInt32BE(size)

@@ -3,7 +3,7 @@
 
 import { connect, type Socket } from 'node:net'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { pipelinedRequestsMax } from '../../../../broker/gateway/pipelining.ts'
+import { pipelinedRequestsMax } from '../../../../broker/gateway/http/http-connection.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 
 let broker: SecureBroker

@@ -1,0 +1,126 @@
+// The connections of the HTTP server: pipelining, and the memory that their requests and responses hold.
+//
+// Node emits all pipelined requests at once (RFC 9112, 9.3.2). Their number is limited, and a read starts only when
+// its response is the next to be sent, so a client that does not read has one response buffered.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { sendBufferBytesMax } from '../../load/kernel-send-queues.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { Output } from '../output.ts'
+import { StreamOutput } from '../stream-output.ts'
+import type { RequestBody } from './request-body.ts'
+
+/** In-flight requests per connection. A connection that exceeds this is closed. */
+export const pipelinedRequestsMax = 16
+/** What a link of 30 kB/s reads in the default `slowConsumerMs`. */
+const slowReadBytes = 300_000
+
+export class HttpConnections {
+  /** Those with an authenticated request in flight. */
+  readonly active = new Set<HttpConnection>()
+  private readonly context: ServiceContext
+  private readonly inFlight = new WeakMap<Socket, number>()
+  private readonly connections = new WeakMap<Socket, HttpConnection>()
+
+  constructor(context: ServiceContext) {
+    this.context = context
+  }
+
+  /** Calls `start` when the request may run. Beyond the limit, closes the connection and returns false. */
+  enter({ method, socket }: IncomingMessage, response: ServerResponse, start: () => void): boolean {
+    const count = (this.inFlight.get(socket) ?? 0) + 1
+    if (count > pipelinedRequestsMax) {
+      socket.destroy()
+      return false
+    }
+    this.inFlight.set(socket, count)
+    response.once('close', () => this.leave(socket))
+    if (method === 'GET' && response.socket === null) response.once('socket', start)
+    else start()
+    return true
+  }
+
+  /** Call once a request is authenticated. From then on, its connection is not closed to admit a new one, unless it is idle. */
+  activate(socket: Socket): HttpConnection {
+    const connection = this.connections.get(socket) ?? this.create(socket)
+    if (socket.destroyed) connection.end()
+    else {
+      this.context.load.connectionLimiter.onHandshake(socket)
+      this.active.add(connection)
+    }
+    return connection
+  }
+
+  private create(socket: Socket): HttpConnection {
+    const connection = new HttpConnection(this.context, socket)
+    this.connections.set(socket, connection)
+    socket.on('drain', () => connection.output.drained())
+    socket.once('close', () => {
+      this.active.delete(connection)
+      connection.end()
+    })
+    return connection
+  }
+
+  private leave(socket: Socket): void {
+    const left = (this.inFlight.get(socket) ?? 1) - 1
+    this.inFlight.set(socket, left)
+    const connection = this.connections.get(socket)
+    connection?.output.drained()
+    if (left > 0 || !socket.writable) return
+    if (connection !== undefined) this.active.delete(connection)
+    this.context.load.connectionLimiter.onIdle(socket)
+  }
+}
+
+export class HttpConnection {
+  /** Only for its accounting: Node writes the responses. */
+  readonly output: Output
+  readonly bodies = new Set<RequestBody>()
+  /** The streaming responses that wait for the client to read. */
+  blockedWriters = 0
+  /** True once the client has completed a large upload. */
+  isProven = false
+  private readonly context: ServiceContext
+  private readonly socket: Socket
+
+  constructor(context: ServiceContext, socket: Socket) {
+    this.context = context
+    this.socket = socket
+    this.output = new Output(new StreamOutput(socket), context)
+  }
+
+  get address(): string {
+    return this.socket.remoteAddress ?? ''
+  }
+
+  /** Called periodically. @returns why the connection must be closed to free its memory, if it must */
+  checkMemory(now: number): string | undefined {
+    let reason = this.output.check(now)
+    for (const body of this.bodies) reason ??= body.memory.check(now)
+    return reason
+  }
+
+  /**
+   * Called periodically. Disconnects a client that reads nothing of a stream for `slowConsumerMs`. Its progress may be
+   * invisible while it reads from the kernel's send buffer, so it gets time for that too.
+   */
+  checkOutput(now: number): void {
+    this.output.drained()
+    if (this.blockedWriters === 0) return
+    const unreadBytes = Math.min(this.socket.bytesWritten, sendBufferBytesMax)
+    const msMax = this.context.settings.slowConsumerMs * Math.ceil(unreadBytes / slowReadBytes)
+    if (this.output.stalledMs(now) >= msMax) this.terminate()
+  }
+
+  terminate(): void {
+    this.socket.destroy()
+  }
+
+  end(): void {
+    this.output.end()
+    this.output.onSocketClosed()
+    for (const body of this.bodies) body.end()
+  }
+}
