@@ -1,0 +1,121 @@
+// The cases: each protocol with each overload, after and before authentication, and a mix of them.
+
+import { FuzzRandom } from '../../support/fuzz/random.ts'
+import { testSeed } from '../../support/seed.ts'
+import {
+  hundredsAtOnce,
+  largestResponse,
+  neverFinished,
+  neverRead,
+  sendAtOnce,
+  slowLink,
+  startUnreadResponses,
+  startUploads,
+} from './connection-overloads.ts'
+import { type Context, type Overload } from './context.ts'
+import { type Probe, probe } from './probe.ts'
+import type { Protocol } from './protocol.ts'
+import { cloudEvents } from './protocols/cloud-events.ts'
+import { http } from './protocols/http.ts'
+import { kafka } from './protocols/kafka.ts'
+import { postgres } from './protocols/postgres.ts'
+import { websocket } from './protocols/websocket.ts'
+import { zookeeper } from './protocols/zookeeper.ts'
+import { sendEach, sendTooCostly, sendTooLarge } from './request-overloads.ts'
+import { repeatedNames, tooDeep, tooMany } from './shapes.ts'
+import type { Trial } from './trial.ts'
+
+export interface Case {
+  /** `PROTOCOL/OVERLOAD`, with `/unauthenticated` if its clients have no token. */
+  readonly name: string
+  /** Whether its requests can add so much state that the next case needs a new broker. */
+  readonly growsState: boolean
+  run(trial: Trial): Promise<void>
+}
+
+const protocols: readonly Protocol[] = [websocket, cloudEvents, http, kafka, postgres, zookeeper]
+
+const overloads: Readonly<Record<string, Overload>> = {
+  'hundreds-at-once': hundredsAtOnce,
+  'never-read': neverRead,
+  'never-finished': neverFinished,
+  'slow-link': slowLink,
+  'too-deep': sendEach(tooDeep),
+  'too-costly': sendTooCostly,
+  'repeated-names': sendEach(repeatedNames),
+  'too-large': sendTooLarge,
+  'too-many': sendEach(tooMany),
+}
+
+/** Before authentication, all operations but those of a login take the same path, so a sample of them is enough. */
+const unauthenticatedOperations = 4
+
+/** `only` selects operations by name. */
+export function listCases(only: RegExp): readonly Case[] {
+  const contexts = new Map<string, Context>()
+  const contextOf = async (trial: Trial, protocol: Protocol, isAuthenticated: boolean) => {
+    const key = `${protocol.name} ${isAuthenticated}`
+    const context =
+      contexts.get(key) ?? (await createContext(trial, protocol, isAuthenticated, only))
+    contexts.set(key, context)
+    return context
+  }
+  const cases = [false, true].flatMap(isAuthenticated =>
+    protocols.flatMap(protocol =>
+      Object.entries(overloads)
+        .filter(([, overload]) => isAuthenticated || overload !== slowLink)
+        .map(
+          ([name, overload]): Case => ({
+            name: `${protocol.name}/${name}${isAuthenticated ? '' : '/unauthenticated'}`,
+            growsState: isAuthenticated && /^too-(large|many)$/.test(name),
+            run: async trial => overload(await contextOf(trial, protocol, isAuthenticated)),
+          }),
+        ),
+    ),
+  )
+  const runMix = async (trial: Trial): Promise<void> => {
+    const all: Context[] = []
+    for (const protocol of protocols)
+      all.push(await contextOf(trial, protocol, true), await contextOf(trial, protocol, false))
+    await mix(trial, all)
+  }
+  return [...cases, { name: 'mix', growsState: false, run: runMix }]
+}
+
+async function createContext(
+  trial: Trial,
+  protocol: Protocol,
+  isAuthenticated: boolean,
+  only: RegExp,
+): Promise<Context> {
+  const target = await trial.target()
+  const all = await protocol.operations(isAuthenticated ? target : { ...target, token: undefined })
+  const selected = all.filter(({ name }) => only.test(name))
+  const random = new FuzzRandom(testSeed)
+  const drawn = Array.from({ length: unauthenticatedOperations }, () => random.pick(selected))
+  const operations = selected.filter(
+    each => isAuthenticated || each.isLogin || drawn.includes(each),
+  )
+  return { trial, protocol, isAuthenticated, operations }
+}
+
+/** On all protocols together: unfinished requests, unread responses and simultaneous requests. */
+async function mix(trial: Trial, contexts: readonly Context[]): Promise<void> {
+  const probed: [Context, readonly Probe[]][] = []
+  for (const context of contexts) probed.push([context, await probe(context)])
+  const random = new FuzzRandom(testSeed)
+  await trial.step('all protocols', async step => {
+    const overload = async ([context, probes]: (typeof probed)[number]): Promise<void> => {
+      const largest = largestResponse(probes)
+      if (largest === undefined) return
+      const requests = Array.from({ length: 50 }, () => random.pick(probes).request)
+      await Promise.all([
+        startUploads(context, step, context.protocol.requestBytes[0] ?? 0, 40),
+        startUnreadResponses(context, step, largest, 30),
+        sendAtOnce(context, step, [...requests, ...Array(20).fill(largest.request)]),
+      ])
+    }
+    await Promise.all(probed.map(overload))
+    await step.awaitBystander(15)
+  })
+}

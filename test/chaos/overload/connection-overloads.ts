@@ -1,0 +1,151 @@
+// The overloads of many connections: requests that arrive together, never finish, or whose responses are never read.
+
+import type { Connection } from './connection.ts'
+import { awaitQuiet, type Context, open, openMany, targetOf } from './context.ts'
+import { distinct, largeBytesMin, type Probe, probe } from './probe.ts'
+import type { Request } from './protocol.ts'
+import type { Step } from './trial.ts'
+import { judge } from './verdict.ts'
+
+/** What the clients of one step ask for in total: more than the broker may use. */
+const totalBytes = 600_000_000
+/** More than `strangersMax`. */
+const idleConnections = 2500
+/** The kernel buffers a few megabytes for a client that does not read, so it must ask for more. */
+const unreadBytes = 8_000_000
+/** The broker closes an HTTP connection with more. */
+const pipelinedMax = 16
+
+const clamp = (value: number, min: number, max: number): number =>
+  Math.max(min, Math.min(max, Math.ceil(value)))
+const sizeOf = ({ request, responseBytes }: Probe): number => request.bytes.length + responseBytes
+
+export async function hundredsAtOnce(context: Context): Promise<void> {
+  const probes = await probe(context)
+  for (const each of distinct(probes.filter(one => sizeOf(one) >= largeBytesMin))) {
+    const count = clamp(totalBytes / sizeOf(each), 100, 400)
+    await context.trial.step(`${count} × ${each.request.name}`, step =>
+      sendAtOnce(context, step, Array(count).fill(each.request)),
+    )
+  }
+  const small = probes.filter(each => sizeOf(each) < largeBytesMin).map(each => each.request)
+  if (small.length === 0) return
+  const requests = Array.from({ length: 500 }, (_, i) => small[i % small.length] as Request)
+  await context.trial.step('500 small requests', step => sendAtOnce(context, step, requests))
+}
+
+/** Sends each request on its own connection, and reads all responses and pushes. */
+export async function sendAtOnce(
+  context: Context,
+  step: Step,
+  requests: readonly Request[],
+): Promise<void> {
+  const { protocol, isAuthenticated } = context
+  const connections = await openMany(context, step, requests.length)
+  const send = async (connection: Connection, i: number): Promise<void> => {
+    const request = requests[i] as Request
+    const outcome = await connection.request(request.bytes)
+    const mayClose = !isAuthenticated || request.operation.isLogin === true
+    const problem = judge(protocol, request, outcome, mayClose)
+    step.report(problem && `${request.name}: ${problem}`)
+  }
+  await Promise.all(connections.map(send))
+  await awaitQuiet(() => connections.reduce((sum, each) => sum + each.receivedBytes, 0))
+  await step.awaitBystander(1)
+}
+
+export async function neverFinished(context: Context): Promise<void> {
+  const { trial, protocol } = context
+  for (const size of protocol.requestBytes) {
+    await trial.step(`requests of ${size} bytes`, async step => {
+      await startUploads(context, step, size, clamp((1.3 * totalBytes) / size, 50, 800))
+      await step.awaitBystander(15)
+    })
+  }
+  await trial.step(`${idleConnections} requests of which only the start arrives`, async step => {
+    const start = protocol.upload(1000, targetOf(context, step)).subarray(0, 20)
+    await openMany(context, step, idleConnections, connection => connection.write(start))
+    await step.awaitBystander(15)
+  })
+}
+
+/** Opens connections that each send 95% of a request. */
+export async function startUploads(
+  context: Context,
+  step: Step,
+  size: number,
+  count: number,
+): Promise<void> {
+  const bytes = context.protocol.upload(size, targetOf(context, step))
+  const part = bytes.subarray(0, Math.floor(0.95 * bytes.length))
+  const connections = await openMany(context, step, count, connection => connection.write(part))
+  await awaitQuiet(() => connections.filter(({ socket }) => socket.writableLength > 0).length)
+}
+
+export async function neverRead(context: Context): Promise<void> {
+  const { trial } = context
+  const probes = await probe(context)
+  for (const each of distinct(probes.filter(one => one.responseBytes >= largeBytesMin))) {
+    await trial.step(each.request.name, async step => {
+      await startUnreadResponses(context, step, each, 150)
+      await step.awaitBystander(15)
+    })
+  }
+  const small = probes.filter(each => sizeOf(each) < largeBytesMin && !changesState(each))
+  if (small.length === 0) return
+  await trial.step('small requests, pipelined', async step => {
+    const requests = small.map(({ request }) => request.bytes)
+    const connections = await openMany(context, step, Math.max(100, requests.length))
+    for (const [i, connection] of connections.entries()) {
+      connection.socket.pause()
+      connection.write(Buffer.concat(Array(200).fill(requests[i % requests.length])))
+    }
+    await step.awaitBystander(15)
+  })
+}
+
+/** Each of these operations of an administrator adds a segment to the log, or reads all of it. */
+const changesState = ({ request }: Probe): boolean => /^(seal|verify)Log$/.test(request.name)
+
+/** Opens connections that each pipeline a request several times, and read nothing. */
+export async function startUnreadResponses(
+  context: Context,
+  step: Step,
+  { request, responseBytes }: Probe,
+  count: number,
+): Promise<void> {
+  const repeats = clamp(unreadBytes / responseBytes, 2, pipelinedMax)
+  const bytes = Buffer.concat(Array(repeats).fill(request.bytes))
+  for (const connection of await openMany(context, step, count)) {
+    connection.socket.pause()
+    connection.write(bytes)
+  }
+}
+
+/** While stalled connections exhaust the memory, a slow upload and a slow download must complete. */
+export async function slowLink(context: Context): Promise<void> {
+  const { trial, protocol } = context
+  const largest = largestResponse(await probe(context))
+  if (largest === undefined) return
+  await trial.step(`an upload, and a download of ${largest.request.name}`, async step => {
+    const [uploader, downloader] = [await open(context, step), await open(context, step)]
+    const uploaded = uploader.response()
+    const upload = uploader.writeSlowly(protocol.upload(900_000, targetOf(context, step)), 3000)
+    downloader.readSlowly(largest.responseBytes / 3)
+    const downloaded = downloader.request(largest.request.bytes)
+    await startUnreadResponses(context, step, largest, 50)
+    await startUploads(context, step, protocol.requestBytes[0] ?? 0, 100)
+    await upload
+    for (const [name, outcome] of [
+      ['upload', await uploaded],
+      ['download', await downloaded],
+    ] as const) {
+      if (outcome.kind !== 'served') step.report(`the ${name} was ${outcome.kind}: ${outcome.text}`)
+    }
+    step.report(downloader.closure && `the download was closed: ${downloader.closure.text}`)
+  })
+}
+
+export function largestResponse(probes: readonly Probe[]): Probe | undefined {
+  return probes.toSorted((a, b) => a.responseBytes - b.responseBytes).at(-1)
+}

@@ -1,0 +1,68 @@
+// Tests each protocol against each overload, on a broker with a memory limit of 512 MiB (docs/reliability.md).
+//
+//   node dist/test/chaos/overload/main.js [--checkout DIR] [--match REGEXP] [--operations REGEXP] [--verbose]
+//
+// `--checkout` tests the broker of another built checkout. `--match` selects cases by name, and `--operations` the
+// operations within them. `--verbose` prints each step. It exits with 1 if a case is wrong.
+
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { cliPath } from '../../support/broker-process.ts'
+import { latencyOf } from '../../support/measure.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
+import { listCases } from './cases.ts'
+import { createTemplate } from './small-broker.ts'
+import { type Result, Trial } from './trial.ts'
+
+const { values: options } = parseArgs({
+  options: {
+    checkout: { type: 'string' },
+    match: { type: 'string', default: '' },
+    operations: { type: 'string', default: '' },
+    verbose: { type: 'boolean', default: false },
+  },
+})
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`)
+}
+
+function printResult(name: string, result: Result, ms: number): void {
+  const { steps, peakRssMb, bystanderErrors, writeLatenciesMs, problems } = result
+  const figures = [
+    `peak RSS ${String(peakRssMb).padStart(4)} MB`,
+    `${bystanderErrors} client errors`,
+    `write p99 ${Math.round(latencyOf(writeLatenciesMs).p99Ms)} ms`,
+    `${steps} steps in ${(ms / 1000).toFixed(1)} s`,
+  ]
+  print(`${problems.length === 0 ? 'right' : 'WRONG'} ${name.padEnd(45)} ${figures.join(', ')}`)
+  for (const problem of problems) print(`        ${problem.replace(/\s+/g, ' ')}`)
+}
+
+const { checkout } = options
+const cli = checkout === undefined ? cliPath : join(resolve(checkout), 'broker/cli/logloom.cjs')
+const match = new RegExp(options.match)
+const cases = listCases(new RegExp(options.operations)).filter(({ name }) => match.test(name))
+if (cases.length === 0) throw new Error(`no case matches ${match}`)
+
+const wrong = await withDirectory(async directory => {
+  const trial = new Trial(await createTemplate(cli, directory), line => {
+    if (options.verbose) print(`    ${line}`)
+  })
+  let count = 0
+  try {
+    for (const each of cases) {
+      const start = performance.now()
+      await each.run(trial)
+      const result = await trial.finish()
+      printResult(each.name, result, performance.now() - start)
+      if (result.problems.length > 0) count++
+      if (each.growsState) await trial.reset()
+    }
+  } finally {
+    await trial.reset()
+  }
+  return count
+})
+print(`${wrong} of ${cases.length} cases are wrong`)
+process.exitCode = wrong === 0 ? 0 : 1

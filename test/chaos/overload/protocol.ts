@@ -1,0 +1,55 @@
+// What the overload test needs to know about a protocol: how to connect, and which operations it has.
+
+import type { Connection } from './connection.ts'
+
+/** A running broker. All ports are on 127.0.0.1. */
+export interface Target {
+  readonly port: number
+  readonly zookeeperPort: number
+  /** Only a cluster node has one. */
+  readonly peerPort?: number
+  /** A log position at which the fixture exists. */
+  readonly lsn: number
+  /** Without a token, a connection stops before it authenticates. */
+  readonly token?: string | undefined
+}
+
+/** The fields of a request: JSON values and bytes. */
+export type Fields = Readonly<Record<string, unknown>>
+
+export interface Operation {
+  readonly name: string
+  /** A valid request. It names the largest resources of fixture.ts, unless it would damage them. */
+  readonly sample: Fields
+  /** Values of the right type for the fields that the sample omits. */
+  readonly optional?: Fields
+  /** Whether it is meant to be sent before authentication. */
+  readonly isLogin?: boolean
+  /** @returns undefined if the wire format cannot express these values */
+  encode(fields: Fields): Uint8Array | undefined
+  /** For responses that only the request's schema can decode. @returns the internal error in it, if any */
+  findFailure?(response: Buffer): string | undefined
+}
+
+export interface Request {
+  /** The operation and the variant, such as `fetch topic`. */
+  readonly name: string
+  readonly operation: Operation
+  readonly bytes: Uint8Array
+}
+
+export interface Protocol {
+  readonly name: string
+  /** List lengths to try: one just within the protocol's limit, and optionally one above. */
+  readonly listLengths: readonly number[]
+  /** Request sizes just within each of the protocol's limits, in ascending order. */
+  readonly requestBytes: readonly number[]
+  /** Whether a limit may close the connection without a response, because the protocol has no error for it. */
+  readonly closesSilently: boolean
+  /** Connects, and authenticates if the target has a token. @throws if the broker rejects that */
+  open(target: Target): Promise<Connection>
+  /** Reads the product's own table of operations. */
+  operations(target: Target): Promise<readonly Operation[]>
+  /** A request of about this size, which is valid if it is within the limits. */
+  upload(bytes: number, target: Target): Uint8Array
+}

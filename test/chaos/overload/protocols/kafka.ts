@@ -1,0 +1,105 @@
+// Kafka's protocol. The operations are the broker's APIs, each in its oldest and its newest version.
+
+import { apis as handlers } from '../../../../broker/kafka/apis.ts'
+import { readResponse } from '../../../../wire/kafka/codec/api.ts'
+import { metadata } from '../../../../wire/kafka/messages/cluster.ts'
+import { produce } from '../../../../wire/kafka/messages/records.ts'
+import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
+import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
+import { kafkaRequest } from '../../../support/kafka/kafka-request.ts'
+import { Connection, type Decoder, keptBytesMax, served } from '../connection.ts'
+import { kafkaRecords } from '../costly-values.ts'
+import { large, scratch } from '../names.ts'
+import type { Fields, Operation, Protocol, Target } from '../protocol.ts'
+import { nestingMarker } from '../shapes.ts'
+import { kafkaSamples, type TopicIds } from './kafka-samples.ts'
+
+const unknownServerError = -1
+/** The newest Produce version that names topics. */
+const produceVersion = 12
+const stringBytesMax = 32_767
+
+export const kafka: Protocol = {
+  name: 'kafka',
+  listLengths: [30_000, 99_000],
+  requestBytes: [2_000_000, 33_000_000],
+  closesSilently: true,
+
+  async open({ port, token }) {
+    const connection = new Connection(port, decodeKafka)
+    if (token === undefined) return connection
+    await connection.expect(kafkaRequest(saslHandshake, 1, { mechanism: 'PLAIN' }))
+    const authBytes = Buffer.from(`\0token\0${token}`)
+    const { body } = await connection.expect(kafkaRequest(saslAuthenticate, 1, { authBytes }))
+    const { errorCode, errorMessage } = readResponse(saslAuthenticate, 1, body as Buffer)
+    if (errorCode !== 0) throw new Error(`SASL failed with ${errorCode}: ${errorMessage}`)
+    return connection
+  },
+
+  async operations(target) {
+    const ids = target.token === undefined ? {} : await fetchTopicIds(target)
+    return [...handlers.values()].flatMap(handler => {
+      const api = handler.api as unknown as AnyApi
+      const [first, last] = handler.versions
+      const versions = new Set([Math.max(first, api.versions[0]), last])
+      return [...versions].flatMap(version => describe(api, version, ids))
+    })
+  },
+
+  upload: bytes => produceRequest(scratch.topic, Buffer.alloc(bytes, 'x')),
+}
+
+export function produceRequest(name: string, value: Buffer): Buffer {
+  const topics = [{ name, partitions: [{ index: 0, records: kafkaRecords(1, value) }] }]
+  const request = { transactionalId: null, acks: -1, timeoutMs: 30_000, topics }
+  return kafkaRequest(produce, produceVersion, request)
+}
+
+/** The error code in the response to {@link produceRequest}. */
+export function produceError(response: Buffer): number | undefined {
+  return readResponse(produce, produceVersion, response).topics[0]?.partitions[0]?.errorCode
+}
+
+function* decodeKafka(connection: Connection): Decoder {
+  for (;;) connection.settle({ ...served, body: yield (yield 4).readInt32BE() })
+}
+
+async function fetchTopicIds(target: Target): Promise<TopicIds> {
+  const connection = await kafka.open(target)
+  const topics = [large.topic, scratch.topic].map(name => ({ name }))
+  const { body } = await connection.expect(kafkaRequest(metadata, 12, { topics }))
+  connection.close()
+  const found = readResponse(metadata, 12, body as Buffer).topics
+  return Object.fromEntries(found.map(({ name, topicId }) => [name, topicId]))
+}
+
+function describe(api: AnyApi, version: number, ids: TopicIds): readonly Operation[] {
+  const encode = (fields: Fields): Buffer | undefined =>
+    canEncode(fields, version >= api.flexibleFrom) ? kafkaRequest(api, version, fields) : undefined
+  const findFailure = (response: Buffer): string | undefined =>
+    response.length < keptBytesMax
+      ? findServerError(readResponse(api, version, response))
+      : undefined
+  const isLogin = /^(ApiVersions|Sasl)/.test(api.name)
+  return kafkaSamples(api, version, ids).map(({ suffix, ...fields }) => {
+    return { name: `${api.name} v${version}${suffix}`, ...fields, isLogin, encode, findFailure }
+  })
+}
+
+/** The format has no nesting, its older versions have short strings, and a topic id has a fixed length. */
+function canEncode(value: unknown, isFlexible: boolean, field = ''): boolean {
+  if (typeof value === 'string') {
+    if (/(topic|directory)Id$/i.test(field)) return value.length === 32
+    return value !== nestingMarker && (isFlexible || value.length <= stringBytesMax)
+  }
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return true
+  if (Array.isArray(value)) return value.length === 0 || canEncode(value[0], isFlexible)
+  return Object.entries(value).every(([key, inner]) => canEncode(inner, isFlexible, key))
+}
+
+function findServerError(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return undefined
+  const { errorCode, errorMessage } = value as Fields
+  if (errorCode === unknownServerError) return `UNKNOWN_SERVER_ERROR: ${String(errorMessage)}`
+  return Object.values(value).map(findServerError).find(Boolean)
+}
