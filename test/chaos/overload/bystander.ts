@@ -58,6 +58,11 @@ export class Bystander {
     this.worker.on('error', error => this.observations.errors.push(`bystander: ${error.message}`))
   }
 
+  /** Whether a request has failed since the last {@link take}. */
+  get hasErrors(): boolean {
+    return this.observations.errors.length > 0
+  }
+
   /** What it has observed since the last call. */
   take(): Observations {
     const taken = this.observations

@@ -13,11 +13,13 @@ import {
   startUploads,
 } from './connection-overloads.ts'
 import { type Context, type Overload } from './context.ts'
+import type { DeploymentKind } from './deployment.ts'
 import { type Probe, probe } from './probe.ts'
 import type { Protocol } from './protocol.ts'
 import { cloudEvents } from './protocols/cloud-events.ts'
 import { http } from './protocols/http.ts'
 import { kafka } from './protocols/kafka.ts'
+import { peer } from './protocols/peer.ts'
 import { postgres } from './protocols/postgres.ts'
 import { websocket } from './protocols/websocket.ts'
 import { zookeeper } from './protocols/zookeeper.ts'
@@ -28,6 +30,7 @@ import type { Trial } from './trial.ts'
 export interface Case {
   /** `PROTOCOL/OVERLOAD`, with `/unauthenticated` if its clients have no token. */
   readonly name: string
+  readonly deployment: DeploymentKind
   /** Whether its requests can add so much state that the next case needs a new broker. */
   readonly growsState: boolean
   run(trial: Trial): Promise<void>
@@ -54,32 +57,39 @@ const unauthenticatedOperations = 4
 export function listCases(only: RegExp): readonly Case[] {
   const contexts = new Map<string, Context>()
   const contextOf = async (trial: Trial, protocol: Protocol, isAuthenticated: boolean) => {
-    const key = `${protocol.name} ${isAuthenticated}`
+    const key = `${trial.deployment.kind} ${protocol.name} ${isAuthenticated}`
     const context =
       contexts.get(key) ?? (await createContext(trial, protocol, isAuthenticated, only))
     contexts.set(key, context)
     return context
   }
-  const cases = [false, true].flatMap(isAuthenticated =>
-    protocols.flatMap(protocol =>
-      Object.entries(overloads)
-        .filter(([, overload]) => isAuthenticated || overload !== slowLink)
-        .map(
-          ([name, overload]): Case => ({
-            name: `${protocol.name}/${name}${isAuthenticated ? '' : '/unauthenticated'}`,
-            growsState: isAuthenticated && /^too-(large|many)$/.test(name),
-            run: async trial => overload(await contextOf(trial, protocol, isAuthenticated)),
-          }),
-        ),
-    ),
-  )
+  const casesOf = (list: readonly Protocol[], deployment: DeploymentKind): readonly Case[] =>
+    [false, true].flatMap(isAuthenticated =>
+      list.flatMap(protocol =>
+        Object.entries(overloads)
+          .filter(([, overload]) => isAuthenticated || overload !== slowLink)
+          .map(
+            ([name, overload]): Case => ({
+              name: `${protocol.name}/${name}${isAuthenticated ? '' : '/unauthenticated'}`,
+              deployment,
+              growsState: isAuthenticated && /^too-(large|many)$/.test(name),
+              run: async trial => overload(await contextOf(trial, protocol, isAuthenticated)),
+            }),
+          ),
+      ),
+    )
   const runMix = async (trial: Trial): Promise<void> => {
     const all: Context[] = []
     for (const protocol of protocols)
       all.push(await contextOf(trial, protocol, true), await contextOf(trial, protocol, false))
     await mix(trial, all)
   }
-  return [...cases, { name: 'mix', growsState: false, run: runMix }]
+  return [
+    ...casesOf(protocols, 'standalone'),
+    { name: 'mix', deployment: 'standalone', growsState: false, run: runMix },
+    { name: 'mix/no-authentication', deployment: 'open', growsState: false, run: runMix },
+    ...casesOf([peer], 'cluster'),
+  ]
 }
 
 async function createContext(
@@ -116,6 +126,6 @@ async function mix(trial: Trial, contexts: readonly Context[]): Promise<void> {
       ])
     }
     await Promise.all(probed.map(overload))
-    await step.awaitBystander(15)
+    await step.awaitBystander(10)
   })
 }

@@ -34,7 +34,7 @@ export async function hundredsAtOnce(context: Context): Promise<void> {
   await context.trial.step('500 small requests', step => sendAtOnce(context, step, requests))
 }
 
-/** Sends each request on its own connection, and reads all responses and pushes. */
+/** Sends each request on its own connection if possible, and reads all responses and pushes. */
 export async function sendAtOnce(
   context: Context,
   step: Step,
@@ -42,14 +42,14 @@ export async function sendAtOnce(
 ): Promise<void> {
   const { protocol, isAuthenticated } = context
   const connections = await openMany(context, step, requests.length)
-  const send = async (connection: Connection, i: number): Promise<void> => {
-    const request = requests[i] as Request
+  const send = async (request: Request, i: number): Promise<void> => {
+    const connection = connections[i % connections.length] as Connection
     const outcome = await connection.request(request.bytes)
     const mayClose = !isAuthenticated || request.operation.isLogin === true
     const problem = judge(protocol, request, outcome, mayClose)
     step.report(problem && `${request.name}: ${problem}`)
   }
-  await Promise.all(connections.map(send))
+  await Promise.all(requests.map(send))
   await awaitQuiet(() => connections.reduce((sum, each) => sum + each.receivedBytes, 0))
   await step.awaitBystander(1)
 }
@@ -59,13 +59,13 @@ export async function neverFinished(context: Context): Promise<void> {
   for (const size of protocol.requestBytes) {
     await trial.step(`requests of ${size} bytes`, async step => {
       await startUploads(context, step, size, clamp((1.3 * totalBytes) / size, 50, 800))
-      await step.awaitBystander(15)
+      await step.awaitBystander(10)
     })
   }
   await trial.step(`${idleConnections} requests of which only the start arrives`, async step => {
     const start = protocol.upload(1000, targetOf(context, step)).subarray(0, 20)
     await openMany(context, step, idleConnections, connection => connection.write(start))
-    await step.awaitBystander(15)
+    await step.awaitBystander(10)
   })
 }
 
@@ -88,7 +88,7 @@ export async function neverRead(context: Context): Promise<void> {
   for (const each of distinct(probes.filter(one => one.responseBytes >= largeBytesMin))) {
     await trial.step(each.request.name, async step => {
       await startUnreadResponses(context, step, each, 150)
-      await step.awaitBystander(15)
+      await step.awaitBystander(10)
     })
   }
   const small = probes.filter(each => sizeOf(each) < largeBytesMin && !changesState(each))
@@ -100,7 +100,7 @@ export async function neverRead(context: Context): Promise<void> {
       connection.socket.pause()
       connection.write(Buffer.concat(Array(200).fill(requests[i % requests.length])))
     }
-    await step.awaitBystander(15)
+    await step.awaitBystander(10)
   })
 }
 
@@ -116,7 +116,9 @@ export async function startUnreadResponses(
 ): Promise<void> {
   const repeats = clamp(unreadBytes / responseBytes, 2, pipelinedMax)
   const bytes = Buffer.concat(Array(repeats).fill(request.bytes))
-  for (const connection of await openMany(context, step, count)) {
+  const connections = await openMany(context, step, count)
+  for (let i = 0; i < count; i++) {
+    const connection = connections[i % connections.length] as Connection
     connection.socket.pause()
     connection.write(bytes)
   }
@@ -126,7 +128,7 @@ export async function startUnreadResponses(
 export async function slowLink(context: Context): Promise<void> {
   const { trial, protocol } = context
   const largest = largestResponse(await probe(context))
-  if (largest === undefined) return
+  if (largest === undefined || protocol.authenticatedConnectionsMax !== undefined) return
   await trial.step(`an upload, and a download of ${largest.request.name}`, async step => {
     const [uploader, downloader] = [await open(context, step), await open(context, step)]
     const uploaded = uploader.response()

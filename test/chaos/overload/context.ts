@@ -32,15 +32,20 @@ export async function openMany(
 ): Promise<readonly Connection[]> {
   const connections: Connection[] = []
   let rejection: unknown
-  await forEachConcurrent(Array(count).fill(0), 100, async () => {
-    try {
-      const connection = await open(context, step)
-      connections.push(connection)
-      onOpen(connection)
-    } catch (error) {
-      rejection = error
-    }
-  })
+  const { authenticatedConnectionsMax: max = count } = context.protocol
+  await forEachConcurrent(
+    Array(context.isAuthenticated ? Math.min(count, max) : count).fill(0),
+    100,
+    async () => {
+      try {
+        const connection = await open(context, step)
+        connections.push(connection)
+        onOpen(connection)
+      } catch (error) {
+        rejection = error
+      }
+    },
+  )
   if (connections.length === 0) throw rejection
   return connections
 }

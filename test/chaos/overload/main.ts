@@ -10,8 +10,8 @@ import { parseArgs } from 'node:util'
 import { cliPath } from '../../support/broker-process.ts'
 import { latencyOf } from '../../support/measure.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
-import { listCases } from './cases.ts'
-import { createTemplate } from './small-broker.ts'
+import { type Case, listCases } from './cases.ts'
+import { Deployment } from './deployment.ts'
 import { type Result, Trial } from './trial.ts'
 
 const { values: options } = parseArgs({
@@ -45,24 +45,38 @@ const match = new RegExp(options.match)
 const cases = listCases(new RegExp(options.operations)).filter(({ name }) => match.test(name))
 if (cases.length === 0) throw new Error(`no case matches ${match}`)
 
-const wrong = await withDirectory(async directory => {
-  const trial = new Trial(await createTemplate(cli, directory), line => {
-    if (options.verbose) print(`    ${line}`)
-  })
-  let count = 0
+function log(line: string): void {
+  if (options.verbose) print(`    ${line}`)
+}
+
+/** Runs cases that share a deployment. @returns the results of those that had something to send */
+async function runCases(deployment: Deployment, list: readonly Case[]): Promise<Result[]> {
+  const trial = new Trial(deployment, log)
+  const results: Result[] = []
   try {
-    for (const each of cases) {
+    for (const each of list) {
       const start = performance.now()
       await each.run(trial)
       const result = await trial.finish()
+      // For example, a protocol without lists has no request with too many elements.
+      if (result.steps === 0) continue
+      results.push(result)
       printResult(each.name, result, performance.now() - start)
-      if (result.problems.length > 0) count++
       if (each.growsState) await trial.reset()
     }
   } finally {
     await trial.reset()
   }
-  return count
+  return results
+}
+
+const results: Result[] = []
+await withDirectory(async directory => {
+  for (const kind of new Set(cases.map(({ deployment }) => deployment))) {
+    const list = cases.filter(({ deployment }) => deployment === kind)
+    results.push(...(await runCases(new Deployment(cli, directory, kind), list)))
+  }
 })
-print(`${wrong} of ${cases.length} cases are wrong`)
-process.exitCode = wrong === 0 ? 0 : 1
+const wrong = results.filter(({ problems }) => problems.length > 0).length
+print(`${wrong} of ${results.length} cases are wrong`)
+process.exitCode = wrong === 0 && results.length > 0 ? 0 : 1

@@ -6,10 +6,11 @@ import type { Connection } from './connection.ts'
 export interface Target {
   readonly port: number
   readonly zookeeperPort: number
-  /** Only a cluster node has one. */
-  readonly peerPort?: number
+  /** Only a cluster node listens on it. */
+  readonly peerPort: number
   /** A log position at which the fixture exists. */
   readonly lsn: number
+  readonly requiresToken: boolean
   /** Without a token, a connection stops before it authenticates. */
   readonly token?: string | undefined
 }
@@ -46,6 +47,8 @@ export interface Protocol {
   readonly requestBytes: readonly number[]
   /** Whether a limit may close the connection without a response, because the protocol has no error for it. */
   readonly closesSilently: boolean
+  /** Default: any number. More requests than that are pipelined. */
+  readonly authenticatedConnectionsMax?: number
   /** Connects, and authenticates if the target has a token. @throws if the broker rejects that */
   open(target: Target): Promise<Connection>
   /** Reads the product's own table of operations. */

@@ -1,72 +1,28 @@
-// A broker process that sees a memory limit of 512 MiB, and has half of that as its heap, as in a container.
+// The running broker under test, and what it reveals about itself: its exit, its log and its metrics.
 
-import { cpSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { freePorts } from '../../../bench/free-port.ts'
-import { nodeEnv } from '../../../broker/cli/start/node-flags.ts'
-import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
+import type { BrokerProcess } from '../../support/broker-process.ts'
 import { httpUrl, sumOf } from '../../support/metrics-page.ts'
-import { removeDirectory } from '../../support/temp-directory.ts'
 import { responseTimeoutMs } from './connection.ts'
-import { createFixture, type Fixture } from './fixture.ts'
-import { principal } from './names.ts'
 import type { Target } from './protocol.ts'
-
-const container = {
-  env: { ...nodeEnv, NODE_OPTIONS: '--max-old-space-size=256' },
-  preload: ['data:text/javascript,process.constrainedMemory=()=>2**29'],
-}
-
-/** A data directory with the fixture, from which each broker starts. */
-export interface Template {
-  /** The path of `logloom.cjs`. */
-  readonly cli: string
-  readonly directory: string
-  readonly fixture: Fixture
-}
-
-export async function createTemplate(cli: string, directory: string): Promise<Template> {
-  const broker = await SmallBroker.launch(cli, join(directory, 'template'))
-  try {
-    return { cli, directory, fixture: await createFixture(broker.admin) }
-  } finally {
-    await broker.process.kill('SIGTERM')
-  }
-}
 
 export class SmallBroker {
   readonly process: BrokerProcess
   /** For the clients that overload the broker. */
   readonly target: Target
   /** For the well-behaved clients, which are another principal. */
-  readonly admin: Target & { readonly token: string }
-  private readonly data: string
+  readonly admin: Target
+  private readonly processes: readonly BrokerProcess[]
   private log = ''
 
-  private constructor(process: BrokerProcess, data: string, target: Target) {
-    this.process = process
-    this.data = data
+  /** `processes` has this broker first, and then the other nodes of its cluster. */
+  constructor(processes: readonly BrokerProcess[], target: Target, admin: Target) {
+    this.processes = processes
+    this.process = processes[0] as BrokerProcess
     this.target = target
-    this.admin = { ...target, token: readFileSync(join(data, 'admin.token'), 'utf8').trim() }
-    process.child.stderr?.on('data', (text: string) => {
+    this.admin = admin
+    this.process.child.stderr?.on('data', (text: string) => {
       this.log += text
     })
-  }
-
-  static start({ cli, directory, fixture }: Template): Promise<SmallBroker> {
-    const data = join(directory, 'data')
-    cpSync(join(directory, 'template'), data, { recursive: true })
-    return SmallBroker.launch(cli, data, fixture)
-  }
-
-  static async launch(cli: string, data: string, fixture?: Fixture): Promise<SmallBroker> {
-    const [port = 0, zookeeperPort = 0] = await freePorts(2)
-    const args = [
-      ...['--authentication', 'required', '--super-users', principal],
-      ...['--sql', '--zookeeper-port', String(zookeeperPort), '--log-level', 'warn'],
-    ]
-    const process = await startBrokerProcess({ cli, data, port, args, ...container })
-    return new SmallBroker(process, data, { port, zookeeperPort, lsn: 0, ...fixture })
   }
 
   /** Why the process has ended; undefined while it runs. */
@@ -98,7 +54,6 @@ export class SmallBroker {
   }
 
   async stop(): Promise<void> {
-    await this.process.kill('SIGKILL')
-    await removeDirectory(this.data)
+    await Promise.all(this.processes.map(each => each.kill('SIGKILL')))
   }
 }

@@ -4,12 +4,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Bystander } from './bystander.ts'
 import { type Connection, responseTimeoutMs } from './connection.ts'
+import type { Deployment } from './deployment.ts'
 import type { Protocol, Target } from './protocol.ts'
-import { SmallBroker, type Template } from './small-broker.ts'
+import type { SmallBroker } from './small-broker.ts'
 
 export const rssMbMax = 450
 /** CPU time does not depend on the machine's load, unlike latency. */
-const stallCpuMsMax = 2000
+const stallCpuMsMax = 1500
 /** The well-behaved clients hold a little at any time. */
 const heldBytesMax = 1 << 20
 
@@ -26,7 +27,7 @@ export interface Result {
 export interface Step {
   readonly target: Target
   open(protocol: Protocol, target: Target): Promise<Connection>
-  /** Waits until each well-behaved client has completed this many more requests. */
+  /** Waits until each well-behaved client has completed this many more requests, or one has failed. */
   awaitBystander(requests: number): Promise<void>
   report(problem: string | undefined): void
 }
@@ -45,13 +46,13 @@ const emptyResult = (): Result => ({
 })
 
 export class Trial {
-  private readonly template: Template
+  readonly deployment: Deployment
   readonly log: (line: string) => void
   private running: Running | undefined
   private result = emptyResult()
 
-  constructor(template: Template, log: (line: string) => void) {
-    this.template = template
+  constructor(deployment: Deployment, log: (line: string) => void) {
+    this.deployment = deployment
     this.log = log
   }
 
@@ -80,14 +81,14 @@ export class Trial {
     for (const connection of connections) connection.close()
     // If a request failed because the process is ending, its exit follows shortly.
     if (problems.length > 0) await Promise.race([running.broker.process.exited, sleep(100)])
-    const peakRssMb = await this.evaluate(name, running, problems)
-    this.log(`${name}: ${peakRssMb} MB, ${Math.round(performance.now() - start)} ms`)
+    const figures = await this.evaluate(name, running, problems)
+    this.log(`${name}: ${figures}, ${Math.round(performance.now() - start)} ms`)
   }
 
   /** Ends a case: the well-behaved clients must still work, and the memory must be free again. */
   async finish(): Promise<Result> {
     const { running } = this
-    if (running !== undefined) {
+    if (running !== undefined && this.result.steps > 0) {
       await this.step('afterwards', async step => {
         await step.awaitBystander(2)
         step.report(await awaitRelease(running.broker))
@@ -108,7 +109,7 @@ export class Trial {
 
   private async start(): Promise<Running> {
     if (this.running !== undefined) return this.running
-    const broker = await SmallBroker.start(this.template)
+    const broker = await this.deployment.start()
     const bystander = new Bystander({ target: broker.admin, pid: broker.process.pid })
     this.running = { broker, bystander }
     await awaitBystander(this.running, 5)
@@ -117,8 +118,8 @@ export class Trial {
     return this.running
   }
 
-  /** @returns the step's peak RSS */
-  private async evaluate(name: string, running: Running, reported: string[]): Promise<number> {
+  /** @returns the step's figures */
+  private async evaluate(name: string, running: Running, reported: string[]): Promise<string> {
     const { broker, bystander } = running
     const { peakRssMb, stallCpuMs, writeLatenciesMs, errors } = bystander.take()
     const { exitReason } = broker
@@ -138,7 +139,7 @@ export class Trial {
     const isDamaged =
       errors.length > 0 || problems.some(problem => /^timeout|progress/.test(problem))
     if (exitReason !== undefined || peakRssMb > rssMbMax || isDamaged) await this.reset()
-    return peakRssMb
+    return `${peakRssMb} MB, longest ping ${stallCpuMs} ms of CPU time`
   }
 }
 
@@ -146,7 +147,7 @@ export class Trial {
 async function awaitBystander({ broker, bystander }: Running, requests: number): Promise<void> {
   const lagging = bystander.expectRequests(requests)
   const deadline = performance.now() + responseTimeoutMs
-  while (lagging().length > 0 && broker.exitReason === undefined) {
+  while (lagging().length > 0 && broker.exitReason === undefined && !bystander.hasErrors) {
     if (performance.now() > deadline)
       throw new Error(`too little progress in ${responseTimeoutMs} ms: ${lagging().join(', ')}`)
     await sleep(5)

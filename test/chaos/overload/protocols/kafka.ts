@@ -25,9 +25,9 @@ export const kafka: Protocol = {
   requestBytes: [2_000_000, 33_000_000],
   closesSilently: true,
 
-  async open({ port, token }) {
+  async open({ port, token, requiresToken }) {
     const connection = new Connection(port, decodeKafka)
-    if (token === undefined) return connection
+    if (token === undefined || !requiresToken) return connection
     await connection.expect(kafkaRequest(saslHandshake, 1, { mechanism: 'PLAIN' }))
     const authBytes = Buffer.from(`\0token\0${token}`)
     const { body } = await connection.expect(kafkaRequest(saslAuthenticate, 1, { authBytes }))

@@ -22,10 +22,10 @@ export const postgres: Protocol = {
   requestBytes: [2_000_000],
   closesSilently: false,
 
-  async open({ port, token }) {
+  async open({ port, token, requiresToken }) {
     const connection = new Connection(port, decodePostgres)
     await connection.expect(startup(startupSample))
-    if (token !== undefined) await connection.expect(message('p', [token]))
+    if (token !== undefined && requiresToken) await connection.expect(message('p', [token]))
     return connection
   },
 
