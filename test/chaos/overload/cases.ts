@@ -23,8 +23,8 @@ import { peer } from './protocols/peer.ts'
 import { postgres } from './protocols/postgres.ts'
 import { websocket } from './protocols/websocket.ts'
 import { zookeeper } from './protocols/zookeeper.ts'
-import { sendEach, sendTooCostly, sendTooLarge } from './request-overloads.ts'
-import { repeatedNames, tooDeep, tooMany } from './shapes.ts'
+import { sendEach, sendTooLarge } from './request-overloads.ts'
+import { repeatedNames, tooCostly, tooDeep, tooMany } from './shapes.ts'
 import type { Trial } from './trial.ts'
 
 export interface Case {
@@ -44,7 +44,7 @@ const overloads: Readonly<Record<string, Overload>> = {
   'never-finished': neverFinished,
   'slow-link': slowLink,
   'too-deep': sendEach(tooDeep),
-  'too-costly': sendTooCostly,
+  'too-costly': sendEach(tooCostly),
   'repeated-names': sendEach(repeatedNames),
   'too-large': sendTooLarge,
   'too-many': sendEach(tooMany),

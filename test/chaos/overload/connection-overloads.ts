@@ -5,7 +5,7 @@ import { awaitQuiet, type Context, open, openMany, targetOf } from './context.ts
 import { distinct, largeBytesMin, type Probe, probe } from './probe.ts'
 import type { Request } from './protocol.ts'
 import type { Step } from './trial.ts'
-import { judge } from './verdict.ts'
+import { judge, send } from './verdict.ts'
 
 /** What the clients of one step ask for in total: more than the broker may use. */
 const totalBytes = 600_000_000
@@ -40,16 +40,16 @@ export async function sendAtOnce(
   step: Step,
   requests: readonly Request[],
 ): Promise<void> {
-  const { protocol, isAuthenticated } = context
+  const { isAuthenticated } = context
   const connections = await openMany(context, step, requests.length)
-  const send = async (request: Request, i: number): Promise<void> => {
+  const sendOne = async (request: Request, i: number): Promise<void> => {
     const connection = connections[i % connections.length] as Connection
-    const outcome = await connection.request(request.bytes)
+    const outcome = await send(connection, request)
     const mayClose = !isAuthenticated || request.operation.isLogin === true
-    const problem = judge(protocol, request, outcome, mayClose)
+    const problem = judge(outcome, mayClose)
     step.report(problem && `${request.name}: ${problem}`)
   }
-  await Promise.all(requests.map(send))
+  await Promise.all(requests.map(sendOne))
   await awaitQuiet(() => connections.reduce((sum, each) => sum + each.receivedBytes, 0))
   await step.awaitBystander(1)
 }
@@ -148,6 +148,10 @@ export async function slowLink(context: Context): Promise<void> {
   })
 }
 
+/** Without a queue's fetches, which get nothing while the records are locked. */
 export function largestResponse(probes: readonly Probe[]): Probe | undefined {
-  return probes.toSorted((a, b) => a.responseBytes - b.responseBytes).at(-1)
+  return probes
+    .filter(({ request }) => !/^shareFetch/i.test(request.name))
+    .toSorted((a, b) => a.responseBytes - b.responseBytes)
+    .at(-1)
 }

@@ -84,6 +84,8 @@ export class Deployment {
       if (isCluster) args.push('--node', node, '--peers', peers, '--cluster-secret', cluster.secret)
       const options = { cli: this.cli, data: join(data, node), args, preload: [withParent] }
       if (index > 0) return startBrokerProcess(options)
+      // All clients have the same address here, so a rate limit could not tell the well-behaved ones from the others.
+      args.push('--handshakes-per-second-max', '100000')
       args.push('--sql', '--zookeeper-port', String(zookeeperPort))
       return startBrokerProcess({ ...options, port, ...container })
     }

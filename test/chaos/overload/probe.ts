@@ -4,7 +4,7 @@ import type { Connection } from './connection.ts'
 import { awaitQuiet, type Context, open } from './context.ts'
 import type { Operation, Request } from './protocol.ts'
 import { sampleRequest } from './shapes.ts'
-import { judge } from './verdict.ts'
+import { judge, send } from './verdict.ts'
 
 export interface Probe {
   readonly request: Request
@@ -25,8 +25,8 @@ export async function probe(context: Context): Promise<readonly Probe[]> {
     for (const request of operations.map(sampleRequest)) {
       const connection = await open(context, step)
       sent.push([request, connection, connection.receivedBytes])
-      const outcome = await connection.request(request.bytes)
-      const problem = judge(protocol, request, outcome, protocol.closesSilently || !isAuthenticated)
+      const outcome = await send(connection, request)
+      const problem = judge(outcome, protocol.closesSilently || !isAuthenticated)
       step.report(problem && `${request.name}: ${problem}`)
       trial.log(`${request.name}: ${outcome.kind} ${outcome.text.slice(0, 200)}`)
     }

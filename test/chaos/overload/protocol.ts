@@ -1,6 +1,6 @@
 // What the overload test needs to know about a protocol: how to connect, and which operations it has.
 
-import type { Connection } from './connection.ts'
+import type { Connection, Outcome } from './connection.ts'
 
 /** A running broker. All ports are on 127.0.0.1. */
 export interface Target {
@@ -28,8 +28,8 @@ export interface Operation {
   readonly isLogin?: boolean
   /** @returns undefined if the wire format cannot express these values */
   encode(fields: Fields): Uint8Array | undefined
-  /** For responses that only the request's schema can decode. @returns the internal error in it, if any */
-  findFailure?(response: Buffer): string | undefined
+  /** For responses that only the request's schema can decode. */
+  inspect?(response: Buffer): Outcome
 }
 
 export interface Request {

@@ -1,9 +1,12 @@
 // The running broker under test, and what it reveals about itself: its exit, its log and its metrics.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { BrokerProcess } from '../../support/broker-process.ts'
 import { httpUrl, sumOf } from '../../support/metrics-page.ts'
 import { responseTimeoutMs } from './connection.ts'
 import type { Target } from './protocol.ts'
+
+const crashMsMax = 2000
 
 export class SmallBroker {
   readonly process: BrokerProcess
@@ -32,6 +35,13 @@ export class SmallBroker {
     const stderr = this.process.stderr()
     const cause = /heap out of memory|\b\w*Error: [^\n"\\]*/.exec(stderr.slice(-8000))?.[0]
     return `the broker exited with ${exitCode ?? signalCode}: ${cause ?? stderr.slice(-200)}`
+  }
+
+  /** Requests fail a moment before the exit of a crashed process is reported. This waits for it, if there is one. */
+  async awaitCrash(): Promise<void> {
+    const signal = AbortSignal.timeout(crashMsMax)
+    const [ready] = await Promise.allSettled([fetch(httpUrl(this.process, '/ready'), { signal })])
+    if (ready.status === 'rejected') await Promise.race([this.process.exited, sleep(crashMsMax)])
   }
 
   /** The errors that it has logged since the last call. */

@@ -79,8 +79,7 @@ export class Trial {
     }
     await work(step).catch((error: Error) => step.report(error.message))
     for (const connection of connections) connection.close()
-    // If a request failed because the process is ending, its exit follows shortly.
-    if (problems.length > 0) await Promise.race([running.broker.process.exited, sleep(100)])
+    if (problems.length > 0 || running.bystander.hasErrors) await running.broker.awaitCrash()
     const figures = await this.evaluate(name, running, problems)
     this.log(`${name}: ${figures}, ${Math.round(performance.now() - start)} ms`)
   }

@@ -1,21 +1,23 @@
-// Decides which outcomes of a request are wrong.
+// Sends a request, and decides whether its outcome is wrong: it must be served, or rejected with a proper error.
 
-import type { Outcome } from './connection.ts'
-import type { Protocol, Request } from './protocol.ts'
+import type { Connection, Outcome } from './connection.ts'
+import type { Operation } from './protocol.ts'
 
 const limitErrors = /^(LIMIT_EXCEEDED|MESSAGE_TOO_LARGE)/
 /** A setting or a fixed limit, as in `frameBytesMax` or `max.message.bytes`. */
 const limitName = /\b[a-z]+\w*(Max|Bytes|Ms)\b|\bmax\.\w+/
 
-/** A request must be served or rejected. @returns what is wrong, if anything */
-export function judge(
-  protocol: Protocol,
-  request: Pick<Request, 'operation'> | undefined,
-  { kind, text, body }: Outcome,
-  mayClose = protocol.closesSilently,
-): string | undefined {
-  if (kind === 'served') return body && request?.operation.findFailure?.(body)
-  if (kind === 'closed' && mayClose) return undefined
+export async function send(
+  connection: Connection,
+  { bytes, operation }: { readonly bytes: Uint8Array; readonly operation?: Operation },
+): Promise<Outcome> {
+  const outcome = await connection.request(bytes)
+  return (outcome.body && operation?.inspect?.(outcome.body)) ?? outcome
+}
+
+/** `mayClose` allows the broker to close the connection without a response. @returns what is wrong, if anything */
+export function judge({ kind, text }: Outcome, mayClose: boolean): string | undefined {
+  if (kind === 'served' || (kind === 'closed' && mayClose)) return undefined
   if (kind !== 'rejected' || /call stack/i.test(text)) return `${kind}: ${text}`
   if (limitErrors.test(text) && !limitName.test(text)) return `the error names no limit: ${text}`
   return undefined

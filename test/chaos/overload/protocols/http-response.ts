@@ -15,9 +15,8 @@ export function* readHttpResponse(onStream?: (outcome: Outcome) => void): Reader
   if (status < 400) return { ...served, body }
   if (body.length < keptBytesMax && body.toString().startsWith('{"error"'))
     return errorOutcome((JSON.parse(body.toString()) as { readonly error: unknown }).error)
-  const isFailure = status === 500 || body.length === keptBytesMax
   return {
-    kind: isFailure ? 'failed' : 'rejected',
+    kind: status === 500 ? 'failed' : 'rejected',
     text: `status ${status}: ${body.toString('utf8', 0, 200)}`,
   }
 }

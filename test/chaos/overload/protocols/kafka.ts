@@ -7,7 +7,7 @@ import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
 import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
 import { kafkaRequest } from '../../../support/kafka/kafka-request.ts'
-import { Connection, type Decoder, keptBytesMax, served } from '../connection.ts'
+import { Connection, type Decoder, keptBytesMax, type Outcome, served } from '../connection.ts'
 import { kafkaRecords } from '../costly-values.ts'
 import { large, scratch } from '../names.ts'
 import type { Fields, Operation, Protocol, Target } from '../protocol.ts'
@@ -76,13 +76,11 @@ async function fetchTopicIds(target: Target): Promise<TopicIds> {
 function describe(api: AnyApi, version: number, ids: TopicIds): readonly Operation[] {
   const encode = (fields: Fields): Buffer | undefined =>
     canEncode(fields, version >= api.flexibleFrom) ? kafkaRequest(api, version, fields) : undefined
-  const findFailure = (response: Buffer): string | undefined =>
-    response.length < keptBytesMax
-      ? findServerError(readResponse(api, version, response))
-      : undefined
+  const inspect = (response: Buffer): Outcome =>
+    response.length < keptBytesMax ? outcomeOf(readResponse(api, version, response)) : served
   const isLogin = /^(ApiVersions|Sasl)/.test(api.name)
   return kafkaSamples(api, version, ids).map(({ suffix, ...fields }) => {
-    return { name: `${api.name} v${version}${suffix}`, ...fields, isLogin, encode, findFailure }
+    return { name: `${api.name} v${version}${suffix}`, ...fields, isLogin, encode, inspect }
   })
 }
 
@@ -97,9 +95,18 @@ function canEncode(value: unknown, isFlexible: boolean, field = ''): boolean {
   return Object.entries(value).every(([key, inner]) => canEncode(inner, isFlexible, key))
 }
 
-function findServerError(value: unknown): string | undefined {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return undefined
-  const { errorCode, errorMessage } = value as Fields
-  if (errorCode === unknownServerError) return `UNKNOWN_SERVER_ERROR: ${String(errorMessage)}`
-  return Object.values(value).map(findServerError).find(Boolean)
+function outcomeOf(response: unknown): Outcome {
+  const errors = errorsIn(response)
+  const failure = errors.find(({ errorCode }) => errorCode === unknownServerError)
+  const error = failure ?? errors[0]
+  if (error === undefined) return served
+  const text = `error code ${String(error['errorCode'])}: ${String(error['errorMessage'] ?? '')}`
+  return { kind: failure === undefined ? 'rejected' : 'failed', text }
+}
+
+/** The parts of a response that have an error code. */
+function errorsIn(value: unknown): readonly Fields[] {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return []
+  const inner = Object.values(value).flatMap(errorsIn)
+  return ((value as Fields)['errorCode'] ?? 0) === 0 ? inner : [value as Fields, ...inner]
 }

@@ -62,8 +62,8 @@ function responseOutcome(payload: Buffer): Outcome | undefined {
   if (payload.length === keptBytesMax) {
     const start = payload.toString('latin1', 0, 200)
     if (/^.{1,3}\xa2op/s.test(start)) return undefined
-    if (!/\xa5error.{1,3}\xa4code/s.test(start)) return served
-    return { kind: 'failed', text: `an error of more than ${keptBytesMax} bytes: ${start}` }
+    const code = /\xa5error.{1,3}\xa4code.([A-Z_]+)/s.exec(start)?.[1]
+    return code === undefined ? served : errorOutcome({ code, message: start })
   }
   const frame = unpackFrame(payload, { elementsMax: keptBytesMax })
   if (frame.op !== undefined && !String(frame.op).startsWith('peer-')) return undefined

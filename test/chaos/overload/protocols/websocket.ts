@@ -33,7 +33,7 @@ export const websocket: Protocol = {
 
   async operations({ lsn }) {
     const table = Object.entries(await operationTable())
-    const login = { ...hello, auth: { token: 'x' }, kafkaCodecs: ['gzip'], timeline: 'x' }
+    const login = { ...hello, auth: { token: 'x' }, kafkaCodecs: ['gzip'] }
     return [
       { name: 'hello', sample: login, isLogin: true, encode: encoder('hello') },
       ...table.map(([name, { parse }]) => describe(name, parse, lsn)),
