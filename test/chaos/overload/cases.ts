@@ -2,19 +2,10 @@
 
 import { FuzzRandom } from '../../support/fuzz/random.ts'
 import { testSeed } from '../../support/seed.ts'
-import {
-  hundredsAtOnce,
-  largestResponse,
-  neverFinished,
-  neverRead,
-  sendAtOnce,
-  slowLink,
-  startUnreadResponses,
-  startUploads,
-} from './connection-overloads.ts'
+import { hundredsAtOnce, neverFinished, neverRead, slowLink } from './connection-overloads.ts'
 import { type Context, type Overload } from './context.ts'
 import type { DeploymentKind } from './deployment.ts'
-import { type Probe, probe } from './probe.ts'
+import { mix } from './mix.ts'
 import type { Protocol } from './protocol.ts'
 import { cloudEvents } from './protocols/cloud-events.ts'
 import { http } from './protocols/http.ts'
@@ -107,25 +98,4 @@ async function createContext(
     each => isAuthenticated || each.isLogin || drawn.includes(each),
   )
   return { trial, protocol, isAuthenticated, operations }
-}
-
-/** On all protocols together: unfinished requests, unread responses and simultaneous requests. */
-async function mix(trial: Trial, contexts: readonly Context[]): Promise<void> {
-  const probed: [Context, readonly Probe[]][] = []
-  for (const context of contexts) probed.push([context, await probe(context)])
-  const random = new FuzzRandom(testSeed)
-  await trial.step('all protocols', async step => {
-    const overload = async ([context, probes]: (typeof probed)[number]): Promise<void> => {
-      const largest = largestResponse(probes)
-      if (largest === undefined) return
-      const requests = Array.from({ length: 50 }, () => random.pick(probes).request)
-      await Promise.all([
-        startUploads(context, step, context.protocol.requestBytes[0] ?? 0, 40),
-        startUnreadResponses(context, step, largest, 30),
-        sendAtOnce(context, step, [...requests, ...Array(20).fill(largest.request)]),
-      ])
-    }
-    await Promise.all(probed.map(overload))
-    await step.awaitBystander(10)
-  })
 }

@@ -75,11 +75,12 @@ export async function startUploads(
   step: Step,
   size: number,
   count: number,
-): Promise<void> {
+): Promise<readonly Connection[]> {
   const bytes = context.protocol.upload(size, targetOf(context, step))
   const part = bytes.subarray(0, Math.floor(0.95 * bytes.length))
   const connections = await openMany(context, step, count, connection => connection.write(part))
   await awaitQuiet(() => connections.filter(({ socket }) => socket.writableLength > 0).length)
+  return connections
 }
 
 export async function neverRead(context: Context): Promise<void> {
@@ -113,7 +114,7 @@ export async function startUnreadResponses(
   step: Step,
   { request, responseBytes }: Probe,
   count: number,
-): Promise<void> {
+): Promise<readonly Connection[]> {
   const repeats = clamp(unreadBytes / responseBytes, 2, pipelinedMax)
   const bytes = Buffer.concat(Array(repeats).fill(request.bytes))
   const connections = await openMany(context, step, count)
@@ -122,6 +123,7 @@ export async function startUnreadResponses(
     connection.socket.pause()
     connection.write(bytes)
   }
+  return connections
 }
 
 /** While stalled connections exhaust the memory, a slow upload and a slow download must complete. */

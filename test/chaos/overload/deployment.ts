@@ -1,7 +1,8 @@
 // The configurations that the cases run on. Each creates the fixture once, and its brokers start from a copy of that
 // data. The broker under test sees a memory limit of 512 MiB and has half of that as its heap, as in a container.
 
-import { cpSync, mkdirSync, readFileSync } from 'node:fs'
+import { generateKeyPairSync } from 'node:crypto'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../bench/free-port.ts'
 import { withParent } from '../../../bench/processes.ts'
@@ -51,6 +52,8 @@ export class Deployment {
 
   private async createTemplate(): Promise<Fixture> {
     mkdirSync(this.directory)
+    const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' })
+    writeFileSync(join(this.directory, 'proof.key'), key, { mode: 0o600 })
     this.ports = await freePorts(2 + cluster.nodes.length)
     const processes = await this.launch(join(this.directory, 'template'), cluster.nodes, true)
     try {
@@ -81,6 +84,7 @@ export class Deployment {
     ]
     const launchNode = (node: string, index: number): Promise<BrokerProcess> => {
       const args = ['--log-level', 'warn', ...(isSecure ? security : [])]
+      args.push('--proof-key-file', join(this.directory, 'proof.key'))
       if (isCluster) args.push('--node', node, '--peers', peers, '--cluster-secret', cluster.secret)
       const options = { cli: this.cli, data: join(data, node), args, preload: [withParent] }
       if (index > 0) return startBrokerProcess(options)
