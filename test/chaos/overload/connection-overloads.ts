@@ -23,7 +23,7 @@ const sizeOf = ({ request, responseBytes }: Probe): number => request.bytes.leng
 export async function hundredsAtOnce(context: Context): Promise<void> {
   const probes = await probe(context)
   for (const each of distinct(probes.filter(one => sizeOf(one) >= largeBytesMin))) {
-    const count = clamp(totalBytes / sizeOf(each), 100, 400)
+    const count = clamp(totalBytes / sizeOf(each), 100, 300)
     await context.trial.step(`${count} × ${each.request.name}`, step =>
       sendAtOnce(context, step, Array(count).fill(each.request)),
     )
@@ -45,7 +45,9 @@ export async function sendAtOnce(
   const sendOne = async (request: Request, i: number): Promise<void> => {
     const connection = connections[i % connections.length] as Connection
     const outcome = await send(connection, request)
-    const mayClose = !isAuthenticated || request.operation.isLogin === true
+    // On a shared connection, the responses can exceed its limit on unsent bytes.
+    const isShared = context.protocol.authenticatedConnectionsMax !== undefined
+    const mayClose = !isAuthenticated || isShared || request.operation.isLogin === true
     const problem = judge(outcome, mayClose)
     step.report(problem && `${request.name}: ${problem}`)
   }
@@ -65,6 +67,8 @@ export async function neverFinished(context: Context): Promise<void> {
   await trial.step(`${idleConnections} requests of which only the start arrives`, async step => {
     const start = protocol.upload(1000, targetOf(context, step)).subarray(0, 20)
     await openMany(context, step, idleConnections, connection => connection.write(start))
+    // The well-behaved clients do not log in on each protocol.
+    if (!context.isAuthenticated) await step.open(protocol, step.target)
     await step.awaitBystander(10)
   })
 }

@@ -26,6 +26,10 @@ export interface Operation {
   readonly optional?: Fields
   /** Whether it is meant to be sent before authentication. */
   readonly isLogin?: boolean
+  /** Whether only its sample is sent, because another operation has the same handler and gets the variants. */
+  readonly isAlias?: boolean
+  /** Whether one request can add so much state that the next operation needs a new broker. */
+  readonly growsState?: boolean
   /** @returns undefined if the wire format cannot express these values */
   encode(fields: Fields): Uint8Array | undefined
   /** For responses that only the request's schema can decode. */
@@ -41,7 +45,11 @@ export interface Request {
 
 export interface Protocol {
   readonly name: string
-  /** List lengths to try: one just within the protocol's limit, and optionally one above. */
+  /** Just within its limit on the list elements of a request. */
+  readonly elementsMax: number
+  /** Whether the fields of a map count toward that limit. */
+  readonly countsFields?: boolean
+  /** More list lengths to try: above that limit, or within the lower limit of some operations. */
   readonly listLengths: readonly number[]
   /** Request sizes just within each of the protocol's limits, in ascending order. */
   readonly requestBytes: readonly number[]

@@ -3,7 +3,7 @@
 import type { Connection } from './connection.ts'
 import { type Context, type Overload, openMany, targetOf } from './context.ts'
 import type { Request } from './protocol.ts'
-import { type Shape, shapedRequests, tooLarge } from './shapes.ts'
+import { type Shape, shapedRequests, tooLarge, tooMany } from './shapes.ts'
 import type { Step } from './trial.ts'
 import { judge, send } from './verdict.ts'
 
@@ -17,11 +17,12 @@ const compressedAtOnce = 16
 export function sendEach(shape: Shape): Overload {
   return async context => {
     const { trial, protocol, operations } = context
-    for (const operation of operations) {
+    for (const operation of operations.filter(({ isAlias }) => isAlias !== true)) {
       for (const request of shapedRequests(protocol, operation, shape)) {
         const count = request.name.includes('gzipped') ? compressedAtOnce : 1
         await trial.step(request.name, step => sendCopies(context, step, request, count))
       }
+      if (shape === tooMany && operation.growsState === true) await trial.reset()
     }
   }
 }

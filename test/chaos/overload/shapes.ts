@@ -15,6 +15,8 @@ const shortStringBytes = 32_000
 
 const isMap = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value) && !isBytes(value)
+const isList = (value: unknown): value is readonly unknown[] =>
+  Array.isArray(value) && value.length > 0
 const isBytes = (value: unknown): value is Uint8Array => value instanceof Uint8Array
 const nest = (open: string, inner: string, close: string): string =>
   `${open.repeat(depth)}${inner}${close.repeat(depth)}`
@@ -31,24 +33,24 @@ export const tooDeep: Shape = (value, field) => {
   return { 'nested arrays': nestingMarker, 'nested JSON': nest('[', '', ']') }
 }
 
-export const tooMany: Shape = (value, field, { listLengths }) => {
-  const entries = listLengths.flatMap((length): [string, unknown][] => {
-    if (Array.isArray(value) && value.length > 0) {
-      const element = shrink(value[0])
-      return [[`× ${length}`, Array.from({ length }, (_, i) => vary(element, i))]]
-    }
-    if (!isMap(value) || !/^(config|headers)$/.test(field)) return []
-    return [[`× ${length}`, Object.fromEntries(Array.from({ length }, (_, i) => [`h${i}`, '1']))]]
+export const tooMany: Shape = (value, field, protocol) => {
+  const isSettings = isMap(value) && /^(config|headers)$/.test(field)
+  if (!isSettings && !isList(value)) return {}
+  const element = isList(value) ? shrink(value[0]) : '1'
+  const entries = [longestList(element, protocol), ...protocol.listLengths].map(length => {
+    const list = Array.from({ length }, (_, i) =>
+      isSettings ? [`h${i}`, element] : vary(element, i),
+    )
+    return [`× ${length}`, isSettings ? Object.fromEntries(list as string[][]) : list]
   })
   return Object.fromEntries(entries)
 }
 
-export const repeatedNames: Shape = (value, _, { listLengths: [length = 0] }) => {
-  if (!Array.isArray(value) || value.length === 0) return {}
+export const repeatedNames: Shape = (value, _, protocol) => {
+  if (!isList(value)) return {}
   const element = shrink(value[0])
-  // The limits count nested elements too.
-  const count = Math.floor(length / (1 + countElements(element)))
-  return { [`× ${count}`]: Array(count).fill(element) }
+  const length = longestList(element, protocol)
+  return { [`× ${length}`]: Array(length).fill(element) }
 }
 
 export const tooLarge: Shape = (value, _, { requestBytes: [bytes = 0] }) => {
@@ -107,7 +109,7 @@ function* variants(
   const field = path.slice(path.lastIndexOf('.') + 1)
   for (const [name, changed] of Object.entries(replace(value, field)))
     yield [`${path} ${name}`, changed]
-  if (Array.isArray(value) && value.length > 0) {
+  if (isList(value)) {
     for (const [name, changed] of variants(value[0], `${path}[0]`, replace)) yield [name, [changed]]
   } else if (isMap(value)) {
     for (const [key, inner] of Object.entries(value)) {
@@ -146,7 +148,12 @@ function vary(value: unknown, index: number): unknown {
   return key === undefined ? value : { ...value, [key]: vary(value[key], index) }
 }
 
-function countElements(value: unknown): number {
-  const inner = Array.isArray(value) || isMap(value) ? Object.values(value) : []
-  return inner.reduce((sum: number, each) => sum + 1 + countElements(each), 0)
+/** How many copies of an element fit in a request. The limits count nested elements too. */
+function longestList(element: unknown, { elementsMax, countsFields = false }: Protocol): number {
+  const countInside = (value: unknown): number => {
+    const inner = Array.isArray(value) || isMap(value) ? Object.values(value) : []
+    const own = countsFields || Array.isArray(value) ? inner.length : 0
+    return inner.reduce((sum: number, each) => sum + countInside(each), own)
+  }
+  return Math.floor(elementsMax / (1 + countInside(element)))
 }

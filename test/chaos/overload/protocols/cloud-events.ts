@@ -11,6 +11,7 @@ const sample = { topic: large.topic, from: 'beginning', partition: 0 }
 
 export const cloudEvents: Protocol = {
   name: 'cloudevents',
+  elementsMax: 0,
   listLengths: [],
   requestBytes: [2_000_000],
   closesSilently: false,

@@ -30,7 +30,8 @@ const statusPaths = ['/', '/health', '/ready', '/metrics', '/openapi.json', '/co
 
 export const http: Protocol = {
   name: 'http',
-  listLengths: [9900, 1000, 100_000],
+  elementsMax: 9900,
+  listLengths: [1000, 100_000],
   requestBytes: [2_000_000, 8_000_000],
   closesSilently: false,
 

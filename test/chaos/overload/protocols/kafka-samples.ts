@@ -129,8 +129,10 @@ function sampleValues(api: string, ids: TopicIds): Fields {
     numPartitions: 2,
     replicationFactor: 1,
     'topics.assignments': [],
-    'partitions.batches': api === 'ShareFetch' ? [] : undefined,
     configNames: [],
+
+    'partitions.batches': api === 'ShareFetch' ? [] : undefined,
+
     includeSynonyms: true,
     includeDocumentation: true,
     'configs.name': 'retention.ms',

@@ -21,7 +21,8 @@ const stringBytesMax = 32_767
 
 export const kafka: Protocol = {
   name: 'kafka',
-  listLengths: [30_000, 99_000],
+  elementsMax: 99_000,
+  listLengths: [],
   requestBytes: [2_000_000, 33_000_000],
   closesSilently: true,
 
@@ -42,7 +43,7 @@ export const kafka: Protocol = {
       const api = handler.api as unknown as AnyApi
       const [first, last] = handler.versions
       const versions = new Set([Math.max(first, api.versions[0]), last])
-      return [...versions].flatMap(version => describe(api, version, ids))
+      return [...versions].flatMap(version => describe(api, version, ids, version < last))
     })
   },
 
@@ -73,14 +74,22 @@ async function fetchTopicIds(target: Target): Promise<TopicIds> {
   return Object.fromEntries(found.map(({ name, topicId }) => [name, topicId]))
 }
 
-function describe(api: AnyApi, version: number, ids: TopicIds): readonly Operation[] {
+function describe(
+  api: AnyApi,
+  version: number,
+  ids: TopicIds,
+  isOld: boolean,
+): readonly Operation[] {
   const encode = (fields: Fields): Buffer | undefined =>
     canEncode(fields, version >= api.flexibleFrom) ? kafkaRequest(api, version, fields) : undefined
   const inspect = (response: Buffer): Outcome =>
     response.length < keptBytesMax ? outcomeOf(readResponse(api, version, response)) : served
+  const growsState = /^Create(Topics|Acls)$/.test(api.name)
   const isLogin = /^(ApiVersions|Sasl)/.test(api.name)
   return kafkaSamples(api, version, ids).map(({ suffix, ...fields }) => {
-    return { name: `${api.name} v${version}${suffix}`, ...fields, isLogin, encode, inspect }
+    const name = `${api.name} v${version}${suffix}`
+    const isAlias = isOld || suffix !== ''
+    return { name, ...fields, isLogin, isAlias, growsState, encode, inspect }
   })
 }
 

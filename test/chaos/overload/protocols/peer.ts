@@ -34,7 +34,9 @@ const readVerbs = /^log\.(read|slices|tail|wait|verify)$/
 
 export const peer: Protocol = {
   name: 'peer',
-  listLengths: [45_000, 250_000],
+  elementsMax: 199_000,
+  countsFields: true,
+  listLengths: [250_000],
   requestBytes: [2_000_000, 25_000_000],
   closesSilently: true,
   // A node's new connection replaces its old one.

@@ -18,7 +18,8 @@ const startupSample = { parameters: [{ name: 'user', value: 'x' }] }
 
 export const postgres: Protocol = {
   name: 'postgres',
-  listLengths: [65_000, 900],
+  elementsMax: 65_000,
+  listLengths: [900],
   requestBytes: [2_000_000],
   closesSilently: false,
 

@@ -19,7 +19,9 @@ const hello = { protocol: 1, client: 'overload' }
 
 export const websocket: Protocol = {
   name: 'websocket',
-  listLengths: [9900, 1000, 100_000],
+  elementsMax: 9900,
+  countsFields: true,
+  listLengths: [100, 500, 100_000],
   requestBytes: [2_000_000, 15_000_000],
   closesSilently: false,
 

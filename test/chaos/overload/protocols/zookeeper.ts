@@ -21,7 +21,8 @@ const data = Buffer.alloc(payloadBytes, 'x')
 
 export const zookeeper: Protocol = {
   name: 'zookeeper',
-  listLengths: [19_000, 100_000],
+  elementsMax: 19_000,
+  listLengths: [100_000],
   requestBytes: [1_000_000],
   closesSilently: true,
 
