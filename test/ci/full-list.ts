@@ -230,6 +230,7 @@ const fixedParts: TestList = {
       'integration/broker/load': 'bottleneck connection-limiter overload',
     }),
   },
+  overload: { programs: [['chaos/overload/main']] },
   kafka: {
     files: longFiles({ 'integration/import': 'faults' }),
     programs: [

@@ -57,10 +57,12 @@ it('lists each program in one stage, or calls it from a test file', () => {
       return module
     }),
   )
-  // The later parts of a numbered series differ from the first only in their seeds.
+  // The later parts of a numbered series differ from the first only in their seeds. A short form repeats some cases.
   const listed = namedStages
     .filter(([name]) => !/-[2-9]$/.test(name))
-    .flatMap(([, { programs = [] }]) => [...new Set(programs.map(([module]) => module))])
+    .flatMap(([, { programs = [] }]) => [
+      ...new Set(programs.filter(args => !args.includes('--short')).map(([module]) => module)),
+    ])
   const found = sources
     .filter(
       file => !tests.includes(file) && /process\.argv|parseArgs\(|suiteMain\(/.test(codeOf(file)),

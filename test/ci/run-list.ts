@@ -77,6 +77,7 @@ export const runList: TestList = {
     workers: 1,
     programs: recoveries(1, 'promotion-sync promotion-async copy'),
   },
+  overload: { schedule: 'exclusive', programs: [['chaos/overload/main', '--short']] },
   // These assert on latency or memory.
   timing: {
     schedule: 'exclusive',

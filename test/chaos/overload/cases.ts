@@ -44,13 +44,14 @@ const overloads: Readonly<Record<string, Overload>> = {
 /** Before authentication, all operations but those of a login take the same path, so a sample of them is enough. */
 const unauthenticatedOperations = 4
 
-/** `only` selects operations by name. */
-export function listCases(only: RegExp): readonly Case[] {
+type OperationFilter = (name: string) => boolean
+
+export function listCases(isSelected: OperationFilter): readonly Case[] {
   const contexts = new Map<string, Context>()
   const contextOf = async (trial: Trial, protocol: Protocol, isAuthenticated: boolean) => {
     const key = `${trial.deployment.kind} ${protocol.name} ${isAuthenticated}`
     const context =
-      contexts.get(key) ?? (await createContext(trial, protocol, isAuthenticated, only))
+      contexts.get(key) ?? (await createContext(trial, protocol, isAuthenticated, isSelected))
     contexts.set(key, context)
     return context
   }
@@ -87,11 +88,11 @@ async function createContext(
   trial: Trial,
   protocol: Protocol,
   isAuthenticated: boolean,
-  only: RegExp,
+  isSelected: OperationFilter,
 ): Promise<Context> {
   const target = await trial.target()
   const all = await protocol.operations(isAuthenticated ? target : { ...target, token: undefined })
-  const selected = all.filter(({ name }) => only.test(name))
+  const selected = all.filter(({ name }) => isSelected(name))
   const random = new FuzzRandom(testSeed)
   const drawn = Array.from({ length: unauthenticatedOperations }, () => random.pick(selected))
   const operations = selected.filter(

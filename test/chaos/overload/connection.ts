@@ -21,7 +21,7 @@ export type Decoder = Generator<number | string, void, Buffer>
 
 export const keptBytesMax = 64 << 10
 /** Only detects hangs: a request may wait for memory. */
-export const responseTimeoutMs = 30_000
+export const responseTimeoutMs = 60_000
 export const served: Outcome = { kind: 'served', text: '' }
 
 /** Reads are handled synchronously, so all connections can share one buffer. */

@@ -66,7 +66,7 @@ export class Deployment {
   private adminTarget(): Target & { readonly token: string } {
     const [port = 0, zookeeperPort = 0, peerPort = 0] = this.ports
     const token = readFileSync(join(this.directory, 'admin.token'), 'utf8').trim()
-    return { port, zookeeperPort, peerPort, token, lsn: 0, requiresToken: this.kind !== 'open' }
+    return { port, zookeeperPort, peerPort, token, requiresToken: this.kind !== 'open' }
   }
 
   /** The first process is the broker under test. */

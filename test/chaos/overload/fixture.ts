@@ -3,11 +3,24 @@
 import { type Client, connect } from '../../../client/index.ts'
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { openSocket, RequestChannel } from '../../../wire/index.ts'
+import { readResponse } from '../../../wire/kafka/codec/api.ts'
+import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
 import { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { op } from '../../support/broker/applications/zookeeper/requests.ts'
+import { kafkaRequest } from '../../support/kafka/kafka-request.ts'
 import { bystanderTopic } from './bystander.ts'
-import { large, payloadBytes, principal, rowKey, scratch, verifiableTopic } from './names.ts'
-import type { Target } from './protocol.ts'
+import {
+  large,
+  payloadBytes,
+  principal,
+  rowKey,
+  scratch,
+  transactionalId,
+  verifiableTopic,
+} from './names.ts'
+import type { FixtureIds, Target } from './protocol.ts'
+import { kafka } from './protocols/kafka.ts'
 
 const range = (length: number): readonly number[] => Array.from({ length }, (_, i) => i)
 const value = 'x'.repeat(10_000)
@@ -16,8 +29,7 @@ const largePartitions = 1000
 export interface Fixture {
   /** The API key of {@link principal}. */
   readonly token: string
-  /** The log position at which it is complete. */
-  readonly lsn: number
+  readonly ids: FixtureIds
 }
 
 /** `admin` has the admin token. */
@@ -32,7 +44,7 @@ export async function createFixture(admin: Target & { readonly token: string }):
     await createApplicationData(client, channel)
     await createZnodes(admin)
     const { token } = await client.admin().createToken({ principal })
-    return { token, lsn: await client.snapshot() }
+    return { token, ids: { ...(await fetchKafkaIds(admin)), lsn: await client.snapshot() } }
   } finally {
     channel.close()
     await client.close()
@@ -86,6 +98,21 @@ async function createApplicationData(client: Client, channel: RequestChannel): P
     const job = { type: 'add', topic: large.jobs, value: bytes }
     const jobs = range(50).map(j => ({ ...job, id: `job-${50 * i + j}` }))
     await channel.request('commitJobs', { jobs })
+  }
+}
+
+async function fetchKafkaIds(admin: Target): Promise<Omit<FixtureIds, 'lsn'>> {
+  const connection = await kafka.open({ ...admin, requiresToken: true })
+  const topics = [large.topic, scratch.topic].map(name => ({ name }))
+  const described = await connection.expect(kafkaRequest(metadata, 12, { topics }))
+  const init = { transactionalId, transactionTimeoutMs: 60_000 }
+  const initialized = await connection.expect(kafkaRequest(initProducerId, 0, init))
+  connection.close()
+  const found = readResponse(metadata, 12, described.body as Buffer).topics
+  const { producerId, producerEpoch } = readResponse(initProducerId, 0, initialized.body as Buffer)
+  return {
+    topics: Object.fromEntries(found.map(({ name, topicId }) => [name, topicId])),
+    producer: { producerId, producerEpoch },
   }
 }
 

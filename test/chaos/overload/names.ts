@@ -38,6 +38,7 @@ const disposable = Object.fromEntries(
 ) as unknown as Names
 
 export const verifiableTopic = 'ledger'
+export const transactionalId = 'transaction'
 export const rowKey = 'key'
 /** The size of the records, values and bodies that the samples write. */
 export const payloadBytes = 900_000
@@ -46,7 +47,7 @@ export const principal = 'User:overload'
 
 const deletes = /^(delete|remove|clear|discard|drop)|^OffsetDelete/i
 const writes =
-  /^(produce|publish|append|create|alter|incremental|reset|retry|set(?!Watches)|put |post |commit$|commitJobs|multi$)/i
+  /^(produce|publish|append|create|alter|incremental|reset|retry|set(?!Watches)|put |post |commit$|commitJobs|multi$|\w*Txn)/i
 
 /** Chooses by the verb in an operation's name. */
 export function namesFor(operation: string): Names {

@@ -2,14 +2,24 @@
 
 import type { Connection, Outcome } from './connection.ts'
 
+/** What the broker has assigned to the resources of the fixture. */
+export interface FixtureIds {
+  /** A log position at which they all exist. */
+  readonly lsn: number
+  /** Kafka's topic ids, by name. */
+  readonly topics: Readonly<Record<string, string>>
+  /** The Kafka producer of `transactionalId` (names.ts). */
+  readonly producer: { readonly producerId: number; readonly producerEpoch: number }
+}
+
 /** A running broker. All ports are on 127.0.0.1. */
 export interface Target {
   readonly port: number
   readonly zookeeperPort: number
   /** Only a cluster node listens on it. */
   readonly peerPort: number
-  /** A log position at which the fixture exists. */
-  readonly lsn: number
+  /** Absent while the fixture is being created. */
+  readonly ids?: FixtureIds
   readonly requiresToken: boolean
   /** Without a token, a connection stops before it authenticates. */
   readonly token?: string | undefined

@@ -3,14 +3,16 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Bystander } from './bystander.ts'
-import { type Connection, responseTimeoutMs } from './connection.ts'
+import type { Connection } from './connection.ts'
 import type { Deployment } from './deployment.ts'
 import type { Protocol, Target } from './protocol.ts'
 import type { SmallBroker } from './small-broker.ts'
 
-export const rssMbMax = 450
+const rssMbMax = 450
 /** CPU time does not depend on the machine's load, unlike latency. */
 const stallCpuMsMax = 1500
+/** About a hundred times what the well-behaved clients need without overload. */
+const progressMsMax = 30_000
 /** The well-behaved clients hold a little at any time. */
 const heldBytesMax = 1 << 20
 
@@ -145,17 +147,17 @@ export class Trial {
 /** @throws if a client makes no progress */
 async function awaitBystander({ broker, bystander }: Running, requests: number): Promise<void> {
   const lagging = bystander.expectRequests(requests)
-  const deadline = performance.now() + responseTimeoutMs
+  const deadline = performance.now() + progressMsMax
   while (lagging().length > 0 && broker.exitReason === undefined && !bystander.hasErrors) {
     if (performance.now() > deadline)
-      throw new Error(`too little progress in ${responseTimeoutMs} ms: ${lagging().join(', ')}`)
+      throw new Error(`too little progress in ${progressMsMax} ms: ${lagging().join(', ')}`)
     await sleep(5)
   }
 }
 
 /** @returns the problem, if the memory is not released */
 async function awaitRelease(broker: SmallBroker): Promise<string | undefined> {
-  const deadline = performance.now() + responseTimeoutMs
+  const deadline = performance.now() + progressMsMax
   for (; ; await sleep(200)) {
     const bytes = await broker.heldBytes()
     if (Math.abs(bytes) <= heldBytesMax) return undefined

@@ -7,12 +7,9 @@ import { randomMessage } from '../../../support/broker/kafka/codec/random-messag
 import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
 import { kafkaRequest } from '../../../support/kafka/kafka-request.ts'
 import { kafkaRecords } from '../costly-values.ts'
-import { namesFor, payloadBytes } from '../names.ts'
-import type { Fields } from '../protocol.ts'
+import { type Names, namesFor, payloadBytes, transactionalId } from '../names.ts'
+import type { Fields, FixtureIds } from '../protocol.ts'
 import { withSmallForm } from '../shapes.ts'
-
-/** By topic name. */
-export type TopicIds = Readonly<Record<string, string>>
 
 export interface KafkaSample {
   /** Appended to the operation's name. */
@@ -27,7 +24,11 @@ const records = withSmallForm(
 )
 
 /** A request that names resources. If a list is nullable, also one with null, which means all of them. */
-export function kafkaSamples(api: AnyApi, version: number, ids: TopicIds): readonly KafkaSample[] {
+export function kafkaSamples(
+  api: AnyApi,
+  version: number,
+  ids: FixtureIds | undefined,
+): readonly KafkaSample[] {
   const isFlexible = version >= api.flexibleFrom
   const random = randomMessage(api.request, version, isFlexible, 1, { elementsMax: 1 })
   const filled = fill(random, '', sampleValues(api.name, ids)) as Fields
@@ -52,10 +53,10 @@ export function kafkaSamples(api: AnyApi, version: number, ids: TopicIds): reado
 /** Whether a value in this field would get the request rejected early, or would make its response smaller. */
 function restricts(api: string, field: string): boolean {
   if (field === 'transactionalId') return api === 'Produce'
+  // A static member joins with its first request.
+  if (field === 'instanceId') return api !== 'JoinGroup'
   if (field === 'topics') return api === 'ConsumerGroupHeartbeat'
-  return /^(instanceId|cursor|states|types|producerIds|forgottenTopics)$|Regex$|Pattern$/.test(
-    field,
-  )
+  return /^(cursor|states|types|producerIds|forgottenTopics)$|Regex$|Pattern$/.test(field)
 }
 
 function isReadable(api: AnyApi, version: number, fields: Fields): boolean {
@@ -88,17 +89,16 @@ function fill(random: unknown, path: string, values: Fields): unknown {
 }
 
 /** By the field's name, or by `PARENT.FIELD`. */
-function sampleValues(api: string, ids: TopicIds): Fields {
+function sampleValues(api: string, ids: FixtureIds | undefined): Fields {
   const names = namesFor(api)
-  const isJoin = /^(JoinGroup|\w+GroupHeartbeat)$/.test(api)
-  const group = api.includes('Share') ? names.queue : isJoin ? `members-${api}` : names.group
+  const group = groupFor(api, names)
   const topic = api === 'CreateTopics' ? 'created' : names.topic
   return {
     name: topic,
     names: topic,
     resourceName: topic,
     subscribedTopicNames: topic,
-    topicId: ids[topic],
+    topicId: ids?.topics[topic],
     groupId: group,
     groupIds: group,
     key: group,
@@ -114,6 +114,10 @@ function sampleValues(api: string, ids: TopicIds): Fields {
     transactionTimeoutMs: 1000,
     producerId: -1,
     producerEpoch: -1,
+    transactionalIds: transactionalId,
+    // The other APIs would fence that producer.
+    ...(/^(Add|Txn)/.test(api) && { transactionalId, ...ids?.producer }),
+    deletions: [],
     acks: -1,
     records,
     replicaId: -1,
@@ -154,4 +158,11 @@ function sampleValues(api: string, ids: TopicIds): Fields {
     iterations: 4096,
     saltedPassword: Buffer.alloc(32),
   }
+}
+
+/** Members get groups of their own, because the other APIs reject a group that has members. */
+function groupFor(api: string, { group, queue }: Names): string {
+  const kind = /^(Join|Consumer|Share)Group/.exec(api)?.[1]
+  if (kind !== undefined) return `members-${kind}`
+  return api.includes('Share') ? queue : group
 }

@@ -2,17 +2,16 @@
 
 import { apis as handlers } from '../../../../broker/kafka/apis.ts'
 import { readResponse } from '../../../../wire/kafka/codec/api.ts'
-import { metadata } from '../../../../wire/kafka/messages/cluster.ts'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
 import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
 import { kafkaRequest } from '../../../support/kafka/kafka-request.ts'
 import { Connection, type Decoder, keptBytesMax, type Outcome, served } from '../connection.ts'
 import { kafkaRecords } from '../costly-values.ts'
-import { large, scratch } from '../names.ts'
-import type { Fields, Operation, Protocol, Target } from '../protocol.ts'
+import { scratch } from '../names.ts'
+import type { Fields, FixtureIds, Operation, Protocol } from '../protocol.ts'
 import { nestingMarker } from '../shapes.ts'
-import { kafkaSamples, type TopicIds } from './kafka-samples.ts'
+import { kafkaSamples } from './kafka-samples.ts'
 
 const unknownServerError = -1
 /** The newest Produce version that names topics. */
@@ -37,8 +36,7 @@ export const kafka: Protocol = {
     return connection
   },
 
-  async operations(target) {
-    const ids = target.token === undefined ? {} : await fetchTopicIds(target)
+  async operations({ ids }) {
     return [...handlers.values()].flatMap(handler => {
       const api = handler.api as unknown as AnyApi
       const [first, last] = handler.versions
@@ -65,19 +63,10 @@ function* decodeKafka(connection: Connection): Decoder {
   for (;;) connection.settle({ ...served, body: yield (yield 4).readInt32BE() })
 }
 
-async function fetchTopicIds(target: Target): Promise<TopicIds> {
-  const connection = await kafka.open(target)
-  const topics = [large.topic, scratch.topic].map(name => ({ name }))
-  const { body } = await connection.expect(kafkaRequest(metadata, 12, { topics }))
-  connection.close()
-  const found = readResponse(metadata, 12, body as Buffer).topics
-  return Object.fromEntries(found.map(({ name, topicId }) => [name, topicId]))
-}
-
 function describe(
   api: AnyApi,
   version: number,
-  ids: TopicIds,
+  ids: FixtureIds | undefined,
   isOld: boolean,
 ): readonly Operation[] {
   const encode = (fields: Fields): Buffer | undefined =>

@@ -33,12 +33,12 @@ export const websocket: Protocol = {
     return connection
   },
 
-  async operations({ lsn }) {
+  async operations({ ids }) {
     const table = Object.entries(await operationTable())
     const login = { ...hello, auth: { token: 'x' }, kafkaCodecs: ['gzip'] }
     return [
       { name: 'hello', sample: login, isLogin: true, encode: encoder('hello') },
-      ...table.map(([name, { parse }]) => describe(name, parse, lsn)),
+      ...table.map(([name, { parse }]) => describe(name, parse, ids?.lsn ?? 0)),
     ]
   },
 
