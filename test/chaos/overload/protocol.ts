@@ -38,6 +38,8 @@ export interface Operation {
   readonly isLogin?: boolean
   /** Whether only its sample is sent, because another operation has the same handler and gets the variants. */
   readonly isAlias?: boolean
+  /** Replaces the protocol's. */
+  readonly elementsMax?: number
   /** Whether one request can add so much state that the next operation needs a new broker. */
   readonly growsState?: boolean
   /** @returns undefined if the wire format cannot express these values */

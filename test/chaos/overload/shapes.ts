@@ -76,11 +76,12 @@ export function* shapedRequests(
   operation: Operation,
   shape: Shape,
 ): Generator<Request> {
-  const { sample, optional = {} } = operation
+  const { sample, optional = {}, elementsMax = protocol.elementsMax } = operation
+  const limits = { ...protocol, elementsMax }
   for (const [field, value] of Object.entries({ ...optional, ...sample })) {
     // A request that waits as long as it asked to is not overloaded.
     if (/wait|timeout|minBytes/i.test(field)) continue
-    for (const [name, changed] of variants(value, field, (...at) => shape(...at, protocol))) {
+    for (const [name, changed] of variants(value, field, (...at) => shape(...at, limits))) {
       const bytes = operation.encode({ ...sample, [field]: changed })
       if (bytes !== undefined) yield { name: `${operation.name} ${name}`, operation, bytes }
     }

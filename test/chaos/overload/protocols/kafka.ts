@@ -17,6 +17,8 @@ const unknownServerError = -1
 /** The newest Produce version that names topics. */
 const produceVersion = 12
 const stringBytesMax = 32_767
+/** These wait for the log once per element, so their longest lists would take minutes. */
+const writesEachElement = /^(\w+Acls|Alter(Client|User)\w+|\w*AlterConfigs|DeleteGroups)$/
 
 export const kafka: Protocol = {
   name: 'kafka',
@@ -74,11 +76,12 @@ function describe(
   const inspect = (response: Buffer): Outcome =>
     response.length < keptBytesMax ? outcomeOf(readResponse(api, version, response)) : served
   const growsState = /^Create(Topics|Acls)$/.test(api.name)
+  const limit = writesEachElement.test(api.name) && { elementsMax: 2000 }
   const isLogin = /^(ApiVersions|Sasl)/.test(api.name)
   return kafkaSamples(api, version, ids).map(({ suffix, ...fields }) => {
     const name = `${api.name} v${version}${suffix}`
     const isAlias = isOld || suffix !== ''
-    return { name, ...fields, isLogin, isAlias, growsState, encode, inspect }
+    return { name, ...fields, isLogin, isAlias, growsState, encode, inspect, ...limit }
   })
 }
 
