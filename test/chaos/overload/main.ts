@@ -1,0 +1,89 @@
+// Tests each protocol against each overload, on a broker with a memory limit of 512 MiB (docs/reliability.md).
+//
+//   node dist/test/chaos/overload/main.js [--checkout DIR] [--match REGEXP] [--operations REGEXP] [--short] [--verbose]
+//
+// `--checkout` tests the broker of another built checkout. `--match` selects cases by name, and `--operations` the
+// operations within them. `--short` runs the selection of short-form.ts, and `--verbose` prints each step. It exits with
+// 1 if a case is wrong.
+
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { cliPath } from '../../support/broker-process.ts'
+import { latencyOf } from '../../support/measure.ts'
+import { withDirectory } from '../../support/temp-directory.ts'
+import { type Case, listCases } from './cases.ts'
+import { Deployment } from './deployment.ts'
+import { shortForm } from './short-form.ts'
+import { type Result, Trial } from './trial.ts'
+
+const { values: options } = parseArgs({
+  options: {
+    checkout: { type: 'string' },
+    match: { type: 'string', default: '' },
+    operations: { type: 'string', default: '' },
+    short: { type: 'boolean', default: false },
+    verbose: { type: 'boolean', default: false },
+  },
+})
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`)
+}
+
+function printResult(name: string, result: Result, ms: number): void {
+  const { steps, peakRssMb, bystanderErrors, writeLatenciesMs, problems } = result
+  const figures = [
+    `peak RSS ${String(peakRssMb).padStart(4)} MB`,
+    `${bystanderErrors} client errors`,
+    `write p99 ${Math.round(latencyOf(writeLatenciesMs).p99Ms)} ms`,
+    `${steps} steps in ${(ms / 1000).toFixed(1)} s`,
+  ]
+  print(`${problems.length === 0 ? 'right' : 'WRONG'} ${name.padEnd(45)} ${figures.join(', ')}`)
+  for (const problem of problems) print(`        ${problem.replace(/\s+/g, ' ')}`)
+}
+
+const { checkout } = options
+const cli = checkout === undefined ? cliPath : join(resolve(checkout), 'broker/cli/logloom.cjs')
+const match = new RegExp(options.match)
+const selection = options.short ? shortForm : { cases: /./, operations: /./ }
+const operations = new RegExp(options.operations)
+const cases = listCases(name => operations.test(name) && selection.operations.test(name)).filter(
+  ({ name }) => match.test(name) && selection.cases.test(name),
+)
+if (cases.length === 0) throw new Error(`no case matches ${match}`)
+
+function log(line: string): void {
+  if (options.verbose) print(`    ${line}`)
+}
+
+/** Runs cases that share a deployment. @returns the results of those that had something to send */
+async function runCases(deployment: Deployment, list: readonly Case[]): Promise<Result[]> {
+  const trial = new Trial(deployment, log)
+  const results: Result[] = []
+  try {
+    for (const each of list) {
+      const start = performance.now()
+      await each.run(trial)
+      const result = await trial.finish()
+      // For example, a protocol without lists has no request with too many elements.
+      if (result.steps === 0) continue
+      results.push(result)
+      printResult(each.name, result, performance.now() - start)
+      if (each.growsState) await trial.reset()
+    }
+  } finally {
+    await trial.reset()
+  }
+  return results
+}
+
+const results: Result[] = []
+await withDirectory(async directory => {
+  for (const kind of new Set(cases.map(({ deployment }) => deployment))) {
+    const list = cases.filter(({ deployment }) => deployment === kind)
+    results.push(...(await runCases(new Deployment(cli, directory, kind), list)))
+  }
+})
+const wrong = results.filter(({ problems }) => problems.length > 0).length
+print(`${wrong} of ${results.length} cases are wrong`)
+process.exitCode = wrong === 0 && results.length > 0 ? 0 : 1
