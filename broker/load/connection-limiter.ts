@@ -80,6 +80,9 @@ export class ConnectionLimiter {
       this.sockets--
     })
     this.keepSlotFree()
+    while (this.idle.size - this.pendingIdle.size > strangersMax) this.closeLongestIdle()
+    if (this.pending.size > strangersMax && this.pendingIdle.size > 0)
+      this.closeIdle(...evictOldest(this.pendingIdle))
     if (this.pending.size <= strangersMax) return
     count(this.rejected, 'STRANGER_LIMIT')
     this.pending.closeOne()
@@ -133,13 +136,10 @@ export class ConnectionLimiter {
       if (sockets === 0 && handshakes.isFull(now)) this.addresses.delete(key)
   }
 
-  /** Closes idle connections at the limits. A full listener would drop new connections without an event. */
+  /** A full listener drops new connections without an event. */
   private keepSlotFree(): void {
     const { connectionsMax, strangersMax } = this.settings
     if (this.sockets >= connectionsMax + strangersMax && this.idle.size > 0) this.closeLongestIdle()
-    if (this.idle.size - this.pendingIdle.size > strangersMax) this.closeLongestIdle()
-    if (this.pending.size > strangersMax && this.pendingIdle.size > 0)
-      this.closeIdle(...evictOldest(this.pendingIdle))
   }
 
   private endIdle(name: string): void {

@@ -55,13 +55,14 @@ it('while paused, the requests after the current one wait and are delivered in o
 it.each([
   { size: 1_000_000, chunkBytes: 65_536, buffers: [1_000_000] },
   { size: 100_000, chunkBytes: 65_536, buffers: [100_000] },
-  { size: 100_000, chunkBytes: 1000, buffers: [100_000] },
-  { size: 1_000_000, chunkBytes: 1000, buffers: [256 << 10, 1_000_000] },
+  { size: 100_000, chunkBytes: 1000, buffers: [16 << 10, 100_000] },
+  { size: 1_000_000, chunkBytes: 1000, buffers: [16 << 10, 256 << 10, 1_000_000] },
+  { size: 4_000_000, chunkBytes: 65_536, buffers: [3 << 20, 4_000_000] },
 ])(
   'a request of $size bytes in chunks of $chunkBytes gets the buffers $buffers',
   ({ size, chunkBytes, buffers }) => {
     const stream = new Socket()
-    const messages = new LengthPrefixedSocket(stream, 1 << 20)
+    const messages = new LengthPrefixedSocket(stream, 4 << 20)
     onTestFinished(() => messages.terminate())
     const request = Buffer.alloc(4 + size, 'logloom')
     request.writeInt32BE(size)

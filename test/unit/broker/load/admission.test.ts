@@ -175,13 +175,14 @@ describe('a greedy client', () => {
     for (let t = 0; t < seconds(1); t++) world.tick(0, () => {})
     expect([world.admission.windowBytes, world.admission.admittedBytes]).toEqual([mib, 64 * mib])
     expect(world.offer(greedy)).toBe(false)
-    // One more window is admitted, however many clients there are and however long the broker stalls.
+    // One more window and the reserve for small writes are admitted, however many clients there are and however long
+    // the broker stalls.
     let admitted = 0
     for (let t = 0; t < seconds(3); t++)
       world.tick(0, () => {
         if (world.offer(new Account(`modest${t}`))) admitted++
       })
-    expect(admitted * write).toBe(mib)
+    expect(admitted * write).toBe(1.25 * mib)
   })
 
   it('gets half when another client is also greedy, regardless of connection count', () => {
@@ -232,10 +233,10 @@ describe('a rejection', () => {
     expect(world.admission.admit(account, write)?.details['retryAfterMs']).toBeGreaterThan(4000)
   })
 
-  it('also occurs above the soft memory limit, and is counted separately', () => {
+  it('also occurs if the writes exceed the soft memory limit, and is counted separately', () => {
     const world = new World()
     const account = new Account('a')
-    world.budget.add('output', 800 * mib)
+    world.budget.addRequest('produce', 800 * mib)
     expect(world.admission.admit(account, write)).toMatchObject({
       code: 'THROTTLED',
       retriable: true,
@@ -243,6 +244,17 @@ describe('a rejection', () => {
     })
     expect(world.admission.shed).toEqual({ memory: 1, queue: 0 })
     expect(account.admittedBytes).toBe(0)
+  })
+
+  it('is not caused by reads, uploads or other requests while the writes are within their share', () => {
+    const { admission, budget } = new World()
+    for (const kind of ['output', 'reserved', 'partial'] as const) budget.add(kind, 1024 * mib)
+    budget.addRequest('fetch', 1024 * mib)
+    budget.addRequest('produce', 256 * mib)
+    expect(admission.admit(new Account('large'), mib)).toBeUndefined()
+    budget.addRequest('produce', 1)
+    expect(admission.admit(new Account('large'), mib)?.code).toBe('THROTTLED')
+    expect(admission.admit(new Account('small'), write)).toBeUndefined()
   })
 })
 
