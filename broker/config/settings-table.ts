@@ -268,7 +268,7 @@ const memory = {
   memoryBudgetBytes: bytes(
     0,
     'memory for requests and responses; 0: a quarter of available memory, from 64 MiB to 1 GiB',
-    { min: 0, limit: 'reads wait; writes get `THROTTLED` from 75%' },
+    { min: 0, limit: 'requests wait or get `THROTTLED`, and stalled clients are disconnected' },
   ),
   backlogBytesMax: bytes(64 * mib, 'total size of the in-flight writes of all connections', {
     limit: '`THROTTLED`',
@@ -280,7 +280,9 @@ const memory = {
 } as const satisfies Record<string, Setting>
 
 const connections = {
-  connectionsMax: count(20_000, 'open connections', { limit: 'HTTP 503' }),
+  connectionsMax: count(20_000, 'open connections', {
+    limit: 'one that has not logged in is closed, or else HTTP 503',
+  }),
   connectionsPerAddressMax: count(
     1000,
     'connections per non-loopback address or IPv6 /64; raise it behind a proxy',
@@ -291,9 +293,13 @@ const connections = {
     'new WebSocket connections per second; a quarter of that per non-loopback address',
     { limit: 'HTTP 503' },
   ),
-  strangersMax: count(2000, 'connections that have not sent `hello` yet', {
-    limit: 'the longest idle is dropped',
-  }),
+  strangersMax: count(
+    2000,
+    'connections that have not logged in yet, and as many idle HTTP connections',
+    {
+      limit: 'an old one is closed',
+    },
+  ),
   helloTimeoutMs: ms(wireLimits.helloTimeoutMs, 'time to send `hello`', {
     limit: 'close code 1008',
   }),

@@ -399,7 +399,8 @@ export class Connection
     const { api } = operation
     const rejection = this.inFlight.add(api, bytes, elements)
     const parse = (): unknown => {
-      if (rejection !== undefined) throw rejection
+      // Rejecting `unsubscribe` would keep memory in use.
+      if (rejection !== undefined && op !== 'unsubscribe') throw rejection
       // A mirror's `acks` has other values, which its parser checks.
       if (op !== 'changeMirror') checkAcks(acks)
       return operation.parse(frame)

@@ -22,18 +22,24 @@ import { TokenBucket } from './token-bucket.ts'
 
 /** The largest fraction of the handshake rate that one address may use. */
 const addressShare = 0.25
+/** A further fraction of that rate is kept for addresses that have not tried for `quietMs`, as a flood never does. */
+const reservedShare = 0.1
+const quietMs = 500
 
 interface Address {
   sockets: number
   /** Its part of {@link ConnectionLimiter.idle}. */
   readonly idle: Map<string, Socket>
   readonly handshakes: TokenBucket
+  /** The time of its last attempt. */
+  upgradedAt: number
 }
 
 export class ConnectionLimiter {
   private readonly settings: Settings
   private readonly rejected: Map<string, number>
   private readonly handshakes: TokenBucket
+  private readonly reservedHandshakes: TokenBucket
   private readonly addresses = new Map<string, Address>()
   private readonly pending = new PendingSockets()
   /** HTTP connections between requests, the longest idle first. */
@@ -48,6 +54,10 @@ export class ConnectionLimiter {
     this.settings = settings
     this.rejected = rejected
     this.handshakes = new TokenBucket(settings.handshakesPerSecondMax, this.clock.now())
+    this.reservedHandshakes = new TokenBucket(
+      settings.handshakesPerSecondMax * reservedShare,
+      this.clock.now(),
+    )
   }
 
   /** Number of sockets that have not sent a hello, except idle HTTP connections. */
@@ -119,8 +129,11 @@ export class ConnectionLimiter {
   mayUpgrade(socket: Socket): boolean {
     const now = this.clock.now()
     const key = addressKey(socket.remoteAddress ?? '')
-    if (!isLoopback(key) && !this.addressOf(key).handshakes.tryTake(now)) return false
-    return this.handshakes.tryTake(now)
+    const address = this.addressOf(key)
+    const isQuiet = now - address.upgradedAt >= quietMs
+    address.upgradedAt = now
+    if (!isLoopback(key) && !address.handshakes.tryTake(now)) return false
+    return this.handshakes.tryTake(now) || (isQuiet && this.reservedHandshakes.tryTake(now))
   }
 
   /** Call this once a connection or an HTTP request is authenticated. The socket no longer counts as pending. */
@@ -163,7 +176,12 @@ export class ConnectionLimiter {
   private addressOf(key: string): Address {
     return getOrInsert(this.addresses, key, () => {
       const rate = Math.max(1, this.settings.handshakesPerSecondMax * addressShare)
-      return { sockets: 0, idle: new Map(), handshakes: new TokenBucket(rate, this.clock.now()) }
+      return {
+        sockets: 0,
+        idle: new Map(),
+        handshakes: new TokenBucket(rate, this.clock.now()),
+        upgradedAt: -Infinity,
+      }
     })
   }
 }

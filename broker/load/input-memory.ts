@@ -7,7 +7,6 @@
 // shared part is full, a request must reserve its size from a separate pool. Each such request can complete, so the
 // partial ones cannot deadlock. A request above `frameBytesMax` always reserves.
 
-import type { Clock } from '../../loglets/ports/ports.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { allowanceBytes, PoolClient } from './memory-pool.ts'
@@ -35,7 +34,6 @@ export interface Input {
 }
 
 interface Context {
-  readonly broker: { readonly clock: Clock }
   readonly settings: Pick<Settings, 'frameBytesMax' | 'slowConsumerMs'>
   readonly load: { readonly budget: MemoryBudget }
 }

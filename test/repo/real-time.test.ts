@@ -12,7 +12,6 @@ const exceptions: Readonly<Record<string, string>> = {
   'applications/sql/duckdb/': 'runs in a child process',
   'applications/sql/http.ts': "the idle timeout of a socket, which only Node's I/O can restart",
   'applications/sql/session/': 'a protocol client that also runs in the CLI',
-  'gateway/http/request.ts': "the idle timeout of a socket, which only Node's I/O can restart",
   'load/request-scheduler.ts': 'yields to the event loop, which all brokers of a process share',
   'security/certificate.ts': 'TLS checks certificates against the system clock',
   'security/jwks.ts': 'the timeout of an HTTP request to the identity provider',

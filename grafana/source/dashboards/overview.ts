@@ -284,7 +284,7 @@ export const overview = baseDashboard(
       .withPanel(
         usageGraph(
           'Client memory',
-          'Memory for requests and responses. Writes are throttled above 75% of the budget.',
+          'Memory for requests and responses. Reads wait from 50% of the budget, and writes are throttled from 75%.',
           0.75,
           {
             '{{instance}}': `sum without (kind) (${ofBrokers('logloom_held_bytes')}) / ${ofBrokers('logloom_memory_budget_bytes')}`,
@@ -298,6 +298,22 @@ export const overview = baseDashboard(
           'bytes',
           {
             '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
+          },
+        ),
+      )
+      .withPanel(
+        graph('Waiting for memory', 'Requests that wait to be received or responded to.', 'short', {
+          '{{instance}}': ofBrokers('logloom_memory_waiting_requests'),
+        }),
+      )
+      .withPanel(
+        eventGraph(
+          'Disconnected clients and exceptions',
+          'Stalled clients that were closed to free memory, and exceptions in requests, which are bugs.',
+          'ops',
+          {
+            '{{instance}} stalled': rate(ofBrokers('logloom_memory_evictions_total'), 'instance'),
+            '{{instance}} exceptions': rate(ofBrokers('logloom_internal_errors_total'), 'instance'),
           },
         ),
       )

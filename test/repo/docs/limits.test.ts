@@ -22,6 +22,7 @@ import { treeLevels } from '../../../broker/applications/verifiable/state/tree.t
 import { treesPerPartitionMax } from '../../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { limits as zookeeperLimits } from '../../../broker/applications/zookeeper/state/limits.ts'
 import * as peers from '../../../broker/cluster/rpc/peer-limits.ts'
+import { bodyElementsMax } from '../../../broker/gateway/http/routes.ts'
 import { subjectsPerMinterMax } from '../../../broker/load/accounts.ts'
 import { subjectLengthMax } from '../../../broker/security/subject.ts'
 import * as groups from '../../../broker/state/group-limits.ts'
@@ -73,8 +74,10 @@ it('docs/reference/limits.md has the values that the broker enforces', () => {
     'partitions across all topics': partitionsMax,
     'records plus headers per batch': wireLimits.batchElementsMax,
     'decompressed batch size': wireLimits.batchRawBytesMax,
-    'nesting depth of a frame': wireLimits.depthMax,
+    'nesting depth of a frame, or of a JSON body except in records': wireLimits.depthMax,
     'array items and map pairs per client frame': wireLimits.elementsMax,
+    'array items and members in a JSON body, except in records (`bodyElementsMax`)':
+      bodyElementsMax,
     'in-flight batches per producer and partition': wireLimits.producerInFlightMax,
     'time to respond to a WebSocket ping': wireLimits.pingIntervalMs,
     'transactional ids': transactionalIdsMax,
@@ -110,7 +113,7 @@ it('docs/reference/limits.md has the values that the broker enforces', () => {
     'silence on both connections of one direction (`peerTimeoutMs`)': peers.peerTimeoutMsDefault,
     'silence on only one of them, on a congested link':
       peers.stalledConnectionTimeouts * peers.peerTimeoutMsDefault,
-    'unauthenticated WebSockets on the peer port (`unauthenticatedMax`)': peers.unauthenticatedMax,
+    'unauthenticated connections on the peer port (`unauthenticatedMax`)': peers.unauthenticatedMax,
     'unsent bytes per peer connection (`peerOutputBytesMax`)': peers.peerOutputBytesMax,
   })
 })

@@ -290,4 +290,13 @@ describe('connections', () => {
     await Promise.all([first.close(), third.close()])
     await broker.close()
   })
+
+  it('without a hello do not keep a client from logging in at connectionsMax', async () => {
+    const broker = await startBroker({ loglet: 'memory', port: 0, connectionsMax: 2 })
+    const silent = [await RawClient.dial(broker.url), await RawClient.dial(broker.url)]
+    const clients = [await RawClient.connect(broker.url), await RawClient.connect(broker.url)]
+    for (const { closed } of silent) expect((await closed).code).toBe(1006)
+    await Promise.all(clients.map(client => client.close()))
+    await broker.close()
+  })
 })

@@ -119,14 +119,14 @@ it('stays open while the client may be reading from the send buffer', async () =
   expect(await positionsIn(stream)).toHaveLength(partitions * perPartition)
 })
 
-it('counts toward the memory budget, and gets no extra time if many clients are stalled', async () => {
+it('counts toward the memory budget, and gets no extra time if memory is short', async () => {
   await client.close()
   await broker.close()
-  await start({ slowConsumerMs: 4000, memoryBudgetBytes: 128 << 20 })
+  await start({ slowConsumerMs: 4000, memoryBudgetBytes: 64 << 20 })
   await produce()
   const streams = await Promise.all(Array.from({ length: 40 }, () => open('beginning')))
   const heldBytes = (): Promise<number> => metric(broker, 'logloom_held_bytes{kind="output"}')
-  await until(async () => (await heldBytes()) > 30 * value.length)
+  await until(async () => (await heldBytes()) > 15 * value.length)
   // With the extra time, it would take almost a minute.
   await until(
     () => responses().some(response => response.destroyed && response.req.url !== '/metrics'),

@@ -74,3 +74,18 @@ it('closes a connection that becomes idle while the listener is full', () => {
   for (const socket of [1, 2, 3].map(acceptLongPoll)) limiter.onIdle(socket)
   expect(destroyed).toEqual([1])
 })
+
+it('keeps an idle connection that has authenticated during a flood of new ones', () => {
+  const { accept, acceptLongPoll, destroyed, limiter } = createLimiter({ strangersMax: 2 })
+  limiter.onIdle(acceptLongPoll(1))
+  for (const port of [2, 3, 4, 5]) accept(port)
+  expect(destroyed).toEqual([2, 3])
+})
+
+it('admits the upgrade of a quiet address while others exhaust handshakesPerSecondMax', () => {
+  const { limiter } = createLimiter({ handshakesPerSecondMax: 20 })
+  const upgrade = (remoteAddress: string): boolean =>
+    limiter.mayUpgrade({ remoteAddress } as Socket)
+  while (upgrade('127.0.0.1'));
+  expect(upgrade('192.0.2.7')).toBe(true)
+})

@@ -3,8 +3,9 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
+import { unauthenticatedMax } from '../../../../../broker/cluster/rpc/peer-limits.ts'
 import type { PeerNet } from '../../../../../broker/cluster/rpc/peer-net.ts'
 import { silentLogger } from '../../../../../broker/host/logger.ts'
 import { startBroker } from '../../../../../broker/index.ts'
@@ -237,15 +238,19 @@ describe('an unauthenticated connection', () => {
     honest.socket.terminate()
   })
 
-  it('is one of at most 64, whose slots are released', async () => {
-    const b = await node('b')
-    const many = await Promise.all(Array.from({ length: 64 }, () => RawPeer.open(urlOf(b))))
-    expect(String(await failureOf(RawPeer.open(urlOf(b))))).toContain('503')
-    many[0]?.socket.terminate()
-    await many[0]?.closed
-    let next: RawPeer | undefined
-    while (next === undefined) next = await RawPeer.open(urlOf(b)).catch(() => undefined)
-    for (const raw of [...many, next]) raw.socket.terminate()
+  it('is replaced by a new one at the limit, so that a node can still connect', async () => {
+    const b = await node('b', { peers: new Map([['raw', 'ws://127.0.0.1:1']]) })
+    const flood: Socket[] = []
+    while (flood.length < unauthenticatedMax + 10) {
+      const socket = connect(b.port, '127.0.0.1').on('error', () => socket.destroy())
+      flood.push(socket.resume())
+      await once(socket, 'connect')
+    }
+    const honest = await RawPeer.open(urlOf(b))
+    expect(await honest.handshake('b')).toMatchObject({ op: 'peer-welcome' })
+    await until(() => flood.slice(0, 10).every(({ destroyed }) => destroyed))
+    honest.socket.terminate()
+    for (const socket of flood) socket.destroy()
   })
 
   it('from a client or a browser is rejected before the upgrade', async () => {
