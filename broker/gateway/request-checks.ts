@@ -1,6 +1,6 @@
 // Checks of an HTTP request or WebSocket upgrade that run before authentication.
 
-import { type IncomingMessage } from 'node:http'
+import { type IncomingMessage, maxHeaderSize } from 'node:http'
 import type { Socket } from 'node:net'
 import type { LogloomError } from '../../wire/errors.ts'
 import { peerSubprotocol } from '../../wire/transport/peer-socket.ts'
@@ -41,14 +41,29 @@ export function checkRequest(request: IncomingMessage, rules: HostRules): Reject
   return undefined
 }
 
-/** Closes a connection whose request cannot be parsed. An invalid URL gets a response, since curl sends those. */
-export function rejectMalformed({ code }: NodeJS.ErrnoException, socket: Socket): void {
+/** The status line and the error for requests that Node cannot parse, but that ordinary clients send. */
+const malformed: Readonly<Record<string, () => readonly [string, LogloomError]>> = {
+  HPE_INVALID_URL: () => [
+    '400 Bad Request',
+    invalid('the URL has an invalid character', 'percent-encode spaces and non-ASCII characters'),
+  ],
+  HPE_HEADER_OVERFLOW: () => [
+    '431 Request Header Fields Too Large',
+    invalid(
+      `the URL and the headers have more than ${maxHeaderSize} bytes (maxHeaderSize)`,
+      "send fewer cookies and shorter names, or raise Node's --max-http-header-size",
+    ),
+  ],
+}
+
+/** Closes a connection whose request cannot be parsed. */
+export function rejectMalformed({ code = '' }: NodeJS.ErrnoException, socket: Socket): void {
   // Only on a new connection, so that it cannot interleave with another response.
-  if (code === 'HPE_INVALID_URL' && socket.writable && socket.bytesWritten === 0) {
-    const hint = 'percent-encode spaces and non-ASCII characters'
-    const body = errorBody(invalid('the URL has an invalid character', hint))
+  const [status, error] = (socket.writable && socket.bytesWritten === 0 && malformed[code]?.()) || []
+  if (error !== undefined) {
+    const body = errorBody(error)
     const headers = `content-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`
-    socket.write(`HTTP/1.1 400 Bad Request\r\n${headers}\r\n\r\n${body}`)
+    socket.write(`HTTP/1.1 ${status}\r\n${headers}\r\n\r\n${body}`)
   }
   socket.destroy()
 }
