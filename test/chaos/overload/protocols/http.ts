@@ -148,7 +148,7 @@ function sampleValues(operation: string): Fields {
     value: 'x'.repeat(payloadBytes),
     headers: { a: 'b' },
     config: { [isTable ? 'segment.ms' : 'retention.ms']: '86400000' },
-    sql: `select * from ${names.table} where $1 <> ''`,
+    sql: `select * from ${names.table} where $1 <> '' limit 50`,
     values: ['x'],
   }
 }

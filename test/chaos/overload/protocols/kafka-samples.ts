@@ -152,6 +152,8 @@ function sampleValues(api: string, ids: FixtureIds | undefined): Fields {
     principal: 'User:other',
     host: '*',
     entityType: 'client-id',
+    // A quota must not apply to the clients of this test.
+    entityName: 'other',
     'values.key': 'producer_byte_rate',
     'values.value': 1000,
     mechanism: api === 'SaslHandshake' ? 'PLAIN' : 1,

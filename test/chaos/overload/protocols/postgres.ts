@@ -44,7 +44,7 @@ export const postgres: Protocol = {
   upload: bytes => message('Q', [`select 1 -- ${'x'.repeat(bytes)}`]),
 }
 
-const text = `select * from ${large.table}`
+const text = `select * from ${large.table} limit 50`
 const parse = (name: string, sql: string, types: readonly number[] = []): Buffer =>
   message('P', [name, sql, uint16(types.length), Buffer.concat(types.map(int32))])
 

@@ -106,7 +106,7 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
     createTable: { table: 'created-rows', config: { 'segment.ms': '86400000' } },
     lookup: { from: undefined },
     commit: { tables },
-    sql: { text: `select * from ${table} where $1 <> ''`, values: ['x'] },
+    sql: { text: `select * from ${table} where $1 <> '' limit 50`, values: ['x'] },
     fetchCheckpoint: verifiable,
     fetchTile: verifiable,
     resetOrigin: verifiable,
