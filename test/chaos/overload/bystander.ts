@@ -31,6 +31,7 @@ export type BystanderEvent =
     }
 
 export interface Observations {
+  firstRssMb: number | undefined
   peakRssMb: number
   stallCpuMs: number
   /** Of the three clients that write. */
@@ -39,6 +40,7 @@ export interface Observations {
 }
 
 const nothing = (): Observations => ({
+  firstRssMb: undefined,
   peakRssMb: 0,
   stallCpuMs: 0,
   writeLatenciesMs: [],
@@ -83,8 +85,10 @@ export class Bystander {
 
   private record(event: BystanderEvent): void {
     const seen = this.observations
-    if (event.type === 'memory') seen.peakRssMb = Math.max(seen.peakRssMb, event.rssMb)
-    else if (event.type === 'ping') seen.stallCpuMs = Math.max(seen.stallCpuMs, event.cpuMs)
+    if (event.type === 'memory') {
+      seen.firstRssMb ??= event.rssMb
+      seen.peakRssMb = Math.max(seen.peakRssMb, event.rssMb)
+    } else if (event.type === 'ping') seen.stallCpuMs = Math.max(seen.stallCpuMs, event.cpuMs)
     else {
       const { client, latencyMs, error } = event
       this.completed.set(client, (this.completed.get(client) ?? 0) + 1)

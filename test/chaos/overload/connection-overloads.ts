@@ -141,9 +141,13 @@ export async function slowLink(context: Context): Promise<void> {
     const upload = uploader.writeSlowly(protocol.upload(900_000, targetOf(context, step)), 3000)
     downloader.readSlowly(largest.responseBytes / 3)
     const downloaded = downloader.request(largest.request.bytes)
-    await startUnreadResponses(context, step, largest, 50)
-    await startUploads(context, step, protocol.requestBytes[0] ?? 0, 100)
+    const stalled = [
+      ...(await startUnreadResponses(context, step, largest, 50)),
+      ...(await startUploads(context, step, protocol.requestBytes[0] ?? 0, 100)),
+    ]
     await upload
+    // The slow clients may wait for these, but must not be closed in their place.
+    for (const connection of stalled) connection.close()
     for (const [name, outcome] of [
       ['upload', await uploaded],
       ['download', await downloaded],

@@ -122,13 +122,13 @@ export class Trial {
   /** @returns the step's figures */
   private async evaluate(name: string, running: Running, reported: string[]): Promise<string> {
     const { broker, bystander } = running
-    const { peakRssMb, stallCpuMs, writeLatenciesMs, errors } = bystander.take()
+    const { firstRssMb, peakRssMb, stallCpuMs, writeLatenciesMs, errors } = bystander.take()
     const { exitReason } = broker
     const { result } = this
     result.steps++
     result.peakRssMb = Math.max(result.peakRssMb, peakRssMb)
     const problems = exitReason === undefined ? reported : [exitReason]
-    if (peakRssMb > rssMbMax) problems.push(`peak RSS ${peakRssMb} MB`)
+    if (peakRssMb > rssMbMax) problems.push(`RSS rose from ${firstRssMb} to ${peakRssMb} MB`)
     if (exitReason === undefined) {
       result.writeLatenciesMs = result.writeLatenciesMs.concat(writeLatenciesMs)
       result.bystanderErrors += errors.length
