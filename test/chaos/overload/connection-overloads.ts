@@ -42,6 +42,7 @@ export async function sendAtOnce(
 ): Promise<void> {
   const { isAuthenticated } = context
   const connections = await openMany(context, step, requests.length)
+  if (connections.length === 0) return
   const sendOne = async (request: Request, i: number): Promise<void> => {
     const connection = connections[i % connections.length] as Connection
     const outcome = await send(connection, request)
@@ -122,7 +123,7 @@ export async function startUnreadResponses(
   const repeats = clamp(unreadBytes / responseBytes, 2, pipelinedMax)
   const bytes = Buffer.concat(Array(repeats).fill(request.bytes))
   const connections = await openMany(context, step, count)
-  for (let i = 0; i < count; i++) {
+  for (let i = 0; i < count && connections.length > 0; i++) {
     const connection = connections[i % connections.length] as Connection
     connection.socket.pause()
     connection.write(bytes)
