@@ -42,6 +42,7 @@ export async function sendAtOnce(
 ): Promise<void> {
   const { isAuthenticated } = context
   const connections = await openMany(context, step, requests.length)
+  if (connections.length === 0) return
   const sendOne = async (request: Request, i: number): Promise<void> => {
     const connection = connections[i % connections.length] as Connection
     const outcome = await send(connection, request)
@@ -122,7 +123,7 @@ export async function startUnreadResponses(
   const repeats = clamp(unreadBytes / responseBytes, 2, pipelinedMax)
   const bytes = Buffer.concat(Array(repeats).fill(request.bytes))
   const connections = await openMany(context, step, count)
-  for (let i = 0; i < count; i++) {
+  for (let i = 0; i < count && connections.length > 0; i++) {
     const connection = connections[i % connections.length] as Connection
     connection.socket.pause()
     connection.write(bytes)
@@ -141,9 +142,13 @@ export async function slowLink(context: Context): Promise<void> {
     const upload = uploader.writeSlowly(protocol.upload(900_000, targetOf(context, step)), 3000)
     downloader.readSlowly(largest.responseBytes / 3)
     const downloaded = downloader.request(largest.request.bytes)
-    await startUnreadResponses(context, step, largest, 50)
-    await startUploads(context, step, protocol.requestBytes[0] ?? 0, 100)
+    const stalled = [
+      ...(await startUnreadResponses(context, step, largest, 50)),
+      ...(await startUploads(context, step, protocol.requestBytes[0] ?? 0, 100)),
+    ]
     await upload
+    // The slow clients may wait for these, but must not be closed in their place.
+    for (const connection of stalled) connection.close()
     for (const [name, outcome] of [
       ['upload', await uploaded],
       ['download', await downloaded],
