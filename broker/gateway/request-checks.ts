@@ -59,7 +59,8 @@ const malformed: Readonly<Record<string, () => readonly [string, LogloomError]>>
 /** Closes a connection whose request cannot be parsed. */
 export function rejectMalformed({ code = '' }: NodeJS.ErrnoException, socket: Socket): void {
   // Only on a new connection, so that it cannot interleave with another response.
-  const [status, error] = (socket.writable && socket.bytesWritten === 0 && malformed[code]?.()) || []
+  const [status, error] =
+    (socket.writable && socket.bytesWritten === 0 && malformed[code]?.()) || []
   if (error !== undefined) {
     const body = errorBody(error)
     const headers = `content-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`

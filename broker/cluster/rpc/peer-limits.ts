@@ -14,6 +14,8 @@ export const handshakeMsMax = 2000
 export const unauthenticatedMax = 1024
 /** Unsent calls on one connection; the same limit applies to replies. */
 export const peerOutputBytesMax = 64 << 20
+/** What one node's reads of one loglet may return in total; further ones wait. */
+export const readingBytesMax = 32 << 20
 /** Unsent replies; above this, the node's requests are no longer read. */
 export const replyBytesMax = 16 << 20
 /** One node's requests in progress; above this, no more are read. */

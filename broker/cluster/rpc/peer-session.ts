@@ -16,6 +16,7 @@ import {
   servedBytesMax,
   servedCallsMax,
 } from './peer-limits.ts'
+import { ReadGate } from './read-gate.ts'
 import { type OnInternalError, StreamTable } from './stream-table.ts'
 
 export class PeerSession {
@@ -26,6 +27,7 @@ export class PeerSession {
   private readonly handlers: ReadonlyMap<string, Handler>
   private readonly onInternalError: OnInternalError
   private readonly running = new Set<Promise<void>>()
+  private readonly reads = new ReadGate()
   private servedBytes = 0
   private waitingBytes = 0
   private waitingSince = 0
@@ -53,6 +55,7 @@ export class PeerSession {
 
   /** Call it when the connection has ended. */
   end(reason: string): void {
+    this.reads.end()
     this.streams.endAll(`the connection from node ${this.connection.peer.node} broke: ${reason}`)
     void this.settled().finally(this.onSettled)
   }
@@ -77,11 +80,13 @@ export class PeerSession {
     const verb = str(frame, 'verb')
     const body = map(frame, 'body') as Message
     this.servedBytes += bytes
-    const work = this.serve(id, verb, body).finally(() => {
-      this.running.delete(work)
-      this.servedBytes -= bytes
-      this.applyBackpressure()
-    })
+    const work = this.reads
+      .run(verb, body, () => this.serve(id, verb, body))
+      .finally(() => {
+        this.running.delete(work)
+        this.servedBytes -= bytes
+        this.applyBackpressure()
+      })
     this.running.add(work)
     this.applyBackpressure()
   }
@@ -106,6 +111,8 @@ export class PeerSession {
         3008,
       )
     else this.connection.send(reply)
+    // Before the next read starts.
+    this.reads.setBlocked(this.connection.outputBytes > replyBytesMax)
   }
 
   private applyBackpressure(): void {
@@ -114,6 +121,7 @@ export class PeerSession {
       servedBytes > servedBytesMax * fraction ||
       this.running.size >= servedCallsMax * fraction ||
       connection.outputBytes > replyBytesMax * fraction
+    this.reads.setBlocked(connection.outputBytes > replyBytesMax)
     if (isOver(1)) connection.pause()
     else if (!isOver(0.5)) connection.resume()
   }

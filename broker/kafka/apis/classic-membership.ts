@@ -8,7 +8,7 @@ import {
   leaveGroup as leaveApi,
   syncGroup as syncApi,
 } from '../../../wire/kafka/messages/groups.ts'
-import { checkGroupName } from '../../service/validation.ts'
+import { checkCount, checkGroupName } from '../../service/validation.ts'
 import { groupSessionTimeoutMsMax, rebalanceTimeoutMsMax } from '../../state/group-limits.ts'
 import type { Group } from '../../state/groups/group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
@@ -22,6 +22,9 @@ const memberIdRequiredSince = 4
 /** First version with `skipAssignment` (KIP-814). */
 const skipAssignmentSince = 9
 
+/** Clients offer a few assignors. Selecting one takes time in proportion to the square of their number. */
+const protocolsPerMemberMax = 100
+
 export const joinGroup = defineHandler({
   api: joinApi,
   versions: [0, 9],
@@ -31,6 +34,7 @@ export const joinGroup = defineHandler({
     const { groupId, instanceId, protocols, sessionTimeoutMs } = request
     caller.access?.require('group', groupId, 'read')
     checkGroupName(groupId)
+    checkCount(protocols.length, 'protocols', protocolsPerMemberMax, 'protocolsPerMemberMax')
     const { groupMinSessionTimeoutMs: min } = context.settings
     if (sessionTimeoutMs < min || sessionTimeoutMs > groupSessionTimeoutMsMax)
       return { errorCode: kafkaError.invalidSessionTimeout, memberId: request.memberId }

@@ -86,6 +86,18 @@ describe('an authenticated node', () => {
     raw.socket.terminate()
   })
 
+  it('gets each of many pipelined log reads, which wait for its earlier replies', async () => {
+    const [b, raw] = await authenticated({ peerTimeoutMs: 60_000 })
+    const maxBytes = 4 << 20
+    b.handle('log.read', async () => ({ bytes: new Uint8Array(maxBytes) }))
+    raw.socket.cork()
+    for (let id = 1; id <= 40; id++)
+      raw.socket.send(packFrame({ id, verb: 'log.read', body: { id: 'loglet', maxBytes } }))
+    raw.socket.uncork()
+    for (let id = 1; id <= 40; id++) expect(await raw.next()).toMatchObject({ id })
+    raw.socket.terminate()
+  })
+
   it('has at most 32 MiB of requests served at a time; the rest waits and is served later', async () => {
     const [a, b] = [await node('a', { peerTimeoutMs: 60_000 }), await node('b')]
     a.addPeer('b', urlOf(b))
