@@ -287,7 +287,9 @@ export class Gateway {
     })
     this.http.maxConnections = settings.connectionsMax + settings.strangersMax
     this.http.on('connection', socket => this.load.connectionLimiter.onAccept(socket))
-    this.http.on('clientError', (error, socket) => rejectMalformed(error, socket as Socket))
+    this.http.on('clientError', (error, socket) =>
+      rejectMalformed(error, socket as Socket, this.httpConnections.isIdle(socket as Socket)),
+    )
   }
 
   /** Notifies clients that the broker list has changed. Clients still in the handshake get it in the hello response. */

@@ -57,10 +57,13 @@ const malformed: Readonly<Record<string, () => readonly [string, LogloomError]>>
 }
 
 /** Closes a connection whose request cannot be parsed. */
-export function rejectMalformed({ code = '' }: NodeJS.ErrnoException, socket: Socket): void {
-  // Only on a new connection, so that it cannot interleave with another response.
-  const [status, error] =
-    (socket.writable && socket.bytesWritten === 0 && malformed[code]?.()) || []
+export function rejectMalformed(
+  { code = '' }: NodeJS.ErrnoException,
+  socket: Socket,
+  isIdle: boolean,
+): void {
+  // Otherwise it could interleave with another response.
+  const [status, error] = (socket.writable && isIdle && malformed[code]?.()) || []
   if (error !== undefined) {
     const body = errorBody(error)
     const headers = `content-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`

@@ -41,6 +41,10 @@ export class HttpConnections {
     return true
   }
 
+  isIdle(socket: Socket): boolean {
+    return (this.inFlight.get(socket) ?? 0) === 0
+  }
+
   /** Call once a request is authenticated. From then on, its connection is not closed to admit a new one, unless it is idle. */
   activate(socket: Socket): HttpConnection {
     const connection = this.connections.get(socket) ?? this.create(socket)
