@@ -9,10 +9,10 @@
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { cliPath } from '../../support/broker-process.ts'
-import { latencyOf } from '../../support/measure.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import { type Case, listCases } from './cases.ts'
 import { Deployment } from './deployment.ts'
+import { formatResult } from './report.ts'
 import { shortForm } from './short-form.ts'
 import { type Result, Trial } from './trial.ts'
 
@@ -28,18 +28,6 @@ const { values: options } = parseArgs({
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`)
-}
-
-function printResult(name: string, result: Result, ms: number): void {
-  const { steps, peakRssMb, bystanderErrors, writeLatenciesMs, problems } = result
-  const figures = [
-    `peak RSS ${String(peakRssMb).padStart(4)} MB`,
-    `${bystanderErrors} client errors`,
-    `write p99 ${Math.round(latencyOf(writeLatenciesMs).p99Ms)} ms`,
-    `${steps} steps in ${(ms / 1000).toFixed(1)} s`,
-  ]
-  print(`${problems.length === 0 ? 'right' : 'WRONG'} ${name.padEnd(45)} ${figures.join(', ')}`)
-  for (const problem of problems) print(`        ${problem.replace(/\s+/g, ' ')}`)
 }
 
 const { checkout } = options
@@ -68,7 +56,7 @@ async function runCases(deployment: Deployment, list: readonly Case[]): Promise<
       // For example, a protocol without lists has no request with too many elements.
       if (result.steps === 0) continue
       results.push(result)
-      printResult(each.name, result, performance.now() - start)
+      print(formatResult(each.name, result, performance.now() - start))
       if (each.growsState) await trial.reset()
     }
   } finally {

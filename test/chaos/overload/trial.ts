@@ -16,13 +16,17 @@ const progressMsMax = 30_000
 /** The well-behaved clients hold a little at any time. */
 const heldBytesMax = 1 << 20
 
+export interface Problem {
+  readonly step: string
+  readonly text: string
+}
+
 export interface Result {
   steps: number
   peakRssMb: number
   writeLatenciesMs: number[]
   bystanderErrors: number
-  /** Each starts with the name of its step. */
-  readonly problems: string[]
+  readonly problems: Problem[]
 }
 
 /** What a step can do. Its connections are closed when it ends. */
@@ -136,7 +140,7 @@ export class Trial {
       if (stallCpuMs > stallCpuMsMax)
         problems.push(`a ping waited for ${stallCpuMs} ms of CPU time`)
     }
-    result.problems.push(...summarize(problems).map(problem => `${name}: ${problem}`))
+    result.problems.push(...problems.map(text => ({ step: name, text })))
     const isDamaged =
       errors.length > 0 || problems.some(problem => /^timeout|progress/.test(problem))
     if (exitReason !== undefined || peakRssMb > rssMbMax || isDamaged) await this.reset()
@@ -163,18 +167,4 @@ async function awaitRelease(broker: SmallBroker): Promise<string | undefined> {
     if (Math.abs(bytes) <= heldBytesMax) return undefined
     if (performance.now() > deadline) return `no progress in releasing ${bytes} bytes`
   }
-}
-
-/** One line for problems that differ only in their numbers. */
-function summarize(problems: readonly string[]): readonly string[] {
-  const groups = new Map<string, { readonly first: string; count: number }>()
-  for (const problem of problems) {
-    const key = problem.slice(0, 200).replace(/\d+/g, '')
-    const group = groups.get(key) ?? { first: problem.slice(0, 500), count: 0 }
-    group.count++
-    groups.set(key, group)
-  }
-  return [...groups.values()].map(({ first, count }) =>
-    count > 1 ? `${first} (${count}×)` : first,
-  )
 }
