@@ -13,6 +13,8 @@ import type { ConnectionLimiter } from '../load/connection-limiter.ts'
 import { type Certificate, minVersion } from '../security/certificate.ts'
 
 export const tlsHandshakeMsMax = 5000
+/** With Node's default of 511, a burst of connections makes the kernel drop those of other clients too. */
+const acceptBacklog = 4096
 
 /**
  * Binds the client ports, and drops their connections until the returned function frees them. It is idempotent.
@@ -68,7 +70,7 @@ export async function listenOn(
             ),
       )
     })
-    server.listen(port, host, () => resolve())
+    server.listen(port, host, acceptBacklog, () => resolve())
   })
   return (server.address() as AddressInfo).port
 }

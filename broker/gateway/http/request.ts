@@ -119,12 +119,18 @@ export class HttpRequest {
     )
   }
 
-  /** Writes to a streaming response and waits for backpressure to clear, except during shutdown. */
-  async write(chunk: string | Uint8Array): Promise<void> {
-    const { caller, connection, response } = this
-    const hasCapacity = response.write(toChunk(chunk))
+  /**
+   * Writes to a streaming response and waits for backpressure to clear, except during shutdown. Return the promise
+   * instead of awaiting it where that would keep a large text alive.
+   */
+  write(chunk: string | Uint8Array): Promise<void> {
+    const hasCapacity = this.response.write(toChunk(chunk))
     this.releaseReply()
-    if (hasCapacity || caller.isInterrupted) return
+    return hasCapacity || this.caller.isInterrupted ? Promise.resolve() : this.drained()
+  }
+
+  private async drained(): Promise<void> {
+    const { caller, connection, response } = this
     connection.output.recount()
     connection.blockedWriters++
     await new Promise<void>(resolve => {

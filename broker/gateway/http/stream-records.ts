@@ -196,7 +196,7 @@ class EventStream {
     reader.advance(Math.min(next, limit))
     if (next >= end && limit === Number.POSITIVE_INFINITY) this.atTail.add(partition)
     else this.atTail.delete(partition)
-    await this.http.write(text + position.checkpoint)
+    return this.http.write(text + position.checkpoint)
   }
 
   private async read(

@@ -47,14 +47,22 @@ export async function sendEvents(
     'cache-control': 'no-store, no-cache',
     ...(encoding === 'base64' && { 'stream-sse-data-encoding': encoding }),
   })
+  /** Empties the page, so that a slow or idle client holds only the bytes that the memory budget counts. */
+  const send = async (page: Page): Promise<Page> => {
+    const whole = text === undefined ? page : wholeCharacters(page)
+    const data = text === undefined ? encode(whole) : await text.decode(whole)
+    const id = idField(whole.next)
+    const dataEvent = data === '' ? '' : id + (await runSliced(formatDataEvent(data)))
+    const controlId = whole.isLast ? `id:${finalEventId}\n` : id
+    const sent = { ...whole, values: [] }
+    page.values.length = 0
+    return http
+      .write(dataEvent + controlId + formatControlEvent(http, stream, whole, cursor))
+      .then(() => sent)
+  }
   try {
     for (let [at, page] = [from, first]; ; page = await readPage(http, stream, at)) {
-      const whole = text === undefined ? page : wholeCharacters(page)
-      const data = text === undefined ? encode(whole) : await text.decode(whole)
-      const id = idField(whole.next)
-      const dataEvent = data === '' ? '' : id + (await runSliced(formatDataEvent(data)))
-      const controlId = whole.isLast ? `id:${finalEventId}\n` : id
-      await http.write(dataEvent + controlId + formatControlEvent(http, stream, whole, cursor))
+      const whole = await send(page)
       at = whole.next
       const seen = page.isUpToDate ? page.next : at
       if (whole.isLast || !(await waitForMore(http, stream, seen, endsAt))) break
