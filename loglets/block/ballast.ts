@@ -1,19 +1,25 @@
 // Reserves headroom in an object store with a quota. The S3 API does not report free space, so the space is taken in
-// advance by objects without meaning, which can be deleted when the store rejects writes.
+// advance by incompressible objects, which can be deleted when the store rejects writes.
 //
 //   reserve/logloom-ballast-NN     256 KiB to 8 MiB each, growing with NN; 64 MiB in total
 //   reserve/logloom-ballast-full   tells other processes that the missing ballast was released
 //
 // Any process may create and delete them at any time. Other keys under reserve/ may be a user's, or another log's.
 
+import {
+  fillerSampleBytes,
+  incompressibleBytes,
+  isAllZeros,
+} from '../../wire/bytes/incompressible.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 
 const prefix = 'reserve/logloom-ballast-'
 const probeKey = `${prefix}probe`
 const fullKey = `${prefix}full`
+const pieceBytesMax = 8 << 20
 const pieces = Array.from({ length: 16 }, (_, i) => ({
   key: prefix + String(i).padStart(2, '0'),
-  bytes: Math.min(8 << 20, (256 << 10) << (i >> 1)),
+  bytes: Math.min(pieceBytesMax, (256 << 10) << (i >> 1)),
 }))
 type Piece = (typeof pieces)[number]
 const ownKeys: ReadonlySet<string> = new Set([probeKey, fullKey, ...pieces.map(({ key }) => key)])
@@ -31,8 +37,9 @@ export function isStoreFull(error: unknown): boolean {
 }
 
 /**
- * Grows or shrinks the ballast to `bytes`. If the store was full, for this process or another, one request first tests
- * that the missing part and `spareBytes` fit, so that a failed attempt takes no headroom.
+ * Grows or shrinks the ballast to `bytes`, and replaces pieces that consist of zeros. If the store was full, for this
+ * process or another, one request first tests that the missing part and `spareBytes` fit, so that a failed attempt
+ * takes no headroom.
  * @returns false if the store is full
  */
 export async function resizeBallast(
@@ -52,7 +59,12 @@ export async function resizeBallast(
     }
     await store.remove([probeKey, fullKey])
   }
-  for (const piece of missing) {
+  for (const piece of wanted) {
+    if (!missing.includes(piece)) {
+      const sample = await store.get(piece.key, { from: 0, to: fillerSampleBytes })
+      if (sample === undefined || !isAllZeros(sample)) continue
+      await store.remove([piece.key])
+    }
     if (await tryCreate(store, piece.key, piece.bytes)) continue
     await releaseBallast(store)
     return false
@@ -92,12 +104,14 @@ async function storedKeys(store: BlockStore): Promise<readonly string[]> {
 
 /** @returns false if the store is full */
 async function tryCreate(store: BlockStore, key: string, bytes: number): Promise<boolean> {
-  const zeros = new Uint8Array(256 << 10)
+  // Pieces differ, so that a store cannot deduplicate them. Only the probe repeats its filler.
+  const seed = pieces.findIndex(piece => piece.key === key) + 1
+  const filler = incompressibleBytes(Math.min(bytes, pieceBytesMax), seed)
+  const parts = Array.from({ length: Math.ceil(bytes / pieceBytesMax) }, (_, i) =>
+    filler.subarray(0, bytes - i * pieceBytesMax),
+  )
   try {
-    await store.create(
-      key,
-      Array.from({ length: Math.ceil(bytes / zeros.length) }, () => zeros),
-    )
+    await store.create(key, parts)
     return true
   } catch (error) {
     if (isStoreFull(error)) return false

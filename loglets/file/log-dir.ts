@@ -7,6 +7,11 @@
 // file holds the space that sealing and deleting need if another program fills the disk. See watermarks.ts.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
+import {
+  fillerSampleBytes,
+  incompressibleBytes,
+  isAllZeros,
+} from '../../wire/bytes/incompressible.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
 import { IoMonitor } from './io-monitor.ts'
 import { isNoSpace } from './segment-create.ts'
@@ -141,7 +146,7 @@ export class LogDir {
     }
   }
 
-  /** Writes the reserve file, unless it is complete. */
+  /** Writes the reserve file, unless it is complete and incompressible. */
   async fillReserve(): Promise<void> {
     if (this.hasReserve) return
     const bytes = reserveBytes(this.watermark)
@@ -151,8 +156,10 @@ export class LogDir {
         create: !(await this.disk.exists(reserveName)),
       })
       try {
-        if ((await file.size()) < bytes) {
-          await file.write([new Uint8Array(bytes)], 0)
+        const sampleAt = Math.max(0, bytes - fillerSampleBytes)
+        const isShort = (await file.size()) < bytes
+        if (isShort || isAllZeros(await file.read(sampleAt, bytes - sampleAt))) {
+          await file.write([incompressibleBytes(bytes)], 0)
           await file.datasync()
           await this.measure()
         }
