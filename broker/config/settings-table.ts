@@ -265,9 +265,14 @@ const tiering = {
 } as const satisfies Record<string, Setting>
 
 const memory = {
+  memoryLimitBytes: bytes(
+    0,
+    "the container's memory limit, if the platform hides it; sizes the heap and the caches; 0: detect it",
+    { min: 0 },
+  ),
   memoryBudgetBytes: bytes(
     0,
-    'memory for requests and responses; 0: a quarter of available memory, from 64 MiB to 1 GiB',
+    'memory for requests and responses; 0: a quarter of the heap, from 64 MiB to 1 GiB',
     { min: 0, limit: 'reads wait; writes get `THROTTLED` from 75%' },
   ),
   backlogBytesMax: bytes(64 * mib, 'total size of the in-flight writes of all connections', {

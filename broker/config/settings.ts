@@ -1,7 +1,7 @@
 // Resolves and validates the broker settings listed in settings-table.ts. Precedence: flag, LOGLOOM_* variable,
 // ./logloom.json, default (docs/reference/configuration.md).
 
-import { scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
+import { memoryLimitBytes, scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'
@@ -25,6 +25,7 @@ export const addedSettings = {
   fromStorage: '',
   kafkaAdvertisedAddress: '',
   label: [],
+  memoryLimitBytes: 0,
   offsetJump: 2 ** 32,
   promote: false,
   rack: '',
@@ -79,8 +80,10 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
   }
   if (!isExplicit('topicBatchBytesMax', sources))
     resolved.topicBatchBytesMax = defaultTopicBatchBytesMax(resolved as Settings, sources)
+  const limitBytes = Math.min(memoryLimitBytes(), declaredMemoryLimit(resolved as Settings))
   for (const name of ['tailCacheBytes', 'logCleanerDedupeBufferSize'] as const)
-    if (!isExplicit(name, sources)) resolved[name] = scaleToMemoryLimit(resolved[name] as number)
+    if (!isExplicit(name, sources))
+      resolved[name] = scaleToMemoryLimit(resolved[name] as number, limitBytes)
   if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
   else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (resolved.readOnly === true && resolved.storage === '')
@@ -136,6 +139,19 @@ function applyClusterDefaults(resolved: Record<string, unknown>, sources: Settin
 
 function isExplicit(name: SettingName, { flags, env, file }: SettingSources): boolean {
   return (flags?.[name] ?? env?.[environmentName(name)] ?? file?.[name]) !== undefined
+}
+
+/** An idle broker needs more than this, so a lower value most likely lacks its unit. */
+const memoryLimitBytesMin = 64 << 20
+
+/** Infinity if it is not set. @throws INVALID_CONFIG */
+function declaredMemoryLimit({ memoryLimitBytes: bytes }: Settings): number {
+  if (bytes === 0 || bytes >= memoryLimitBytesMin) return bytes || Infinity
+  throw invalidConfig(
+    `memoryLimitBytes=${bytes} is below the minimum of ${memoryLimitBytesMin}`,
+    'memoryLimitBytes',
+    'use a size with a unit, such as 512MiB, or 0 to detect the limit',
+  )
 }
 
 /** Space that a frame needs in addition to the largest batch. */

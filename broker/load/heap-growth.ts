@@ -1,4 +1,4 @@
-// Makes major GCs less frequent while the heap is small.
+// Makes major GCs less frequent while the heap is small, and keeps the heap within a limit that V8 does not know.
 //
 // V8 counts socket and file buffers toward the heap limit. With a small heap, a few megabytes of requests trigger a
 // major GC, which costs more than serving them. Given more headroom, V8 frees those buffers in much cheaper minor GCs,
@@ -6,18 +6,24 @@
 
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { heapLimitBytes, memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import { defaultBudgetBytes } from './memory-budget.ts'
 
 /** How much the heap may grow before a major GC, if the process has enough memory. */
 const headroomBytesMax = 128 << 20
 /** Below this growth factor V8 decides, based on the allocation rate. */
 const percentMin = 60
+/** The growth of a heap that V8 considers far from its limit, where V8 would allow up to 300%. */
+const limitedPercent = { min: 10, max: 30 }
 
 /** Affects the whole process, so call it only in a dedicated broker process. */
 export function tuneHeapGrowth(): void {
   const headroomBytes = Math.min(headroomBytesMax, defaultBudgetBytes() / 4)
+  // V8's limit cannot be changed after the start, so only earlier GCs can keep garbage from filling the container.
+  const isOversized = getHeapStatistics().heap_size_limit > 0.75 * memoryLimitBytes()
+  const limitBytes = isOversized ? heapLimitBytes() : undefined
   const adapt = (): void => {
-    const percent = growthPercent(getHeapStatistics().used_heap_size, headroomBytes)
+    const percent = growthPercent(getHeapStatistics().used_heap_size, headroomBytes, limitBytes)
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   }
   adapt()
@@ -31,8 +37,15 @@ function isMajorGc(entry: object): boolean {
   return detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR
 }
 
-/** @returns 0 to let V8 decide */
-export function growthPercent(heapBytes: number, headroomBytes: number): number {
+/** `limitBytes` is a heap limit that V8 does not know. @returns 0 to let V8 decide */
+export function growthPercent(
+  heapBytes: number,
+  headroomBytes: number,
+  limitBytes?: number,
+): number {
   const percent = Math.round((100 * headroomBytes) / heapBytes)
-  return percent < percentMin ? 0 : percent
+  if (percent >= percentMin) return percent
+  if (limitBytes === undefined) return 0
+  const halfway = Math.round((50 * (limitBytes - heapBytes)) / heapBytes)
+  return Math.max(limitedPercent.min, Math.min(limitedPercent.max, halfway))
 }

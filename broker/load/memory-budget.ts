@@ -9,8 +9,7 @@
 // to the extent that the backlog exceeds them. Caches have their own limits. So do subscriptions
 // (subscription-limiter.ts): they are long-lived, so waiting would not free their memory for writes.
 
-import { getHeapStatistics } from 'node:v8'
-import { memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
+import { heapLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { runSoon } from '../../loglets/ports/timers.ts'
 
@@ -107,8 +106,8 @@ export class MemoryBudget {
   }
 }
 
-/** A quarter of the heap limit or the container's memory limit, whichever is lower. */
+/** A quarter of the heap limit, which follows the container's memory limit. */
 export function defaultBudgetBytes(): number {
-  const limit = Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes())
+  const limit = heapLimitBytes()
   return Math.round(Math.min(defaultBytesMax, Math.max(defaultBytesMin, limit * defaultShare)))
 }

@@ -25,7 +25,7 @@ const schemaTtlMs = 300_000
 const notFoundTtlMs = 10_000
 const errorTtlMs = 1000
 const entriesMax = 10_000
-const cachedBytesMax = scaleToMemoryLimit(32 << 20)
+const cachedBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 const lookupsInFlightMax = 4
 const failedLookupsPerSecond = 10
 const rateLimited = 'not looked up, because too many lookups failed (failedLookupsPerSecond)'
@@ -38,6 +38,7 @@ export class SchemaCache {
   private readonly pending = new Map<string, Promise<Lookup>>()
   private readonly failureBudgets = new Map<string, TokenBucket>()
   private readonly inFlight = new WeightedSemaphore(lookupsInFlightMax)
+  private readonly bytesMax = cachedBytesMax()
   private cachedBytes = 0
   private outage: Entry<string> | undefined
 
@@ -113,7 +114,7 @@ export class SchemaCache {
     this.evict(key)
     this.schemas.set(key, { value, expiresAt: performance.now() + schemaTtlMs })
     this.cachedBytes += sizeOf(value)
-    while (this.schemas.size > entriesMax || this.cachedBytes > cachedBytesMax) {
+    while (this.schemas.size > entriesMax || this.cachedBytes > this.bytesMax) {
       const [, oldest] = evictOldest(this.schemas)
       this.cachedBytes -= sizeOf(oldest.value)
     }

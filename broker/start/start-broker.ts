@@ -6,6 +6,7 @@
 
 import type { Engines } from '../../loglets/backends.ts'
 import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
+import { declareMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
@@ -165,6 +166,7 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
   resources.defer(() => directory?.release())
   const checked = await preflight(attempt)
   const { request, settings, access, modules } = checked
+  resources.defer(declareMemoryLimit(settings.memoryLimitBytes))
   const certificates = new Set([checked.certificate])
   attempt.onCertificates(() => reloadAll(certificates))
   if (checked.directory !== undefined) await requireUnlocked(checked.directory)

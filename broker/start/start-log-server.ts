@@ -2,6 +2,7 @@
 // calls this a disaggregated deployment.
 
 import type { Engines } from '../../loglets/backends.ts'
+import { declareMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { openBackends } from '../backends/open-backends.ts'
 import { ClusterNode } from '../cluster/cluster-node.ts'
@@ -62,6 +63,7 @@ export async function startLogServer({
   const request = { settings, config, role: 'logserver' } as const
   const start = await makePlan(request, await inspectDirectory(settings), { logger }, 'wait')
   const resources = new ResourceStack(logger)
+  resources.defer(declareMemoryLimit(settings.memoryLimitBytes))
   try {
     // A log server has only one plan, and this checks the owner again under the lock.
     const directory = await openDataDirectory(settings.data, {

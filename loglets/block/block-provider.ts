@@ -72,9 +72,9 @@ interface SharedStore {
 type StoreWork<R> = (store: BlockStore, release: () => Promise<void>) => Promise<R>
 
 /** A grouped block is one entry of up to 8 MiB, and a few readers must not evict each other's. */
-const cacheBytesDefault = Math.max(32 << 20, scaleToMemoryLimit(64 << 20))
+const cacheBytesDefault = (): number => Math.max(32 << 20, scaleToMemoryLimit(64 << 20))
 /** The read-ahead of a handle that bypasses the shared cache. */
-const privateCacheBytes = cacheBytesDefault / 2
+const privateCacheBytes = (): number => cacheBytesDefault() / 2
 
 export class BlockLogletProvider<T> implements LogletProvider {
   readonly kind: string
@@ -94,8 +94,8 @@ export class BlockLogletProvider<T> implements LogletProvider {
     this.options = options
     this.kind = options.kind
     this.scope = options.scope
-    this.cache = new PartCache(options.cacheBytesMax ?? cacheBytesDefault)
-    this.ring = new EntryRing(options.cacheBytesMax ?? cacheBytesDefault)
+    this.cache = new PartCache(options.cacheBytesMax ?? cacheBytesDefault())
+    this.ring = new EntryRing(options.cacheBytesMax ?? cacheBytesDefault())
     this.graceMs = options.graceMs ?? graceMsDefault
     const { sequencing, kind } = options
     if (sequencing === undefined) return
@@ -235,7 +235,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
       store: isUncached ? (store.uncached ?? store) : store,
       clock,
       random,
-      cache: isUncached ? new PartCache(privateCacheBytes) : this.cache,
+      cache: isUncached ? new PartCache(privateCacheBytes()) : this.cache,
       cachePrefix: `${addressOf(params)} ${id}`,
       ring: this.ring,
       flushMs: flushMsOf?.(parse(addressOf(params))) ?? 0,

@@ -5,13 +5,14 @@ import { evictOldest } from '../../wire/lru.ts'
 import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
 import type { Records } from './record-batch.ts'
 
-const bytesMax = scaleToMemoryLimit(64 << 20)
+const bytesMax = (): number => scaleToMemoryLimit(64 << 20)
 /** Bounds the time of a lookup. */
 const responsesMax = 256
 
 export class FetchCache {
   /** Each response and its owner, least recently used first. */
   private readonly owners = new Map<Records, object>()
+  private readonly bytesMax = bytesMax()
   private bytes = 0
 
   get(owner: object, offset: number): Records | undefined {
@@ -28,7 +29,10 @@ export class FetchCache {
     this.owners.set(records, owner)
     this.bytes += records.bytes
     // The newest response stays whatever its size, because its records are about to be read.
-    while ((this.bytes > bytesMax && this.owners.size > 1) || this.owners.size > responsesMax) {
+    while (
+      (this.bytes > this.bytesMax && this.owners.size > 1) ||
+      this.owners.size > responsesMax
+    ) {
       const [oldest] = evictOldest(this.owners)
       this.bytes -= oldest.bytes
     }

@@ -4,6 +4,7 @@
 // a second one exits immediately with 1. A fatal error is printed to stderr with its code, and exits with 1.
 
 import type { Command } from 'commander'
+import { declareMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { resolveSettings } from '../../applications/settings.ts'
 import type { Role } from '../../cluster/cluster-settings.ts'
 import { environmentName, type Settings } from '../../config/settings.ts'
@@ -27,10 +28,11 @@ export async function start(
   command: Command,
   hangup: Hangup,
 ): Promise<void> {
-  tuneHeapGrowth()
   const { format } = globalsOf(command)
   const file = readSettingsFile()
   const resolved = resolveSettings({ flags, env: process.env, file })
+  declareMemoryLimit(resolved.memoryLimitBytes)
+  tuneHeapGrowth()
   const { data, ...settings } = resolved
   const hasExplicitData =
     (flags['data'] ?? process.env[environmentName('data')] ?? file['data']) !== undefined

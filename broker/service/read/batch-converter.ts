@@ -10,7 +10,7 @@ import { toKafka, toNative } from '../../batches/convert.ts'
 import type { ReadItem, ReadResult } from '../../engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
-export const convertedBytesMax = scaleToMemoryLimit(16 << 20)
+export const convertedBytesMax = (): number => scaleToMemoryLimit(16 << 20)
 /** The memory that a cached batch takes besides its bytes. */
 const entryOverheadBytes = 256
 
@@ -21,6 +21,7 @@ type BatchItem = ReadItem & { readonly kind: 'batch' }
 export class BatchConverter {
   private readonly cache = new Map<string, Uint8Array>()
   private readonly inProgress = new Map<string, Promise<Uint8Array>>()
+  private readonly bytesMax = convertedBytesMax()
   private bytes = 0
 
   /**
@@ -89,7 +90,7 @@ export class BatchConverter {
   private store(key: string, batch: Uint8Array): Uint8Array {
     this.cache.set(key, batch)
     this.bytes += batch.length + entryOverheadBytes
-    while (this.bytes > convertedBytesMax) {
+    while (this.bytes > this.bytesMax) {
       const [, oldest] = evictOldest(this.cache)
       this.bytes -= oldest.length + entryOverheadBytes
     }

@@ -20,7 +20,7 @@ import type { AcquiredRun } from '../../state/share/acquire-records.ts'
 import type { IndexEntry } from '../../state/topics/topics.ts'
 import { batchBytesOf } from '../read/items.ts'
 
-export const indexedBytesMax = scaleToMemoryLimit(32 << 20)
+export const indexedBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 /** A smaller batch costs little more than the rest of its response. */
 const slicedBytesMin = 512
 const entryOverheadBytes = 1024
@@ -50,6 +50,7 @@ export class BatchSlicer {
   private readonly clock: Clock
   /** In the order of their last use. */
   private readonly cache = new Map<string, CacheEntry>()
+  private readonly bytesMax = indexedBytesMax()
   private bytes = 0
 
   constructor(source: RangeSource, clock: Clock) {
@@ -119,7 +120,7 @@ export class BatchSlicer {
       }
       entry.evictableAt = this.clock.now() + idleMs
     }
-    const loaded = indexBatch(stored, indexedBytesMax).then(store, (error: unknown) => {
+    const loaded = indexBatch(stored, this.bytesMax).then(store, (error: unknown) => {
       store()
       // The member gets the whole batch, and either decodes it or reports it.
       if (!(error instanceof LogloomError)) throw error
@@ -135,9 +136,9 @@ export class BatchSlicer {
   }
 
   private reserve(bytes: number): boolean {
-    if (bytes > indexedBytesMax) return false
-    if (this.bytes + bytes > indexedBytesMax) this.evictTo(indexedBytesMax * retainedShare - bytes)
-    if (this.bytes + bytes > indexedBytesMax) return false
+    if (bytes > this.bytesMax) return false
+    if (this.bytes + bytes > this.bytesMax) this.evictTo(this.bytesMax * retainedShare - bytes)
+    if (this.bytes + bytes > this.bytesMax) return false
     this.bytes += bytes
     return true
   }

@@ -4,6 +4,7 @@
 // alike. Memory holds the lanes with uncommitted changes, and evicts others beyond `cachedLanesMax`.
 
 import { Knob } from '../../../loglets/knob.ts'
+import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
@@ -14,7 +15,8 @@ import { Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 
 /** A cached lane takes about 450 bytes. */
-export const cachedLanesMax = new Knob('producers.cachedLanes', 100_000)
+const unscaledLanesMax = 100_000
+export const cachedLanesMax = new Knob('producers.cachedLanes', unscaledLanesMax)
 /** Lanes considered for eviction when one is added to a full cache. More than one, so that the cache can shrink. */
 const evictionChecks = 4
 
@@ -37,6 +39,7 @@ export class PartitionLanes {
   private dirty: Lane[] = []
   /** Producers whose deleted lanes may still be in the store, with the number of the commit that deletes them. */
   private readonly deleted = new Map<number, number>()
+  private readonly lanesMax = scaleToMemoryLimit(unscaledLanesMax)
   private nextCommit = 1
   private finishedCommit = 0
   private snapshot: Snapshot | undefined
@@ -168,10 +171,14 @@ export class PartitionLanes {
       snapshot.rows.set(lane, snapshot.encode(lane))
   }
 
+  private get isFull(): boolean {
+    return cachedLanesMax.isReachedBy(this.cached.size) || this.cached.size >= this.lanesMax
+  }
+
   private evictIfFull(): void {
     // An idle iterator would retain each table that the set has outgrown.
-    if (this.cached.size < cachedLanesMax.value) this.evictionCursor = undefined
-    for (let i = 0; i < evictionChecks && cachedLanesMax.isReachedBy(this.cached.size); i++) {
+    if (!this.isFull) this.evictionCursor = undefined
+    for (let i = 0; i < evictionChecks && this.isFull; i++) {
       this.evictionCursor ??= this.cached.values()
       const lane = this.evictionCursor.next().value
       if (lane === undefined) this.evictionCursor = undefined

@@ -3,6 +3,7 @@
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
+import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { lowerBound } from '../../../application-api.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
@@ -14,7 +15,7 @@ interface Entry {
   children: string[] | undefined
 }
 
-const bytesMax = 64 << 20
+const unscaledBytesMax = 64 << 20
 /** Estimates of heap bytes. */
 const entryBytes = 400
 const nameBytes = 48
@@ -22,6 +23,7 @@ const nameBytes = 48
 const childrenMax = 100_000
 
 export class NodeCache {
+  private readonly bytesMax = scaleToMemoryLimit(unscaledBytesMax)
   private readonly entries = new Map<string, Entry>()
   private bytes = 0
 
@@ -88,7 +90,7 @@ export class NodeCache {
 
   private reserve(bytes: number): void {
     this.bytes += bytes
-    if (this.bytes > bytesMax) this.clear()
+    if (this.bytes > this.bytesMax) this.clear()
   }
 }
 

@@ -21,7 +21,7 @@ export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'span' | 'lsn' 
   readonly isCompressed: boolean
 }
 
-const cacheBytesMax = scaleToMemoryLimit(64 << 20)
+const cacheBytesMax = (): number => scaleToMemoryLimit(64 << 20)
 const entryOverheadBytes = 512
 /** A decompressed batch can take 64 MiB. */
 const decodingsMax = 2
@@ -33,7 +33,7 @@ const headerBytesMin = 2
 export class DecodedBatches {
   /** The number of batches that were decoded since the start. */
   decodings = 0
-  private readonly cache = new GenerationalCache<DecodedBatch>(cacheBytesMax)
+  private readonly cache = new GenerationalCache<DecodedBatch>(cacheBytesMax())
   private readonly inFlight = new Map<string, Promise<DecodedBatch>>()
   private readonly slots = new WeightedSemaphore(decodingsMax)
 

@@ -10,7 +10,7 @@ import type { Field } from './record-filter.ts'
 
 const pageOffsets = 1024
 const pageBytes = pageOffsets * Int32Array.BYTES_PER_ELEMENT
-const cacheBytesMax = scaleToMemoryLimit(32 << 20)
+const cacheBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 const unknownHash = 0
 /** Bounds the time of one search, to about 0.3 ms. */
 const searchedOffsetsMax = 256 * pageOffsets
@@ -26,7 +26,7 @@ export interface Candidates {
 }
 
 export class HashCache {
-  private readonly pages = new GenerationalCache<Int32Array>(cacheBytesMax)
+  private readonly pages = new GenerationalCache<Int32Array>(cacheBytesMax())
 
   of({ topicId, partition }: TopicIdPartition, { name }: Field): FieldHashes {
     return new FieldHashes(this.pages, `${topicId}/${partition}/${name}/`)

@@ -37,8 +37,8 @@ interface IndexedTopic {
 const intervalMs = 1000
 const retryMsMax = 10_000
 const concurrency = 8
-const cacheBytesMax = scaleToMemoryLimit(4 << 20)
-const postingsInMemoryMax = scaleToMemoryLimit(16 << 20) / postingBytes
+const cacheBytesMax = (): number => scaleToMemoryLimit(4 << 20)
+const postingsInMemoryMax = (): number => scaleToMemoryLimit(16 << 20) / postingBytes
 /** A run of at least this many batch bytes is stored at this age, so that little is read again after a crash. */
 const agedRun = { batchBytes: 256 << 10, ms: 60_000 }
 const closeTimeoutMs = 2000
@@ -67,9 +67,9 @@ export class KeyIndexes {
     this.context = {
       broker,
       files,
-      cache: new GenerationalCache(cacheBytesMax),
+      cache: new GenerationalCache(cacheBytesMax()),
       reads: new WeightedSemaphore(concurrency),
-      memory: { postings: 0, postingsMax: postingsInMemoryMax },
+      memory: { postings: 0, postingsMax: postingsInMemoryMax() },
       signal: this.stopping.signal,
     }
   }
@@ -154,7 +154,7 @@ export class KeyIndexes {
   }
 
   private get isMemoryFull(): boolean {
-    return this.context.memory.postings >= postingsInMemoryMax
+    return this.context.memory.postings >= this.context.memory.postingsMax
   }
 
   /** @returns whether the partition needs another step at once */
@@ -202,7 +202,7 @@ export class KeyIndexes {
       for (const run of index.list.runs)
         if (run instanceof MemoryRun) memory.postings += run.summary.postings
     const large =
-      memory.postings > postingsInMemoryMax / 2 ? memory.postings / partitions.length : Infinity
+      memory.postings > memory.postingsMax / 2 ? memory.postings / partitions.length : Infinity
     for (const { index } of partitions) {
       const { open, next, state } = index.list
       if (open === undefined) continue

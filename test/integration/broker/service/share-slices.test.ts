@@ -110,7 +110,7 @@ it('sends a batch as stored if a fetch takes most of it', async () => {
 })
 
 it('sends batches whole while unfinished ones fill the cache', async () => {
-  const value = new Uint8Array(indexedBytesMax / 8)
+  const value = new Uint8Array(indexedBytesMax() / 8)
   const batch = await compressBatch(
     encodeBatch([{ value: 'a' }, { value: 'b' }, { value }], { now: 0 }),
     'gzip',

@@ -10,3 +10,8 @@ it('leaves the same headroom at any heap size, until V8 takes over', () => {
   expect(growthPercent(128 * mib, 128 * mib)).toBe(100)
   expect(growthPercent(400 * mib, 128 * mib)).toBe(0)
 })
+
+it('slows the growth near a limit that V8 does not know', () => {
+  const percents = [20, 100, 200, 300].map(heap => growthPercent(heap * mib, 16 * mib, 256 * mib))
+  expect(percents).toEqual([80, 30, 14, 10])
+})
