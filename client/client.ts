@@ -35,6 +35,7 @@ import { JobClient } from './jobs/job-client.ts'
 import { Jobs } from './jobs/jobs.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, producerOptions } from './producer/producer-options.ts'
+import { ProducerRegistry } from './producer/producer-registry.ts'
 import { Queue } from './queue/queue.ts'
 import { type QueueOptions, queueOptions, queueSettings } from './queue/queue-options.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
@@ -71,7 +72,7 @@ export class Client {
   readonly #metadata: MetadataCache
   readonly #readers: Readers
   readonly #deliveryTimeoutMs: number
-  readonly #producers = new Set<Producer>()
+  readonly #producers = new ProducerRegistry()
   readonly #consumers = new Set<Consumer<never, never>>()
   readonly #queues = new Set<Queue<never, never>>()
   /** Producers by transactional ID. */
@@ -148,7 +149,8 @@ export class Client {
   }
 
   /**
-   * Creates a producer. Producers share the client's connection and are closed with it.
+   * Creates a producer. Producers share the client's connection and are closed with it. One that is idle and no
+   * longer referenced is garbage collected.
    * @throws INVALID_REQUEST, UNSUPPORTED_CODEC, CONNECTION_CLOSED
    */
   producer(options: ProducerOptions = {}): Producer {
@@ -160,13 +162,11 @@ export class Client {
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
   #newProducer(options: ProducerOptions, isTraced = true, metadata = this.#metadata): Producer {
     this.#assertUsable()
-    const producer = new Producer(this.#connection, metadata, options, {
+    return new Producer(this.#connection, metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
       isTraced,
-      onClosed: closed => this.#producers.delete(closed),
+      registry: this.#producers,
     })
-    this.#producers.add(producer)
-    return producer
   }
 
   /**
@@ -414,7 +414,7 @@ export class Client {
   #propagateDeadline(): void {
     const { workMs, leftMs } = this.#closeDeadline
     for (const each of [...this.#consumers, ...this.#queues]) void each.close({ timeoutMs: workMs })
-    for (const producer of this.#producers) void producer.close({ timeoutMs: leftMs })
+    void this.#producers.closeRegistered({ timeoutMs: leftMs })
     if (this.#ended) void this.#tables.committer.close(leftMs)
   }
 
@@ -449,10 +449,10 @@ export class Client {
     await deadline.wait(this.#jobs.whenSent())
     this.#ended = true
     const timeoutMs = deadline.leftMs
-    const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
+    const flushed = this.#producers.close({ timeoutMs })
     const writes = [...this.#sql.writes, this.#streamWrites.close()]
     const written = deadline.wait(Promise.allSettled(writes))
-    await Promise.all([...flushed, this.#tables.committer.close(timeoutMs), written])
+    await Promise.all([flushed, this.#tables.committer.close(timeoutMs), written])
     await deadline.wait(this.#tables.leases.close())
     deadline.end()
     await this.#readers.close()

@@ -15,13 +15,14 @@ import {
 import type { ClientStatus } from './connection/status.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, producerOptions } from './producer/producer-options.ts'
+import { ProducerRegistry } from './producer/producer-registry.ts'
 
 /** A write-only client. Create one with {@link connectWriter}. */
 export class WriteClient {
   readonly #connection: Connection
   readonly #metadata: MetadataCache
   readonly #deliveryTimeoutMs: number
-  readonly #producers = new Set<Producer>()
+  readonly #producers = new ProducerRegistry()
   #closing: Promise<void> | undefined
 
   /** Use {@link connectWriter} instead. */
@@ -54,13 +55,11 @@ export class WriteClient {
     if (this.#closing) throw notStarted(closedError('client'))
     if (this.#connection.closedBy) throw notStarted(this.#connection.closedBy)
     checkOptions(producerOptions, options)
-    const producer = new Producer(this.#connection, this.#metadata, options, {
+    return new Producer(this.#connection, this.#metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
       isTraced: true,
-      onClosed: closed => this.#producers.delete(closed),
+      registry: this.#producers,
     })
-    this.#producers.add(producer)
-    return producer
   }
 
   /**
@@ -71,7 +70,7 @@ export class WriteClient {
   close(options: CloseOptions = {}): Promise<void> {
     if (this.#closing && options.timeoutMs === undefined) return this.#closing
     const timeoutMs = numberOption('timeoutMs', options.timeoutMs, 30_000, 0)
-    const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
+    const flushed = this.#producers.close({ timeoutMs })
     this.#closing ??= this.#disconnectAfter(flushed)
     return this.#closing
   }
@@ -80,8 +79,8 @@ export class WriteClient {
     return this.close()
   }
 
-  async #disconnectAfter(flushed: readonly Promise<void>[]): Promise<void> {
-    await Promise.all(flushed)
+  async #disconnectAfter(flushed: Promise<unknown>): Promise<void> {
+    await flushed
     await this.#connection.close()
   }
 }

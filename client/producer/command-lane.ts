@@ -25,7 +25,8 @@ export class CommandLane {
   readonly #connection: Connection
   readonly #lane: Lane
   readonly #route: Route | undefined
-  readonly #stopListening: () => void
+  #stopListening: (() => void) | undefined
+  #isClosed = false
 
   /** Without `ids`, commands carry no producer ID and are not idempotent. */
   constructor(
@@ -37,11 +38,10 @@ export class CommandLane {
     this.#connection = connection
     this.#route = ids?.route
     this.#lane = new Lane(connection, ids, name, metadata)
-    this.#stopListening = connection.onLink(link => {
-      if (link) this.#lane.pump()
-      else this.close(connection.closedBy as LogloomError)
-    })
-    if (connection.closedBy) this.close(connection.closedBy)
+  }
+
+  get isIdle(): boolean {
+    return this.#lane.idle
   }
 
   /** Runs one command. Aborting cancels it only if it has not been sent; otherwise it may still take effect. */
@@ -50,6 +50,7 @@ export class CommandLane {
     const { renew, since = { divergence: this.#connection.divergence } } = o
     let current = fields
     if (o.signal?.aborted) return Promise.reject(o.signal.reason as Error)
+    this.#listen()
     return new Promise((resolve, reject) => {
       const done = (): void => {
         cancelTimer()
@@ -88,9 +89,26 @@ export class CommandLane {
     })
   }
 
+  /** Until the next command, the connection does not refer to this lane. It must be idle. */
+  suspend(): void {
+    this.#stopListening?.()
+    this.#stopListening = undefined
+  }
+
   close(error: LogloomError): void {
-    this.#stopListening()
+    this.#isClosed = true
+    this.suspend()
     this.#lane.close(error)
+  }
+
+  #listen(): void {
+    const connection = this.#connection
+    if (connection.closedBy) this.close(connection.closedBy)
+    if (this.#isClosed) return
+    this.#stopListening ??= connection.onLink(link => {
+      if (link) this.#lane.pump()
+      else this.close(connection.closedBy as LogloomError)
+    })
   }
 }
 

@@ -55,6 +55,7 @@ import {
   sendBatchOptions,
   sendOptions,
 } from './producer-options.ts'
+import { ProducerRegistry } from './producer-registry.ts'
 import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { copyInput, recordInput } from './record-input.ts'
 import { decodeRecalled, recallStaleBatches, repartition } from './repartition.ts'
@@ -82,8 +83,9 @@ export class Producer {
   readonly #routes: RouteCache
   readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
-  readonly #stopListening: () => void
-  readonly #onClosed: (producer: Producer) => void
+  readonly #registry: ProducerRegistry
+  /** Undefined while it is released: nothing in the client refers to it then, and its routes retain no metadata. */
+  #stopListening: (() => void) | undefined
   /** Atomic batches in flight. */
   readonly #publishing = new Set<Promise<unknown>>()
   /** Waits of atomic batches, aborted when the producer closes. */
@@ -101,7 +103,7 @@ export class Producer {
     options: ProducerOptions,
     defaults: {
       readonly deliveryTimeoutMs: number
-      readonly onClosed: (producer: Producer) => void
+      readonly registry?: ProducerRegistry
       /** Whether to create spans and trace headers. Default: true if the connection has tracing. */
       readonly isTraced?: boolean
     },
@@ -110,7 +112,7 @@ export class Producer {
     this.#tracing = defaults.isTraced === false ? undefined : connection.tracing
     this.#metadata = metadata
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
-    this.#onClosed = defaults.onClosed
+    this.#registry = defaults.registry ?? new ProducerRegistry()
     const { clock, requestTimeoutMs } = connection
     const { acks, maxInflightBytes, maxBlockMs, lingerMs } = this.#settings
     this.#ids = this.#settings.idempotent
@@ -136,11 +138,7 @@ export class Producer {
     const isAdaptive = options.lingerMs === undefined && acks !== 0
     this.#linger = new Linger(lingerMs, clock, isAdaptive ? load : undefined)
     this.#owner = this.#laneOwner()
-    this.#stopListening = connection.onLink(link => {
-      if (link) for (const lane of this.#lanes()) lane.lane.pump()
-      else this.#terminate(connection.closedBy as LogloomError)
-    })
-    if (connection.closedBy) this.#terminate(connection.closedBy)
+    this.#register()
   }
 
   /** The buffer space used by unacknowledged records, including the per-record overhead of `send`. */
@@ -236,7 +234,62 @@ export class Producer {
     return ticket
   }
 
+  /** Ties a new or released producer to its client, or closes it if the client has closed. */
+  #register(): void {
+    if (this.#stopListening || this.#closedBy) return
+    const connection = this.#connection
+    if (this.#registry.isClosed || connection.closedBy) {
+      this.#terminate(connection.closedBy ?? closedError('producer'))
+      return
+    }
+    this.#stopListening = connection.onLink(link => {
+      if (link) for (const lane of this.#lanes()) lane.lane.pump()
+      else this.#terminate(connection.closedBy as LogloomError)
+    })
+    for (const { name } of this.#routes.values()) this.#metadata.retain(name)
+    this.#touch()
+  }
+
+  #touch(): void {
+    if (this.#stopListening) this.#registry.touch(this, this.#tryRelease)
+  }
+
+  readonly #tryRelease = (): boolean => {
+    if (this.#closing || !this.#isIdle) return false
+    this.#recycleId()
+    this.#unregister()
+    return true
+  }
+
+  get #isIdle(): boolean {
+    if (this.#unsettled.items.length + this.#publishing.size > 0 || this.#window.isBusy)
+      return false
+    for (const route of this.#routes.values()) if (!route.isIdle) return false
+    return this.#commands?.isIdle !== false
+  }
+
+  /** Leaves its ID to the client's next producer, because the broker keeps each ID for a day. It must be idle. */
+  #recycleId(): void {
+    if (this.#ids?.isAnonymous !== true) return
+    this.#ids.recycle()
+    for (const route of this.#routes.values()) route.lanes.length = 0
+    this.#commands?.suspend()
+    this.#commands = this.#merger = undefined
+  }
+
+  #unregister(): void {
+    if (!this.#stopListening) return
+    this.#stopListening()
+    this.#stopListening = undefined
+    this.#cancelSweep?.()
+    this.#cancelSweep = undefined
+    this.#commands?.suspend()
+    for (const { name } of this.#routes.values()) this.#metadata.release(name)
+    this.#registry.delete(this)
+  }
+
   #throwIfClosing(): void {
+    this.#register()
     if (this.#closing || this.#closedBy) throw notStarted(this.#closedBy ?? closedError('producer'))
   }
 
@@ -267,6 +320,7 @@ export class Producer {
 
   /** Resolves when the buffer has space for more records. @throws TIMEOUT after `maxBlockMs` */
   ready(options: { signal?: AbortSignal } = {}): Promise<void> {
+    this.#register()
     return this.#window.admit(() => {}, options.signal)
   }
 
@@ -348,7 +402,10 @@ export class Producer {
       headers => span?.headersOf(headers) ?? headers,
     )
     this.#publishing.add(published)
-    const forget = (): boolean => this.#publishing.delete(published)
+    const forget = (): void => {
+      this.#publishing.delete(published)
+      this.#touch()
+    }
     published.then(forget, forget)
     span?.end(published)
     return published
@@ -439,13 +496,6 @@ export class Producer {
     headersOf: (headers: HeadersInput | undefined) => HeadersInput | undefined,
   ): Promise<readonly Ack[]> {
     const { idempotent, acks, codec, deliveryTimeoutMs } = this.#settings
-    this.#commands ??= new CommandLane(
-      this.#connection,
-      idempotent ? this.#ids : undefined,
-      'publish',
-      this.#metadata,
-    )
-    this.#merger ??= new PublishMerger(this.#commands, this.#connection)
     const entries = list.map(entry => {
       const { topic, partition } = entry
       const input = recordInput(topic as Topic<unknown>, recordOf(entry))
@@ -456,6 +506,14 @@ export class Producer {
         record: { ...input, ...(headers && { headers }) },
       }
     })
+    this.#register()
+    this.#commands ??= new CommandLane(
+      this.#connection,
+      idempotent ? this.#ids : undefined,
+      'publish',
+      this.#metadata,
+    )
+    this.#merger ??= new PublishMerger(this.#commands, this.#connection)
     // The routes keep the partition counts in the cache, from which a retry partitions the records again.
     const routes = entries.map(({ topic }) => this.#routes.use(topic))
     for (const route of routes) route.atomicRecords++
@@ -482,6 +540,7 @@ export class Producer {
 
   async #drain(): Promise<void> {
     await this.flush()
+    if (!this.#closedBy && this.#isIdle) this.#recycleId()
     this.#terminate(closedError('producer'))
   }
 
@@ -489,20 +548,17 @@ export class Producer {
     if (this.#closedBy) return
     this.#closedBy = error
     for (const wait of this.#waits) wait.abort(error)
-    this.#stopListening()
+    this.#unregister()
     for (const lane of this.#lanes()) lane.closeOpen()
     this.#linger.stop()
-    this.#cancelSweep?.()
     this.#routes.close()
     this.#window.close(error)
     for (const route of this.#routes.values()) {
       this.#rejectPending(route, error)
       route.progress.notify()
-      this.#metadata.release(route.name)
     }
     for (const lane of this.#lanes()) lane.lane.close(error)
     this.#commands?.close(error)
-    this.#onClosed(this)
   }
 
   #accept(
@@ -512,6 +568,8 @@ export class Producer {
     ticket: PendingTicket,
     overhead: number,
   ): void {
+    // A serializer may have used other producers, and so have released this one.
+    this.#register()
     const route = this.#routes.use(topic)
     const { partition } = o
     const expectOffset = o.expect?.offset
@@ -661,7 +719,7 @@ export class Producer {
     return {
       create: name => {
         checkTopicName(name)
-        if (!this.#closedBy) this.#metadata.retain(name)
+        if (this.#stopListening) this.#metadata.retain(name)
         return new TopicRoute(name, this.#settings.partitioner, this.#connection.clock.random())
       },
       // With a transactional ID, a new producer ID would fence this producer's other lanes, or its successor.
@@ -669,7 +727,7 @@ export class Producer {
       onEvicted: route => {
         // A new lane starts at sequence 0. With the old ID, the broker would take its first batch for a duplicate.
         if (route.lanes.length > 0) this.#ids?.rotate()
-        this.#metadata.release(route.name)
+        if (this.#stopListening) this.#metadata.release(route.name)
       },
     }
   }
@@ -737,6 +795,7 @@ export class Producer {
         if (route && batch.outcome.first) route.hasAck = true
         this.#window.release(batch.countedBytes)
         route?.progress.notify()
+        if (this.#unsettled.items.length === 0) this.#touch()
       },
       tooLarge: ({ route: { topic } }, error) => this.#metadata.updateFromError(topic, error),
       recalled: ({ route: { topic } }, error) => {
@@ -773,6 +832,7 @@ export class Producer {
         waiting += route.pending.length
       }
       if (waiting > 0) this.#armSweep()
+      else this.#touch()
     })
   }
 

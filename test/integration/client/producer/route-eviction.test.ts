@@ -16,7 +16,7 @@ const topics = Array.from({ length: 600 }, (_, i) => `t${i}`)
 async function open(options: ProducerOptions = {}) {
   const connection = await openConnection(broker().url, {})
   const metadata = new MetadataCache(connection)
-  const defaults = { deliveryTimeoutMs: 60_000, onClosed: () => {} }
+  const defaults = { deliveryTimeoutMs: 60_000 }
   const producer = new Producer(connection, metadata, options, defaults)
   onTestFinished(() => connection.close())
   const cached = (): number => topics.filter(name => metadata.partitions(name) !== undefined).length
