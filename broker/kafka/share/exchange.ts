@@ -207,6 +207,14 @@ export class ShareExchange {
       // As in Kafka, a limit of 0 does not even allow one batch.
       topicIds: () => new Set(request.maxBytes > 0 ? [...topics.keys()].filter(mayRead) : []),
       includes: ({ partition, topicId }) => topics.get(topicId)?.partitions.has(partition) === true,
+      describeIncluded: () =>
+        [...topics]
+          .map(([id, { partitions: held }]) =>
+            held.size === context.broker.topicById(id)?.partitions.length
+              ? `${id}*${held.size}`
+              : `${id}:${[...held.keys()].sort((a, b) => a - b).join()}`,
+          )
+          .join(' '),
     })
     if (polled !== undefined) await this.deliver(polled.acquired, uncommitted)
     return polled !== undefined

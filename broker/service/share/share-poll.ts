@@ -1,6 +1,7 @@
 // Long-polls a share group and acquires records for a member, whichever protocol it uses.
 //
-// Guarantees: one command acquires from many partitions, and a poll that finds nothing writes nothing to the log.
+// Guarantees: one command acquires from many partitions, and a poll that finds nothing writes nothing to the log. A
+// new record wakes one of the waiting polls (share-waiters.ts).
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
@@ -24,6 +25,7 @@ import { demandOf } from './share-demand.ts'
 import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
 import { watchLosses } from './share-losses.ts'
 import { throttleAcquisitions } from './share-throttle.ts'
+import { ShareWaiter } from './share-waiters.ts'
 
 /** Backoff before polling again when records looked available but none could be acquired. */
 const emptyPauseMs = 20
@@ -48,6 +50,8 @@ export interface PollOptions {
   readonly topicIds: (group: ShareGroup) => ReadonlySet<number>
   /** Selects among their partitions. Default: all. */
   readonly includes?: (state: PartitionState) => boolean
+  /** Required with `includes`: a text that is equal for two polls only if they select the same partitions. */
+  readonly describeIncluded?: () => string
   /** Leaves the records of further partitions to other members. */
   readonly partitionsMax?: number
   /** Whether the member stays connected while it has locks, so that the others are notified of a disconnect. */
@@ -70,7 +74,23 @@ export async function pollShareGroup(
   context: ServiceContext,
   caller: Caller,
   call: Call,
+  options: PollOptions,
+): Promise<Polled | undefined> {
+  const waiter = new ShareWaiter(context.broker)
+  try {
+    return await poll(context, caller, call, waiter, options)
+  } finally {
+    waiter.leave()
+  }
+}
+
+async function poll(
+  context: ServiceContext,
+  caller: Caller,
+  call: Call,
+  waiter: ShareWaiter,
   {
+    describeIncluded,
     includes,
     isPersistent,
     lease,
@@ -92,7 +112,8 @@ export async function pollShareGroup(
     caller.access?.require('group', name, 'read')
     const group = existingShareGroup(context, name)
     keepAlive(context, group, memberId)
-    const allowed = allowedTopics(context, group, topicIdsOf(group))
+    const readable = topicIdsOf(group)
+    const allowed = allowedTopics(context, group, readable)
     const { topicIds } = allowed
     const activity = activityOf(context, group, waitMs)
     const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
@@ -109,6 +130,8 @@ export async function pollShareGroup(
         found.reduce((sum, state) => sum + available(state), 0),
       ) > demand.pending(name)
     if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
+      // The next poll gets what this one leaves, or all of it while this one waits for its connection.
+      waiter.leave()
       const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
       if (reservation !== undefined) await reservation
       // A departing member must not lock records that it will never receive.
@@ -133,22 +156,31 @@ export async function pollShareGroup(
     const now = context.broker.clock.now()
     if (now >= deadline || caller.isClosing || signal.aborted) return undefined
     const waitMsMax = Math.min(
-      deadline - now,
+      context.settings.fetchWaitMsMax,
       allowed.waitMs,
       msUntilNextExpiry(context, group, active()),
       Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
     )
-    const pauseMs =
-      found.length > 0 ? Math.max(emptyPauseMs, Math.min(waitMsMax, resumeAt - now)) : waitMsMax
-    await appendOrTimeout(context, caller, [], pauseMs, wake => {
+    const throttledMs = resumeAt - now
+    const isThrottled = throttledMs > 0
+    const retryMs =
+      found.length > 0 ? Math.max(emptyPauseMs, Math.min(waitMsMax, throttledMs)) : waitMsMax
+    const key = JSON.stringify([
+      [group.id, [...group.topics], [...readable], describeIncluded?.()],
+      [lease.kafka, lease.isolation, lease.suspectLocksMin],
+      // A throttled poll cannot acquire for others.
+      isThrottled && [memberId, resumeAt],
+    ])
+    await appendOrTimeout(context, caller, [], deadline - now, wake => {
       signal.addEventListener('abort', wake)
-      const stopAbort = (): void => signal.removeEventListener('abort', wake)
-      const stopAppend = activity.onAppend(topicIds, wake)
       const stops = [
-        stopAppend,
-        broker.onShareGroup(name, wake),
-        demand.onEnd(name, wake),
-        stopAbort,
+        () => signal.removeEventListener('abort', wake),
+        waiter.sleep(key, wake, notify => [
+          activity.onAppend(topicIds, notify),
+          broker.onShareGroup(name, notify),
+          demand.onEnd(name, notify),
+          context.timers.after(Math.max(0, retryMs), notify),
+        ]),
       ]
       return caller.beginLongPoll ? [...stops, caller.beginLongPoll()] : stops
     })

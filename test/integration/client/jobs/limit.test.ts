@@ -26,7 +26,7 @@ describe('limit', () => {
     const propose = vi.spyOn(broker().broker, 'propose')
     const polls = vi.spyOn(broker().broker, 'onShareGroup')
     await jobs.limit({ rate: 7, perMs: hourMs })
-    await until(() => polls.mock.calls.length >= 3)
+    await until(() => polls.mock.calls.length > 0)
     expect(propose.mock.calls.filter(([{ type }]) => type === 'acquireRecords')).toEqual([])
     expect(runs).toBe(7)
     await jobs.limit({})
