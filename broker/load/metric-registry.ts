@@ -46,6 +46,18 @@ export interface MetricRegistry {
   ): void
 }
 
+/** The label value that the names beyond a cap share. */
+export const overflowLabel = '_other'
+
+/** Returns a function that maps the first `namesMax` distinct names to themselves, and others to `_other`. */
+export function labelCap(namesMax: number): (name: string) => string {
+  const names = new Set<string>()
+  return name => {
+    if (names.size < namesMax) names.add(name)
+    return names.has(name) ? name : overflowLabel
+  }
+}
+
 /** One series for each of the first `seriesMax` items, and the sum of the others as `_other`. */
 export function* cappedSeries<L extends string, T extends { readonly name: string }>(
   label: L,
@@ -59,5 +71,5 @@ export function* cappedSeries<L extends string, T extends { readonly name: strin
   for (const item of items)
     if (remaining-- > 0) yield [labeled(item.name), valueOf(item)]
     else others += valueOf(item)
-  if (remaining < 0) yield [labeled('_other'), others]
+  if (remaining < 0) yield [labeled(overflowLabel), others]
 }

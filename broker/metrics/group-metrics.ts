@@ -3,7 +3,7 @@
 // disappear. A bare `yield` lets the scrape pause (scans.ts).
 
 import type { BrokerCore } from '../core/api.ts'
-import type { Series } from '../load/metric-registry.ts'
+import { labelCap, overflowLabel, type Series } from '../load/metric-registry.ts'
 import { type ClassicOwner, classicOwners } from '../service/groups/classic-groups.ts'
 import { expiredRecords } from '../service/share/share-admin.ts'
 import { claimKey } from '../state/groups/claim.ts'
@@ -40,19 +40,19 @@ export function groupMetrics(families: Families, options: MetricSources): void {
     'logloom_consumer_group_lag_records',
     'Records after the committed offsets',
     ['group', 'topic'],
-    () => topicLag(broker, groups(), 'records'),
+    () => topicLag(options, groups(), 'records'),
   )
   families.gauge(
     'logloom_consumer_group_lag_seconds',
     'Age of the oldest uncommitted record',
     ['group', 'topic'],
-    () => topicLag(broker, groups(), 'seconds'),
+    () => topicLag(options, groups(), 'seconds'),
   )
   families.gauge(
     'logloom_consumer_group_partition_lag_records',
     'Records after the committed offset, per partition',
     ['group', 'topic', 'partition'],
-    () => (perPartition ? partitionLag(broker, groups()) : []),
+    () => (perPartition ? partitionLag(options, groups()) : []),
   )
   families.gauge(
     'logloom_consumer_group_members',
@@ -90,13 +90,13 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
     'Unfinished records: new, in flight or awaiting redelivery',
     ['group', 'topic'],
     () =>
-      sumByTopic(broker, groups(), (group, p) => broker.shareLag(group, p.topicId, p.partition)),
+      sumByTopic(options, groups(), (group, p) => broker.shareLag(group, p.topicId, p.partition)),
   )
   families.gauge(
     'logloom_share_group_held_records',
     'Records in flight: delivered but not yet acknowledged',
     ['group', 'topic'],
-    () => sumByTopic(broker, groups(), (_, { held }) => held),
+    () => sumByTopic(options, groups(), (_, { held }) => held),
   )
   families.gauge('logloom_share_group_members', 'Members with records in flight', ['group'], () =>
     perGroup(groups(), countHolders),
@@ -131,32 +131,41 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
 
 /** Lag by group and topic: the number of uncommitted records, or the age of the oldest one in seconds. */
 function* topicLag(
-  broker: BrokerCore,
+  { broker, gateway }: MetricSources,
   groups: Iterable<Group>,
   unit: 'records' | 'seconds',
 ): Series<'group' | 'topic'> {
+  const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const label = groupLabel(group.name)
-    for (const { id, name: topic } of groupTopics(broker, group)) {
-      let lag = 0
+    let others: number | undefined
+    for (const { id, name } of groupTopics(broker, group)) {
+      const topic = topicLabel(name)
+      let lag = topic === overflowLabel ? (others ?? 0) : 0
       for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
         if (unit === 'records') lag += broker.lagRecords(id, partition, offset)
         else lag = Math.max(lag, broker.lagMs(id, partition, offset) / 1000)
         yield
       }
-      if (bothExist(broker, group, id)) yield [{ group: label, topic }, lag]
+      if (!bothExist(broker, group, id)) continue
+      if (topic === overflowLabel) others = lag
+      else yield [{ group: label, topic }, lag]
       yield
     }
+    if (others !== undefined && broker.group(group.name) === group)
+      yield [{ group: label, topic: overflowLabel }, others]
   }
 }
 
 function* partitionLag(
-  broker: BrokerCore,
+  { broker, gateway }: MetricSources,
   groups: Iterable<Group>,
 ): Series<'group' | 'topic' | 'partition'> {
+  const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const label = groupLabel(group.name)
     for (const { id, name: topic } of groupTopics(broker, group)) {
+      if (topicLabel(topic) !== topic) continue
       for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
         const lag = broker.lagRecords(id, partition, offset)
         yield [{ group: label, topic, partition: String(partition) }, lag]
@@ -220,10 +229,11 @@ function* sumCounter(broker: BrokerCore, group: ShareGroup, counter: ShareCounte
 }
 
 function* sumByTopic(
-  broker: BrokerCore,
+  { broker, gateway }: MetricSources,
   groups: Iterable<ShareGroup>,
   count: (group: ShareGroup, partition: SharePartition) => number,
 ): Series<'group' | 'topic'> {
+  const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const sums = new Map<number, number>()
     yield* forEachPartition(group, partition => {
@@ -235,7 +245,7 @@ function* sumByTopic(
     const label = groupLabel(group.name)
     for (const [topicId, sum] of sums) {
       const topic = broker.topicById(topicId)?.name
-      if (topic !== undefined) yield [{ group: label, topic }, sum]
+      if (topic !== undefined) yield [{ group: label, topic: topicLabel(topic) }, sum]
       yield
     }
   }

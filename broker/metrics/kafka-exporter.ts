@@ -1,6 +1,7 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
+import { labelCap, overflowLabel } from '../load/metric-registry.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import type { Steps } from '../state/steps.ts'
 import type { MetricSources } from './families.ts'
@@ -85,23 +86,30 @@ function* groupGauges(sources: MetricSources): Steps<readonly Gauge[]> {
   const lags = new Gauge('kafka_consumergroup_lag', 'Consumer lag in records')
   const sums = new Gauge('kafka_consumergroup_lag_sum', 'Consumer lag summed over partitions')
   const members = new Gauge('kafka_consumergroup_members', 'Group members')
+  const topicLabel = labelCap(sources.gateway.topicsMax)
   for (const group of exportedGroups(sources)) {
     const consumergroup = groupLabel(group.name)
     members.add(formatLabels({ consumergroup }), memberCount(group))
-    for (const { id, name: topic } of groupTopics(broker, group)) {
+    let others: number | undefined
+    for (const { id, name } of groupTopics(broker, group)) {
+      const topic = topicLabel(name)
       let sum: number | undefined
       for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
-        const labels = formatLabels({ consumergroup, topic, partition })
         const lag = broker.lagRecords(id, partition, offset)
-        offsets.add(labels, offset)
-        lags.add(labels, lag)
+        if (topic !== overflowLabel) {
+          const labels = formatLabels({ consumergroup, topic, partition })
+          offsets.add(labels, offset)
+          lags.add(labels, lag)
+        }
         sum = (sum ?? 0) + lag
         yield
       }
-      if (sum !== undefined && bothExist(broker, group, id)) {
-        sums.add(formatLabels({ consumergroup, topic }), sum)
-      }
+      if (sum === undefined || !bothExist(broker, group, id)) continue
+      if (topic === overflowLabel) others = (others ?? 0) + sum
+      else sums.add(formatLabels({ consumergroup, topic }), sum)
     }
+    if (others !== undefined)
+      sums.add(formatLabels({ consumergroup, topic: overflowLabel }), others)
     yield
   }
   return [offsets, lags, sums, members]

@@ -2,6 +2,7 @@
 
 import type { LoadControl } from '../load/load-control.ts'
 import { heldKinds } from '../load/memory-budget.ts'
+import { labelCap } from '../load/metric-registry.ts'
 import {
   byteBuckets,
   type GatewayStats,
@@ -10,6 +11,9 @@ import {
   type TopicTraffic,
 } from '../load/stats.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
+
+/** A client can choose any close code from 3000 to 4999. */
+const privateCloseCodesMax = 50
 
 export function trafficMetrics(families: Families, { broker, gateway }: MetricSources): void {
   const traffic = (name: string, help: string, pick: keyof TopicTraffic): void =>
@@ -203,7 +207,10 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
     'logloom_ws_closed_total',
     'Connections closed, by close code; 1006 is a broken socket',
     'code',
-    () => gateway.closed,
+    () => {
+      const label = labelCap(privateCloseCodesMax)
+      return [...gateway.closed].map(([code, n]) => [code < 3000 ? code : label(String(code)), n])
+    },
   )
   families.counterBy(
     'logloom_ws_rejected_total',
