@@ -26,7 +26,7 @@ import type { TieringState } from './maintenance/tiering/tiering.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
 import type { BatchCommand, Command } from './state/commands.ts'
 import { delaysLevel, lowestLevel } from './state/feature-level.ts'
-import { unfinishedRecordsMax } from './state/share/share-partition.ts'
+import { recordLocksMax, unfinishedRecordsMax } from './state/share/share-partition.ts'
 import type { TopicState } from './state/topics/topics.ts'
 
 export class Broker extends StateView implements BrokerCore {
@@ -107,7 +107,8 @@ export class Broker extends StateView implements BrokerCore {
   }
 
   get unfinishedMax(): number | undefined {
-    return lowestLevel(this.engine.peers()) >= delaysLevel ? unfinishedRecordsMax : undefined
+    if (lowestLevel(this.engine.peers()) < delaysLevel) return undefined
+    return this.engine.heapGate.admitsDeliveries ? unfinishedRecordsMax : recordLocksMax
   }
 
   get now(): number {
@@ -141,6 +142,10 @@ export class Broker extends StateView implements BrokerCore {
 
   get unstoredRowBytes(): number {
     return this.engine.persister.unstoredRowBytes
+  }
+
+  get heapGate(): BrokerCore['heapGate'] {
+    return this.engine.heapGate
   }
 
   get tailCacheBytes(): number {

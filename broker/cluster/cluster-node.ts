@@ -16,6 +16,7 @@ import { type LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { BrokerCore } from '../core/api.ts'
+import { stateBytesMax } from '../engine/space/heap-gate.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Finding } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
@@ -107,6 +108,7 @@ export class ClusterNode {
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
   /** Set once the broker accepts clients. */
+  private readonly stateBytesMax = stateBytesMax()
   private announced: { url: string; broker: BrokerCore; gateway: Gateway } | undefined
   private availability: Availability | undefined
   /** Set until this node's standalone log has been imported. */
@@ -207,6 +209,7 @@ export class ClusterNode {
         directory: store,
         logDirs: describeLogDirs(options.logDirs),
         broker: config.roles.has('broker'),
+        ...(config.roles.has('broker') && { stateBytesMax: this.stateBytesMax }),
         ...(servesLog ? { store } : {}),
         ...(this.logServer?.isFull === true && { full: true }),
         lostReplicas: dirs.lost(),

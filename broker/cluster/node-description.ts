@@ -37,6 +37,8 @@ export interface NodeDescription extends NodeTopology {
   readonly availability?: 'stalled' | 'withdrawn'
   /** Its balanced clients; absent up to release 0.18.0. Changes do not count as changes of the membership. */
   readonly clients?: number
+  /** The size of the state at which its broker rejects new items; absent up to release 0.23.0. */
+  readonly stateBytesMax?: number
   /** Identifies the admin token without revealing it; absent if each node has its own. */
   readonly adminToken?: string
   /** True if the node generated that token at its last start, because it had no token file. */
@@ -87,6 +89,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
       ? { availability: message.availability }
       : {}),
     ...(typeof message.clients === 'number' ? { clients: message.clients } : {}),
+    ...(typeof message.stateBytesMax === 'number' ? { stateBytesMax: message.stateBytesMax } : {}),
     ...(typeof adminToken === 'string' ? { adminToken } : {}),
     ...(madeToken === true ? { madeToken } : {}),
     ...(typeof level === 'number' ? { level } : {}),

@@ -2,6 +2,7 @@
 
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import type { ReadBarrier } from '../engine/read-barrier.ts'
+import type { HeapGate } from '../engine/space/heap-gate.ts'
 import type { Task } from '../host/background-tasks.ts'
 import type { BrokerHealth } from '../host/health.ts'
 import type { CleaningStats } from '../maintenance/cleaner/cleaner.ts'
@@ -53,6 +54,7 @@ export interface EngineStatus extends Pick<Engine, 'logBytes'> {
   readonly saturatingBytes: number
   /** See {@link Persister.unstoredRowBytes}. */
   readonly unstoredRowBytes: number
+  readonly heapGate: Pick<HeapGate, 'usage' | 'limit' | 'check'>
   readonly tailCacheBytes: number
   readonly tail: number
   readonly cleaning: Readonly<CleaningStats>

@@ -34,6 +34,7 @@ import { Reader } from '../engine/read/reader.ts'
 import { nearTailMs, TailCache } from '../engine/read/tail-cache.ts'
 import { ReadBarrier, tailTimeoutMs } from '../engine/read-barrier.ts'
 import { RemoteGaps } from '../engine/remote-gaps.ts'
+import { HeapGate } from '../engine/space/heap-gate.ts'
 import { addsRecords } from '../engine/space/space-gate.ts'
 import { SpaceMonitor } from '../engine/space/space-monitor.ts'
 import { storeBackpressure, storeRetryAfterMs } from '../engine/store-backpressure.ts'
@@ -84,6 +85,7 @@ export class Engine {
   readonly mirrorContext: MirrorContext
   readonly mirroring: Mirroring
   readonly space: SpaceMonitor
+  readonly heapGate: HeapGate
   readonly checkClock: () => Promise<void>
   readonly barrier: ReadBarrier
   readonly memberWatch: MemberWatch
@@ -245,6 +247,13 @@ export class Engine {
       logBytes: () => this.logBytes,
       reclaim: () => this.maintenance.scheduleCheck(),
     })
+    this.heapGate = new HeapGate({
+      machine,
+      clock,
+      nodeId: options.nodeId,
+      stateLimits: options.stateLimits,
+      onRejected: ({ code, hint, message }) => options.logger?.warn({ code, hint }, message),
+    })
     this.liveBatches = new LiveBatches(machine, clock)
     const core = {
       machine,
@@ -305,6 +314,7 @@ export class Engine {
       time: () => this.clockGuard.time,
       downtime: () => this.clockGuard.downtime,
       space: this.space,
+      producerIdleMs: () => this.heapGate.producerIdleMs(settings.producerIdExpirationMs),
       trimmer: this.trimmer,
       logOperations: this.logOperations,
       now: () => this.clockGuard.now,
@@ -323,12 +333,16 @@ export class Engine {
 
   /**
    * Appends a command to the log, and resolves with its decision once it is applied.
-   * @throws THROTTLED, STORAGE_FULL, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN
+   * @throws THROTTLED, STORAGE_FULL, LIMIT_EXCEEDED, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect);
+   * OUTCOME_UNKNOWN
    */
   propose(command: Command): Promise<ProposalResult> {
     try {
       this.beginProposal(command)
-      return this.proposer.propose(this.admit(command))
+      const growth = this.heapGate.admit(command)
+      const proposal = this.proposer.propose(this.admit(command))
+      if (growth !== undefined) this.heapGate.reserve(growth, proposal)
+      return proposal
     } catch (error) {
       return Promise.reject(error)
     }
@@ -342,7 +356,7 @@ export class Engine {
     } catch (error) {
       return Promise.resolve(commands.map(() => error as Error))
     }
-    return this.proposer.proposeAll(commands, this.admit)
+    return this.proposer.proposeAll(commands, this.admitBatch)
   }
 
   private beginProposal(command: Command): void {
@@ -353,8 +367,13 @@ export class Engine {
     this.logOperations.onProposal()
   }
 
+  private readonly admitBatch = (command: Command, now?: number): Command => {
+    this.heapGate.admit(command)
+    return this.admit(command, now)
+  }
+
   /** @returns the command in the form in which it is appended */
-  private readonly admit = (command: Command, now?: number): Command => {
+  private admit(command: Command, now?: number): Command {
     const marked = this.machine.applications.markInline(command)
     const noSpace = this.space.gate.admit(marked, now)
     if (noSpace !== undefined) throw noSpace

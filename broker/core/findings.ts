@@ -34,5 +34,6 @@ export function findingsOf(engine: Engine): readonly Finding[] {
     ...levels.findings(),
     ...chainLimitFindings(options.log),
     ...stateLimitFindings(machine),
+    ...engine.heapGate.findings(),
   ]
 }

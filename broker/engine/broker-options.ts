@@ -19,6 +19,7 @@ import type { StateStore } from '../state/store/store.ts'
 import type { Progress } from './checkpoints/replay-cost.ts'
 import type { HealerOptions } from './healer.ts'
 import type { ReadOnlyMode } from './read-only.ts'
+import type { StateLimit } from './space/heap-gate.ts'
 import type { PeerClockSource } from './time/peer-clock.ts'
 
 /** Limits of the broker core. docs/reference/configuration.md explains what happens when each is reached. */
@@ -155,6 +156,8 @@ export interface BrokerOptions {
   }
   /** The other cluster members, whether or not they run a broker. A member that is down has level 0. */
   readonly members?: () => readonly NodeLevel[]
+  /** See `HeapGateOptions.stateLimits`. */
+  readonly stateLimits?: () => readonly StateLimit[]
   /** Called when the finalized feature level is first known or rises, before data of that level is stored here. */
   readonly onLevel?: (level: number) => void
   /** Set if `log` is a private fork of another log. */

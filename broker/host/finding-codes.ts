@@ -46,6 +46,13 @@ export const findingCodes = {
       'The number of groups, queues, streams or other items is near its ' +
       '[limit](limits.md#limits-that-a-long-run-reaches), at which no more can be created. Delete unused ones.',
   },
+  STATE_MEMORY_LOW: {
+    level: 'degraded',
+    runbook:
+      'Topics, groups, producers and other state take 80% of the ' +
+      '[heap that they may use](limits.md#memory-for-the-state). At 100%, new ones are rejected. Delete unused ones ' +
+      'of the kind that the finding names, or give the broker more memory.',
+  },
   UPGRADE_PENDING: {
     level: 'note',
     runbook:

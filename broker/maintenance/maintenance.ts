@@ -31,6 +31,7 @@ export interface MaintenanceDependencies extends TaskContext {
   /** The broker's own time, ms since the epoch. */
   readonly time: () => number
   readonly space: SpaceMonitor
+  readonly producerIdleMs: () => number
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
@@ -142,7 +143,6 @@ export class Maintenance {
         clock: options.clock,
         intervalMs: settings.groupSweepIntervalMs,
         retentionMs: settings.offsetsRetentionMs,
-        idleMs: settings.producerIdExpirationMs,
         startedAt: deps.now(),
       }),
       ...(tiering === undefined ? [] : [tiering.run(signal)]),

@@ -16,7 +16,7 @@ export interface PeriodicTasksOptions extends GroupSweepOptions {
   /** Interval between group sweeps. */
   readonly intervalMs: number
   /** Producers that are idle for this long are removed. */
-  readonly idleMs: number
+  readonly producerIdleMs: () => number
 }
 
 const sweepMs = 10 * 60_000
@@ -27,9 +27,9 @@ export async function runPeriodicTasks(
   tasks: BackgroundTasks,
   options: PeriodicTasksOptions,
 ): Promise<void> {
-  const { log, idleMs, intervalMs } = options
+  const { log, producerIdleMs, intervalMs } = options
   await Promise.all([
-    tasks.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, idleMs)),
+    tasks.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, producerIdleMs())),
     tasks.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)

@@ -121,6 +121,17 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
     'Size of the row changes not yet committed to the state store; writes are throttled at 64 MiB',
     () => broker.unstoredRowBytes,
   )
+  families.gauge(
+    'logloom_state_heap_bytes',
+    'Estimated heap that topics, groups, producers and other state take',
+    ['kind'],
+    () => Object.entries(broker.heapGate.usage).map(([kind, bytes]) => [{ kind }, bytes]),
+  )
+  families.scalarGauge(
+    'logloom_state_heap_limit_bytes',
+    'Size of the state at which new topics and groups are rejected; the lowest among the brokers of a cluster',
+    () => broker.heapGate.limit.bytes,
+  )
 }
 
 /** Metrics for client memory, admission control and throttling. */

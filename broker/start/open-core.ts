@@ -313,13 +313,26 @@ export function clusterOptionsOf(
   cluster: ClusterNode,
 ): Pick<
   BrokerOptions,
-  'checkpoints' | 'replayStart' | 'members' | 'clockSource' | 'isGone' | 'preVote' | 'fence'
+  | 'checkpoints'
+  | 'replayStart'
+  | 'members'
+  | 'stateLimits'
+  | 'clockSource'
+  | 'isGone'
+  | 'preVote'
+  | 'fence'
 > {
   const { checkpoints, fence, replayStart } = cluster
   return {
     checkpoints,
     replayStart,
     members: () => cluster.levels.others(),
+    stateLimits: () =>
+      cluster
+        .members()
+        .flatMap(({ node, stateBytesMax: bytes }) =>
+          bytes === undefined ? [] : [{ node, bytes }],
+        ),
     clockSource: cluster.roster,
     isGone: node => cluster.membership.isGone(node, cluster.roster),
     preVote: segment => cluster.preVote.decide(segment),

@@ -112,6 +112,8 @@ export interface ApplicationMachine {
   readonly topicRules?: TopicRules
   /** For `health`, which warns before a limit is reached. */
   limits?(): readonly LimitUsage[]
+  /** The heap that brokers keep for its rows, such as timers (heap-size.ts). Apply must not read it. */
+  readonly heapBytes?: number
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
   /** The log is a copy, whose original may or may not have continued. */
@@ -208,7 +210,7 @@ export function commandOf(
   { type, ...fields }: Frame & { readonly type: string },
   options: Pick<
     ApplicationCommand,
-    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom' | 'freesSpace'
+    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom' | 'freesSpace' | 'heapGrowth'
   > = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code

@@ -277,6 +277,12 @@ export class Applications {
     for (const application of this.list) this.machineOf(application).timeCorrected?.(correction)
   }
 
+  get heapBytes(): number {
+    let bytes = 0
+    for (const machine of this.machines.values()) bytes += machine.heapBytes ?? 0
+    return bytes
+  }
+
   limits(): readonly LimitUsage[] {
     return this.list.flatMap(application => this.machineOf(application).limits?.() ?? [])
   }

@@ -7,6 +7,7 @@
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
 import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
+import type { HeapGrowth } from './heap-size.ts'
 import type { BeginTimeline } from './history/commands.ts'
 import type { ProducerIdentity } from './producers/producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
@@ -79,6 +80,8 @@ export interface ApplicationCommand {
   readonly usesHeadroom?: boolean
   /** It deletes records, so it is accepted however full the log is. Not encoded. */
   readonly freesSpace?: boolean
+  /** What it adds to the heap, such as a topic. Rows do not count. Not encoded. */
+  readonly heapGrowth?: HeapGrowth
 }
 
 /** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */

@@ -62,6 +62,7 @@ import type { SearchPage } from '../../wire/search.ts'
 import type { StreamDescription } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { asLogloomError } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import {
@@ -881,9 +882,16 @@ export class Admin {
   ): Promise<Responses[Op]> {
     checkAdminOptions(op, options)
     const timeoutMs = options.timeoutMs ?? this.#connection.requestTimeoutMs
-    return withoutId(
-      await this.#commands.run(op, fields, { timeoutMs, signal: options.signal }),
-    ) as Responses[Op]
+    try {
+      return withoutId(
+        await this.#commands.run(op, fields, { timeoutMs, signal: options.signal }),
+      ) as Responses[Op]
+    } catch (error) {
+      // A broker without memory for another producer ID must still accept the deletions that free it.
+      const { code, details } = asLogloomError(error)
+      if (code !== 'LIMIT_EXCEEDED' || details['statePart'] !== 'producers') throw error
+      return this.#sendOnce(op, fields, options)
+    }
   }
 
   /** Sends a non-idempotent request without retrying it. */

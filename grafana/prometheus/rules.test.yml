@@ -576,6 +576,29 @@ tests:
             exp_annotations:
               summary: 'jobs use 95% of jobsBytesMax'
               runbook_url: docs/guides/alerts.md#logloomjobsnearlimit
+  # The kinds of state count together.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_state_heap_bytes{job="one",instance="a:1",kind="topics"}'
+        values: '40x10'
+      - series: 'logloom_state_heap_bytes{job="one",instance="a:1",kind="groups"}'
+        values: '50x10'
+      - series: 'logloom_state_heap_limit_bytes{job="one",instance="a:1"}'
+        values: '100x10'
+      - series: 'logloom_state_heap_bytes{job="two",instance="b:1",kind="groups"}'
+        values: '50x10'
+      - series: 'logloom_state_heap_limit_bytes{job="two",instance="b:1"}'
+        values: '100x10'
+    alert_rule_test:
+      - alertname: LogloomStateNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+            exp_annotations:
+              summary: 'the state takes 90% of the heap that it may use'
+              runbook_url: docs/guides/alerts.md#logloomstatenearlimit
   # One denied run is enough, but missed runs do not count.
   - interval: 1m
     input_series:

@@ -206,6 +206,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is overloaded and rejects {{ $value }} writes per second ({{ $labels.reason }})'
           runbook_url: docs/guides/alerts.md#logloomshedding
+      - alert: LogloomStateNearLimit
+        expr: 'max by (job) (sum without (kind) (logloom_state_heap_bytes) / logloom_state_heap_limit_bytes) > 0.8'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the state takes {{ $value | humanizePercentage }} of the heap that it may use'
+          runbook_url: docs/guides/alerts.md#logloomstatenearlimit
       - alert: LogloomCanaryLost
         expr: 'increase(logloom_canary_lost_total[10m]) > 0'
         for: 0m

@@ -287,6 +287,15 @@ export const alerts: readonly Alert[] = [
       '{{ $labels.instance }} is overloaded and rejects {{ $value }} writes per second ({{ $labels.reason }})',
   },
   {
+    name: 'LogloomStateNearLimit',
+    value:
+      'max by (job) (sum without (kind) (logloom_state_heap_bytes) / logloom_state_heap_limit_bytes)',
+    condition: '> 0.8',
+    for: '5m',
+    severity: 'warning',
+    summary: 'the state takes {{ $value | humanizePercentage }} of the heap that it may use',
+  },
+  {
     name: 'LogloomCanaryLost',
     value: 'increase(logloom_canary_lost_total[10m])',
     condition: '> 0',

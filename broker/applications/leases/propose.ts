@@ -1,6 +1,11 @@
 // Proposes the commands of the lease machine.
 
-import { type ApplicationBroker, acceptedOrThrow, commandOf } from '../../application-api.ts'
+import {
+  type ApplicationBroker,
+  acceptedOrThrow,
+  commandOf,
+  heapWeights,
+} from '../../application-api.ts'
 import { type LeaseCommand, leaseState } from './state/lease-machine.ts'
 
 /** Resolves once the command is applied. @throws its rejection, or like {@link ApplicationBroker.propose} */
@@ -12,5 +17,7 @@ export async function proposeLeaseCommand(
     'ids' in command ? command.ids.length : 'leases' in command ? command.leases.length : 1
   // Under overload, healthy holders must keep their locks and failed ones must lose them.
   const isUrgent = command.type === 'renewLeases' || command.type === 'expireLeases'
-  acceptedOrThrow(await broker.propose(commandOf(leaseState, command, { rows, isUrgent })))
+  const heapGrowth = { part: 'leases', bytes: heapWeights.lease, isNew: false } as const
+  const options = { rows, isUrgent, ...(command.type === 'grantLease' && { heapGrowth }) }
+  acceptedOrThrow(await broker.propose(commandOf(leaseState, command, options)))
 }

@@ -16,12 +16,14 @@ import {
   checkTopicQuota,
   commandOf,
   hashOf,
+  heapWeights,
   ownerName,
   ownership,
   type Principal,
   proposeOrThrow,
   rejectionError,
   type TopicState,
+  topicBytes,
 } from '../../application-api.ts'
 import {
   type Batches,
@@ -78,7 +80,8 @@ export async function createStream(
   checkStreamName(streamNameOf(name))
   checkContentType(contentType)
   broker.levels.require('a stream', streamsLevel)
-  if (!broker.managedTopics.byName.has(name)) {
+  const isNew = !broker.managedTopics.byName.has(name)
+  if (isNew) {
     const more = { topics: 1, partitions: 1 }
     checkTopicQuota(broker, owner => load.accounts.quotaOf(owner), principal.name, more)
   }
@@ -93,7 +96,16 @@ export async function createStream(
   }
   const creator = requestId === undefined ? null : writerId(principal, requestId)
   const command = { type: 'createStream', now: broker.now, topic: name, config, creator }
-  const proposal = commandOf(streamState, command, { rows: 3, isBulk: true })
+  const heapGrowth = {
+    part: 'topics',
+    bytes: topicBytes(name, config) + heapWeights.partition,
+    isNew,
+  } as const
+  const proposal = commandOf(streamState, command, {
+    rows: 3,
+    isBulk: true,
+    ...(isNew && { heapGrowth }),
+  })
   const { result } = await proposeOrThrow(context, proposal)
   const topic = broker.managedTopics.byName.get(name)
   if (topic === undefined || topic.id !== result?.topicId) throw unknownStream(name)

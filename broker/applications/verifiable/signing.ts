@@ -6,10 +6,16 @@
 import { createPrivateKey, hash, type KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { commandOf, invalidConfig, proposeOrThrow, type TopicState } from '../../application-api.ts'
+import {
+  commandOf,
+  heapWeights,
+  invalidConfig,
+  proposeOrThrow,
+  type TopicState,
+} from '../../application-api.ts'
 import { secretFile } from '../../security/secret-file.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import type { Tree } from './state/tree.ts'
+import { type Tree, treeLevels } from './state/tree.ts'
 import {
   type Signer,
   type VerifiableCommand,
@@ -130,7 +136,19 @@ export class Signing {
   }
 
   async propose(command: VerifiableCommand): Promise<void> {
-    await proposeOrThrow(this.context, commandOf(verifiableState, command))
+    const bytes = heapWeights.topic + treeLevels * heapWeights.partition
+    const heapGrowth = { part: 'topics', bytes, isNew: false } as const
+    await proposeOrThrow(
+      this.context,
+      commandOf(verifiableState, command, this.addsTree(command) ? { heapGrowth } : {}),
+    )
+  }
+
+  private addsTree(command: VerifiableCommand): boolean {
+    if (command.type === 'registerCopy') return false
+    if (command.type === 'resetOrigin') return command.first !== null && !command.discard
+    const source = this.context.broker.topicById(command.topicId)
+    return source !== undefined && this.machine.treesOf(source, command.partition).length === 0
   }
 }
 

@@ -16,6 +16,7 @@ import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
 import type { GroupCommand } from '../../state/groups/commands.ts'
 import type { Group } from '../../state/groups/group.ts'
 import { groupsMax } from '../../state/groups/registry.ts'
+import { heapWeights } from '../../state/heap-size.ts'
 import { coordinatorCode, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ShareMembers } from '../share/members.ts'
 import { ClassicGroup } from './classic-group.ts'
@@ -179,6 +180,13 @@ export class GroupCoordinator {
         actual: this.loaded.size + 1,
       })
     const { broker, settings } = this.context
+    // The group is stored only after its first rebalance, and its members should not wait for a rejection until then.
+    if (stored === undefined)
+      broker.heapGate.check({
+        part: 'groups',
+        bytes: heapWeights.group + heapWeights.member,
+        isNew: true,
+      })
     const group: ClassicGroup = new ClassicGroup(
       {
         now: () => broker.clock.now(),

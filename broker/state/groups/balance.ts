@@ -4,6 +4,7 @@
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { kafka4Level } from '../feature-level.ts'
+import type { Weighed } from '../heap-size.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
 import { type Assignment, range, roundRobin, sticky } from './assignors.ts'
@@ -15,7 +16,7 @@ import type { SubscribedPatterns } from './subscribed-patterns.ts'
 import { subscriptionKey, topicsOf } from './subscription.ts'
 
 /** A group with the assignment state of its last rebalance, if the next one can reuse it. */
-export interface BalancedGroup extends Group {
+export interface BalancedGroup extends Group, Weighed {
   balance: Balance | undefined
 }
 

@@ -3,6 +3,7 @@
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { done, type Outcome } from '../decisions.ts'
+import { configBytes } from '../heap-size.ts'
 import type { ShareRegistry } from '../share/share-registry.ts'
 import type { StateHash } from '../state-hash.ts'
 import { groupConfigKey, prefixRange } from '../store/keys.ts'
@@ -21,6 +22,7 @@ export const deliveryCountLimitDefault = 5
 
 export class GroupConfigs {
   readonly byName = new GroupMap<GroupConfig>(
+    configBytes,
     'groups with configs',
     groupConfigsMax,
     'groupConfigsMax',

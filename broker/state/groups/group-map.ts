@@ -1,6 +1,7 @@
 // A map by group name, with limits on its entries and on the memory that their names use.
 
 import { limitReached, type Rejection } from '../decisions.ts'
+import { SizedMap } from '../heap-size.ts'
 
 /** The limit on the number of groups is enough to bound names up to this length. */
 const shortNameLengthMax = 249
@@ -9,12 +10,15 @@ export const longGroupNamesLengthMax = 8_000_000
 
 const longLength = ({ length }: string): number => (length > shortNameLengthMax ? length : 0)
 
-export class GroupMap<V> extends Map<string, V> {
+export class GroupMap<V> extends SizedMap<string, V> {
   private readonly limit: Parameters<typeof limitReached>
   private longNamesLength = 0
 
-  constructor(...limit: [items: string, limit: number, name: string]) {
-    super()
+  constructor(
+    valueBytes: (value: V) => number,
+    ...limit: [items: string, limit: number, name: string]
+  ) {
+    super(valueBytes)
     this.limit = limit
   }
 

@@ -4,6 +4,7 @@
 //   group row      members and claims        written when any of them changes
 //   offset row     one partition's commit    written separately, so a commit does not rewrite its group
 
+import { heapWeights, reweigh } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
 import { groupKey, groupOffsetKey, groupOffsetRange, prefixRange } from '../store/keys.ts'
@@ -17,6 +18,7 @@ import type { GroupCommit } from './commands.ts'
 import { type Assignor, type CommittedOffset, committed, type Member } from './group.ts'
 import { GroupMap } from './group-map.ts'
 import { decodeGroup, encodeGroup } from './group-rows.ts'
+import { assignmentBytes, memberBytes, offsetBytes } from './group-size.ts'
 import { Holdings } from './holdings.ts'
 import { SubscribedPatterns } from './subscribed-patterns.ts'
 
@@ -24,8 +26,15 @@ import { SubscribedPatterns } from './subscribed-patterns.ts'
 export const groupsMax = 100_000
 
 export class GroupRegistry {
-  readonly byName = new GroupMap<BalancedGroup>('consumer groups', groupsMax, 'groupsMax')
+  readonly byName = new GroupMap<BalancedGroup>(
+    () => heapWeights.group,
+    'consumer groups',
+    groupsMax,
+    'groupsMax',
+  )
   nextGroupId = 1
+  /** The heap that members and their assignments take. */
+  memberBytes = 0
   /** Groups with members that use Kafka's classic protocol. */
   readonly classic = new Set<BalancedGroup>()
   readonly patterns = new SubscribedPatterns<BalancedGroup>()
@@ -39,9 +48,15 @@ export class GroupRegistry {
   /** Groups with offsets or claims, by topic id. */
   private readonly byTopic = new Map<number, Set<BalancedGroup>>()
   private deletions: StoreOp[] = []
+  private offsetsBytes = 0
 
   constructor(store: StateStore) {
     this.store = store
+  }
+
+  /** The heap that groups and their offsets take. */
+  get heapBytes(): number {
+    return this.byName.heapBytes + this.offsetsBytes
   }
 
   load(): void {
@@ -52,6 +67,7 @@ export class GroupRegistry {
       this.byName.set(group.name, group)
       if ((group.classic?.members.size ?? 0) > 0) this.classic.add(group)
       for (const member of group.members.values()) this.index(group, member)
+      this.memberBytes += reweigh(group, assignmentBytes(group))
       this.watchTopics(group)
     }
     for (const [, value] of this.store.range(prefixRange(9))) {
@@ -81,6 +97,7 @@ export class GroupRegistry {
       balance: undefined,
       classic: undefined,
       hadKafkaMember: false,
+      heapBytes: 0,
     }
     this.byName.set(name, group)
     this.watchTopics(group)
@@ -92,7 +109,8 @@ export class GroupRegistry {
   delete(group: BalancedGroup): void {
     this.dirtyOffsets.delete(group)
     const topics = [...group.offsets.keys()]
-    group.offsets.clear()
+    for (const topicId of topics) this.dropOffsets(group, topicId)
+    this.memberBytes += reweigh(group, 0)
     group.holdings.clear()
     for (const topicId of topics) this.reindexTopic(group, topicId)
     this.deletions.push({ type: 'deleteRange', ...groupOffsetRange(group.id) })
@@ -125,7 +143,7 @@ export class GroupRegistry {
     for (const [topicId, partition, offset, , metadata] of offsets) {
       const value = { offset, metadata, committedAt }
       if (topicId === current) {
-        ofTopic.set(partition, value)
+        this.setOffset(ofTopic, partition, value)
         dirty.add(partition)
         continue
       }
@@ -147,12 +165,11 @@ export class GroupRegistry {
     const ofGroup = this.dirtyOffsets.get(group) ?? new Map<number, Set<number>>()
     const ofTopic = ofGroup.get(topicId) ?? new Set()
     for (const partition of partitions) {
-      offsets.set(partition, value)
+      this.setOffset(offsets, partition, value)
       ofTopic.add(partition)
     }
     if (offsets.size > 0 && !group.offsets.has(topicId)) {
-      group.offsets.set(topicId, offsets)
-      this.reindexTopic(group, topicId)
+      this.addOffsets(group, topicId, offsets)
     }
     if (ofTopic.size > 0) this.dirtyOffsets.set(group, ofGroup.set(topicId, ofTopic))
   }
@@ -160,9 +177,12 @@ export class GroupRegistry {
   /** Drops a committed offset. */
   deleteOffset(group: BalancedGroup, topicId: number, partition: number): void {
     const ofTopic = group.offsets.get(topicId)
-    if (ofTopic?.delete(partition) !== true) return
+    const before = ofTopic?.get(partition)
+    if (ofTopic === undefined || before === undefined) return
+    ofTopic.delete(partition)
+    this.offsetsBytes -= offsetBytes(before.metadata)
     if (ofTopic.size === 0) {
-      group.offsets.delete(topicId)
+      this.dropOffsets(group, topicId)
       this.reindexTopic(group, topicId)
     }
     this.dirtyOffsets.get(group)?.get(topicId)?.delete(partition)
@@ -173,7 +193,7 @@ export class GroupRegistry {
   deleteTopicOffsets(group: BalancedGroup, topicId: number): void {
     if (!group.offsets.has(topicId)) return
     this.dirtyOffsets.get(group)?.delete(topicId)
-    group.offsets.delete(topicId)
+    this.dropOffsets(group, topicId)
     this.reindexTopic(group, topicId)
     this.deletions.push({ type: 'deleteRange', ...groupOffsetRange(group.id, topicId) })
   }
@@ -181,6 +201,8 @@ export class GroupRegistry {
   /** Must be called when members or claims have changed. Offsets are tracked separately. */
   changed(group: BalancedGroup): void {
     this.dirtyGroups.add(group)
+    if (this.byName.get(group.name) === group)
+      this.memberBytes += reweigh(group, assignmentBytes(group))
   }
 
   /** Adds a member, replacing the one with the same id. */
@@ -213,6 +235,11 @@ export class GroupRegistry {
     const found = this.patterns.topicCreated(topic)
     for (const group of this.byTopicName.get(topic.name) ?? []) found.add(group)
     return inOrder(found)
+  }
+
+  /** At least the number of groups that would subscribe to a new topic with this name. */
+  countSubscribers(name: string): number {
+    return (this.byTopicName.get(name)?.size ?? 0) + this.patterns.countSubscribers(name)
   }
 
   /** The member with this instance id. */
@@ -272,13 +299,37 @@ export class GroupRegistry {
     partition: number,
     value: CommittedOffset,
   ): void {
-    const ofTopic = group.offsets.get(topicId)
-    if (ofTopic !== undefined) {
-      ofTopic.set(partition, value)
-      return
-    }
-    group.offsets.set(topicId, new Map([[partition, value]]))
+    const ofTopic = group.offsets.get(topicId) ?? new Map<number, CommittedOffset>()
+    if (ofTopic.size === 0) this.addOffsets(group, topicId, ofTopic)
+    this.setOffset(ofTopic, partition, value)
+  }
+
+  private setOffset(
+    ofTopic: Map<number, CommittedOffset>,
+    partition: number,
+    value: CommittedOffset,
+  ): void {
+    const before = ofTopic.get(partition)?.metadata
+    if (before !== value.metadata)
+      this.offsetsBytes +=
+        offsetBytes(value.metadata) - (before === undefined ? 0 : offsetBytes(before))
+    ofTopic.set(partition, value)
+  }
+
+  private addOffsets(
+    group: BalancedGroup,
+    topicId: number,
+    ofTopic: Map<number, CommittedOffset>,
+  ): void {
+    group.offsets.set(topicId, ofTopic)
+    this.offsetsBytes += heapWeights.groupTopic
     this.reindexTopic(group, topicId)
+  }
+
+  private dropOffsets(group: BalancedGroup, topicId: number): void {
+    for (const { metadata } of group.offsets.get(topicId)?.values() ?? [])
+      this.offsetsBytes -= offsetBytes(metadata)
+    if (group.offsets.delete(topicId)) this.offsetsBytes -= heapWeights.groupTopic
   }
 
   private watchTopics(group: BalancedGroup): void {
@@ -300,6 +351,7 @@ export class GroupRegistry {
     if (session !== undefined && increment(keys.sessions, session))
       addTo(this.bySession, session, group)
     if (only === 'session') return
+    this.memberBytes += memberBytes(member)
     if (instanceId !== undefined) keys.instances.set(instanceId, member)
     for (const id of former) keys.successors.set(id, member)
     for (const name of topics) if (increment(keys.names, name)) addTo(this.byTopicName, name, group)
@@ -314,6 +366,7 @@ export class GroupRegistry {
     if (session !== undefined && decrement(keys.sessions, session))
       removeFrom(this.bySession, session, group)
     if (only === 'session') return
+    this.memberBytes -= memberBytes(member)
     // Its replacement may be indexed already.
     if (keys.instances.get(instanceId ?? '') === member) keys.instances.delete(instanceId ?? '')
     for (const id of former) if (keys.successors.get(id) === member) keys.successors.delete(id)

@@ -44,6 +44,14 @@ export class SubscribedPatterns<G = unknown> {
     return topicIds
   }
 
+  /** The subscriptions of groups to the patterns that match this name. */
+  countSubscribers(name: string): number {
+    let count = 0
+    for (const [pattern, { groups }] of this.byPattern)
+      if (matchesPattern(pattern, name)) count += groups.size
+    return count
+  }
+
   /** Adds a new topic. @returns the groups that subscribe to it by a pattern */
   topicCreated({ id, name }: TopicState): Set<G> {
     const groups = new Set<G>()

@@ -7,6 +7,7 @@
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { Decision } from '../commands.ts'
 import { type Rejection, rejectedUnstored } from '../decisions.ts'
+import { heapWeights, SizedMap, sizeOf } from '../heap-size.ts'
 import { History } from '../history/history.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { prefixRange, producerKey } from '../store/keys.ts'
@@ -71,7 +72,9 @@ export class Producers {
   /** The next id in the range of the current timeline, if there is one. */
   nextRandomId: number | undefined
   private readonly store: StateStore
-  private readonly producers = new Map<number, Producer>()
+  private readonly producers = new SizedMap<number, Producer>(
+    ({ transactionalId, owner }) => heapWeights.producer + sizeOf(transactionalId) + sizeOf(owner),
+  )
   private readonly byTransactionalId = new Map<string, Producer>()
   private readonly byOwner = new Map<string, Owned>()
   private readonly lanes: PartitionLanes
@@ -114,6 +117,11 @@ export class Producers {
   /** Number of transactional ids of an owner. */
   namedCountOf(owner: string): number {
     return this.byOwner.get(owner)?.named ?? 0
+  }
+
+  /** Without the produce lanes, which are a cache. */
+  get heapBytes(): number {
+    return this.producers.heapBytes
   }
 
   get namedCount(): number {

@@ -2,6 +2,7 @@
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { Revocation } from '../../security/subject.ts'
+import { heapWeights, sizeOf } from '../heap-size.ts'
 import { prefixRange, revocationKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
@@ -14,6 +15,7 @@ export class RevocationRegistry {
   private readonly onChange: (op: StoreOp) => void
   private readonly byMinter = new Map<string, Map<string, Revocation>>()
   count = 0
+  heapBytes = 0
 
   constructor(onChange: (op: StoreOp) => void) {
     this.onChange = onChange
@@ -52,6 +54,7 @@ export class RevocationRegistry {
     const subjects = this.byMinter.get(minter)
     if (subjects?.delete(subject) !== true) return
     this.count--
+    this.heapBytes -= revocationBytes(minter, subject)
     if (subjects.size === 0) this.byMinter.delete(minter)
     this.onChange({ type: 'delete', key: revocationKey(minter, subject) })
   }
@@ -60,7 +63,14 @@ export class RevocationRegistry {
     const { minter, subject } = revocation
     const subjects = this.byMinter.get(minter) ?? new Map<string, Revocation>()
     this.byMinter.set(minter, subjects)
-    if (!subjects.has(subject)) this.count++
+    if (!subjects.has(subject)) {
+      this.count++
+      this.heapBytes += revocationBytes(minter, subject)
+    }
     subjects.set(subject, revocation)
   }
+}
+
+function revocationBytes(minter: string, subject: string): number {
+  return 2 * heapWeights.mapEntry + sizeOf([minter, subject])
 }

@@ -19,6 +19,7 @@ import {
   type ScramMechanism,
 } from '../../security/scram-credential.ts'
 import type { Revocation, Revocations } from '../../security/subject.ts'
+import { SizedMap } from '../heap-size.ts'
 import {
   aclKey,
   apiKeyKey,
@@ -73,11 +74,11 @@ export class SecurityRegistry implements SecurityView {
   nextAclId = 1
   readonly revocations = new RevocationRegistry(op => this.changed(op))
   private readonly store: StateStore
-  private readonly keys = new Map<string, ApiKey>()
-  private readonly bindings = new Map<string, StoredAcl>()
-  private readonly quotaOf = new Map<string, Quota>()
-  private readonly clientQuotaOf = new Map<string, ClientQuotaEntry>()
-  private readonly credentials = new Map<string, ScramCredential>()
+  private readonly keys = new SizedMap<string, ApiKey>()
+  private readonly bindings = new SizedMap<string, StoredAcl>()
+  private readonly quotaOf = new SizedMap<string, Quota>()
+  private readonly clientQuotaOf = new SizedMap<string, ClientQuotaEntry>()
+  private readonly credentials = new SizedMap<string, ScramCredential>()
   private readonly listeners = new Set<() => void>()
   private changes: StoreOp[] = []
   private notifiedVersion = 0
@@ -108,6 +109,18 @@ export class SecurityRegistry implements SecurityView {
       this.credentials.set(credentialKey(credential.principal, credential.mechanism), credential)
     }
     this.revocations.load(this.store)
+  }
+
+  get heapBytes(): number {
+    const parts = [
+      this.keys,
+      this.bindings,
+      this.quotaOf,
+      this.clientQuotaOf,
+      this.credentials,
+      this.revocations,
+    ]
+    return parts.reduce((sum, { heapBytes }) => sum + heapBytes, 0)
   }
 
   get apiKeyCount(): number {

@@ -57,6 +57,8 @@ export class SharePartition {
   readonly partition: number
   /** First offset that was never delivered. */
   end: number
+  /** See `Weighed`. */
+  heapBytes = 0
   /** Backs `records`. Undefined while empty, as it is for most partitions. */
   private unfinished: Map<number, Delivery> | undefined
   /** The locked records, allocated on first use. */

@@ -3,6 +3,7 @@
 import { Knob } from '../../../loglets/knob.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
+import { heapWeights, reweigh } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
 import {
@@ -26,8 +27,15 @@ export const shareGroupsMax = 10_000
 const unpagedRecordsMax = new Knob('queues.unpagedRecords', recordLocksMax)
 
 export class ShareRegistry {
-  readonly byName = new GroupMap<ShareGroup>('share groups', shareGroupsMax, 'shareGroupsMax')
+  readonly byName = new GroupMap<ShareGroup>(
+    () => heapWeights.queue,
+    'share groups',
+    shareGroupsMax,
+    'shareGroupsMax',
+  )
   nextShareGroupId = 1
+  /** The heap that delayed and released records take. Locked ones are left out, as they are in flight. */
+  deliveryBytes = 0
   private readonly store: StateStore
   private readonly dirtyGroups = new Set<ShareGroup>()
   private readonly dirtyPartitions = new Map<SharePartition, ShareGroup>()
@@ -35,9 +43,15 @@ export class ShareRegistry {
   private readonly paged = new Set<SharePartition>()
   private readonly byTopic = new Map<number, Set<ShareGroup>>()
   private deletions: StoreOp[] = []
+  private partitionCount = 0
 
   constructor(store: StateStore) {
     this.store = store
+  }
+
+  /** The heap that groups and their partitions take. */
+  get heapBytes(): number {
+    return this.byName.heapBytes + this.partitionCount * heapWeights.queuePartition
   }
 
   load(): void {
@@ -68,6 +82,10 @@ export class ShareRegistry {
       if (row.r === undefined) this.paged.add(partition)
     }
     if (this.paged.size > 0) this.loadPages(byId)
+    for (const { partitions } of byId.values()) {
+      this.partitionCount += partitions.size
+      for (const partition of partitions.values()) this.weigh(partition)
+    }
   }
 
   private loadPages(byId: ReadonlyMap<number, ShareGroup>): void {
@@ -102,13 +120,17 @@ export class ShareRegistry {
   }
 
   add(group: ShareGroup, partition: SharePartition): SharePartition {
-    group.partitions.set(topicPartitionKey(partition.topicId, partition.partition), partition)
+    const key = topicPartitionKey(partition.topicId, partition.partition)
+    const before = group.partitions.get(key)
+    if (before !== undefined) this.uncount(before)
+    this.partitionCount++
+    group.partitions.set(key, partition)
     this.partitionChanged(group, partition)
     return partition
   }
 
   delete(group: ShareGroup): void {
-    for (const partition of group.partitions.values()) this.discardChanges(partition)
+    for (const partition of group.partitions.values()) this.discard(partition)
     group.partitions.clear()
     for (const topicId of group.topics) removeFrom(this.byTopic, topicId, group)
     for (const range of shareGroupRanges(group.id))
@@ -125,26 +147,39 @@ export class ShareRegistry {
     removeFrom(this.byTopic, topicId, group)
     const wasLastTopic = group.topics.size === 0
     const isStored = this.dirtyPartitions.size === 0 && this.paged.size === 0
-    if (!wasLastTopic || !isStored)
+    if (wasLastTopic && isStored && this.deliveryBytes === 0)
+      this.partitionCount -= group.partitions.size
+    else
       for (const [key, partition] of group.partitions) {
         if (partition.topicId !== topicId) continue
         if (!wasLastTopic) group.partitions.delete(key)
-        this.discardChanges(partition)
+        this.discard(partition)
       }
     if (wasLastTopic) group.partitions.clear()
     for (const range of shareGroupRanges(group.id, topicId))
       this.deletions.push({ type: 'deleteRange', ...range })
   }
 
-  /** Discards the partition's pending changes. */
-  private discardChanges(partition: SharePartition): void {
+  private weigh(partition: SharePartition): void {
+    const { records, held } = partition
+    this.deliveryBytes += reweigh(partition, (records.size - held) * heapWeights.unfinishedRecord)
+  }
+
+  private uncount(partition: SharePartition): void {
+    this.partitionCount--
+    this.deliveryBytes += reweigh(partition, 0)
+  }
+
+  /** Discards a removed partition's pending changes. */
+  private discard(partition: SharePartition): void {
+    this.uncount(partition)
     if (this.dirtyPartitions.size > 0) this.dirtyPartitions.delete(partition)
     if (this.paged.size > 0) this.paged.delete(partition)
   }
 
   drop(group: ShareGroup, partition: SharePartition): void {
     const { topicId, partition: number } = partition
-    group.partitions.delete(topicPartitionKey(topicId, number))
+    if (group.partitions.delete(topicPartitionKey(topicId, number))) this.uncount(partition)
     this.dirtyPartitions.delete(partition)
     if (this.paged.delete(partition)) this.deletions.push(deleteAllPages(group.id, partition))
     this.deletions.push({ type: 'delete', key: sharePartitionKey(group.id, topicId, number) })
@@ -156,6 +191,7 @@ export class ShareRegistry {
 
   partitionChanged(group: ShareGroup, partition: SharePartition): void {
     this.dirtyPartitions.set(partition, group)
+    this.weigh(partition)
   }
 
   /** All groups, in creation order. */

@@ -3,6 +3,7 @@
 
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
 import { keyIndexSetting } from '../../config/topic-settings.ts'
+import { configBytes, heapWeights, sizeOf } from '../heap-size.ts'
 import { BatchIndex, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
@@ -38,6 +39,11 @@ import {
 /** A queue that is behind more trimmed jumps than this counts the older ones as expired records. */
 const trimmedJumpsMax = 8
 
+/** The heap that a topic takes, without its partitions. */
+export function topicBytes(name: string, config: TopicState['config']): number {
+  return heapWeights.topic + sizeOf(name) + configBytes(config)
+}
+
 export class TopicRegistry {
   /** In the order of the ids, which only grow. */
   readonly byId = new Map<number, TopicState>()
@@ -70,6 +76,7 @@ export class TopicRegistry {
   private readonly trimmedPartitions = new Set<PartitionState>()
   private readonly jumpCache = new WeakMap<PartitionState, readonly Jump[]>()
   private deletedIds: number[] = []
+  private topicsBytes = 0
   private readonly store: StateStore
   private readonly isCompact: () => boolean
   private readonly statusOf: (topic: TopicState) => TopicStatus
@@ -108,6 +115,10 @@ export class TopicRegistry {
     for (const entry of this.entriesFrom(partition, start)) records += entry.count
     this.dirtyPartitions.add(partition)
     return records
+  }
+
+  get heapBytes(): number {
+    return this.topicsBytes + this.partitionCount * heapWeights.partition
   }
 
   /** Whether the stored index consists only of blocks. */
@@ -204,6 +215,7 @@ export class TopicRegistry {
   delete(topic: TopicState): void {
     const { restore } = topic
     this.byId.delete(topic.id)
+    this.topicsBytes -= topicBytes(topic.name, topic.config)
     this.removeName(topic)
     if (restore !== undefined) {
       const byIndex = this.restores.get(restore.id)
@@ -233,6 +245,7 @@ export class TopicRegistry {
   configure(topic: TopicState, config: Readonly<Record<string, string>>): void {
     const isManaged = isManagedTopicName(topic.name)
     if (isManaged) this.removeName(topic)
+    this.topicsBytes += configBytes(config) - configBytes(topic.config)
     topic.config = config
     if (isManaged) this.addName(topic)
     else this.updateKeyIndexed(topic)
@@ -493,6 +506,7 @@ export class TopicRegistry {
 
   private add(topic: TopicState): void {
     this.byId.set(topic.id, topic)
+    this.topicsBytes += topicBytes(topic.name, topic.config)
     this.addName(topic)
     if (topic.restore !== undefined) {
       const { id, index } = topic.restore

@@ -4,6 +4,7 @@ import { getU32, readU64 } from '../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { ClassicOffset } from '../groups/commands.ts'
+import { heapWeights, reweigh, sizeOf } from '../heap-size.ts'
 import { addTo } from '../set-map.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import { rowsPerStep, type Steps } from '../steps.ts'
@@ -28,6 +29,7 @@ import {
 export class TransactionRegistry {
   /** Number of the next transaction. */
   nextNumber = 1
+  heapBytes = 0
   private readonly store: StateStore
   private readonly topics: TopicRegistry
   private readonly byProducer = new Map<number, Transaction>()
@@ -63,6 +65,7 @@ export class TransactionRegistry {
     }
     begun.sort(([, , a], [, , b]) => a - b)
     for (const [state, producerId, first] of begun) this.enter(state, producerId, first)
+    for (const transaction of this.byProducer.values()) this.weigh(transaction)
   }
 
   get(producerId: number): Transaction | undefined {
@@ -107,6 +110,13 @@ export class TransactionRegistry {
 
   changed(transaction: Transaction): void {
     this.dirty.add(transaction)
+    this.weigh(transaction)
+  }
+
+  private weigh(transaction: Transaction): void {
+    let bytes = heapWeights.transaction + transaction.places.size * heapWeights.transactionPartition
+    for (const [group, offsets] of transaction.commits) bytes += sizeOf(group) + sizeOf(offsets)
+    this.heapBytes += reweigh(transaction, bytes)
   }
 
   begin(transaction: Transaction, time: number): void {
@@ -124,6 +134,11 @@ export class TransactionRegistry {
     first: number,
   ): void {
     const name = topicPartitionKey(topicId, partition)
+    if (!transaction.places.has(name))
+      this.heapBytes += reweigh(
+        transaction,
+        (transaction.heapBytes ?? 0) + heapWeights.transactionPartition,
+      )
     transaction.places.set(name, { topicId, partition, first })
     addTo(this.dirtyPartitions, transaction, name)
   }
@@ -157,6 +172,7 @@ export class TransactionRegistry {
   delete(transaction: Transaction): void {
     const { producerId } = transaction
     this.byProducer.delete(producerId)
+    this.heapBytes += reweigh(transaction, 0)
     this.dirty.delete(transaction)
     this.deleted.add(producerId)
   }

@@ -1,6 +1,7 @@
 // One producer's transaction state: its open transaction, or how the last one ended.
 
 import type { ClassicOffset } from '../groups/commands.ts'
+import type { Weighed } from '../heap-size.ts'
 import type { TopicIdPartition } from '../topics/topics.ts'
 
 export type TransactionState = 'empty' | 'ongoing' | 'committed' | 'aborted'
@@ -17,7 +18,7 @@ export interface FormerIdentity {
   readonly producerEpoch: number
 }
 
-export interface Transaction {
+export interface Transaction extends Weighed {
   readonly producerId: number
   readonly transactionalId: string
   timeoutMs: number

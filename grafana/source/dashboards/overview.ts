@@ -302,6 +302,21 @@ export const overview = baseDashboard(
         ),
       )
       .withPanel(
+        usageGraph(
+          'State memory',
+          'Estimated heap of the state. At 100%, new topics and groups are rejected.',
+          0.8,
+          {
+            '{{instance}}': `sum without (kind) (${ofBrokers('logloom_state_heap_bytes')}) / ${ofBrokers('logloom_state_heap_limit_bytes')}`,
+          },
+        ),
+      )
+      .withPanel(
+        stackedGraph('State memory by kind', 'Each broker has the whole state.', 'bytes', {
+          '{{kind}}': `max by (kind) (${ofBrokers('logloom_state_heap_bytes')})`,
+        }),
+      )
+      .withPanel(
         usageGraph('Subscriptions', 'Open subscriptions, as a percentage of their limit.', 0.9, {
           '{{instance}}': `${ofBrokers('logloom_subscriptions')} / ${ofBrokers('logloom_subscriptions_limit')}`,
         }),

@@ -10,6 +10,7 @@ import {
   type ApplicationMachine,
   applicationsLevel,
   done,
+  heapWeights,
   limitReached,
   minterOwnerIn,
   type Outcome,
@@ -61,12 +62,14 @@ const leaseKey = (id: string): Uint8Array => Buffer.from(`\x00${id}`)
 const countKey = (holder: string): Uint8Array => Buffer.from(`\x01${holder}`)
 
 export class LeaseMachine implements ApplicationMachine {
+  heapBytes: number
   private readonly rows: Rows
   private readonly renewListeners: ((id: string, lease: Lease) => void)[] = []
   private readonly endListeners: ((id: string) => void)[] = []
 
   constructor(rows: Rows) {
     this.rows = rows
+    this.heapBytes = this.size * heapWeights.lease
   }
 
   get size(): number {
@@ -153,6 +156,7 @@ export class LeaseMachine implements ApplicationMachine {
 
   private addCount(holder: string, change: number): void {
     const count = this.count(holder) + change
+    if (holder === '') this.heapBytes = count * heapWeights.lease
     if (count === 0) this.rows.delete(countKey(holder))
     else this.rows.put(countKey(holder), packFrame({ count }))
   }

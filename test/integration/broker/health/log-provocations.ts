@@ -1,6 +1,7 @@
 // Provokes the findings about the broker and its log.
 
 import { expect, onTestFinished } from 'vitest'
+import { heapWeights } from '../../../../broker/state/heap-size.ts'
 import { withPreviousLevel } from '../../../compatibility/upgrade/releases.ts'
 import { lowerLimits } from '../../../simulation/lowered-limits.ts'
 import { DiskError } from '../../../simulation/sim-disk.ts'
@@ -45,6 +46,16 @@ export const logProvocations = {
     const running = await startStandalone()
     for (const name of ['a', 'b'])
       await withClient(running, client => client.admin().createTopic(name))
+    return running
+  }),
+
+  STATE_MEMORY_LOW: overHttp(async () => {
+    const running = await startStandalone({ memoryLimitBytes: 64 << 20 })
+    const partitions = Math.floor(
+      (0.1 * running.broker.heapGate.limit.bytes) / heapWeights.partition,
+    )
+    for (let i = 0; i < 9; i++)
+      await withClient(running, client => client.admin().createTopic(`t${i}`, { partitions }))
     return running
   }),
 

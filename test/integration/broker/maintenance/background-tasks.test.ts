@@ -65,7 +65,13 @@ describe('a task that fails', () => {
           throw new Error('broken')
         },
       })
-      const times = { intervalMs: 1000, idleMs: 1, retentionMs: 1, startedAt: 0, now: () => 0 }
+      const times = {
+        intervalMs: 1000,
+        producerIdleMs: () => 1,
+        retentionMs: 1,
+        startedAt: 0,
+        now: () => 0,
+      }
       const parts = { machine: broken, log: broken, propose: broken, isLeader: () => true }
       void runPeriodicTasks(tasks, { ...times, ...parts, clock })
       await clock.sleep(11 * minuteMs)

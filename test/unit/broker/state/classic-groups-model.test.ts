@@ -2,6 +2,7 @@
 // non-members, and native members. One broker runs throughout, and another keeps restarting.
 
 import { describe, expect, it } from 'vitest'
+import { heapUsageOf } from '../../../../broker/engine/space/heap-usage.ts'
 import type { Command, Decision } from '../../../../broker/state/commands.ts'
 import { coordinatorOf } from '../../../../broker/state/coordinator.ts'
 import { encodeEntry, parseEntry } from '../../../../broker/state/entry/entry.ts'
@@ -64,6 +65,7 @@ class World {
     changes.done()
     this.restarting = new StateMachine(this.store)
     expect(observable(this.restarting)).toEqual(observable(this.lasting))
+    expect(heapUsageOf(this.restarting)).toEqual(heapUsageOf(this.lasting))
   }
 
   private apply(session: number, sequence: number, command: Command): Decision | undefined {

@@ -1,6 +1,7 @@
 // Cached rebalance state must not affect results: a restarted broker computes the same assignment.
 
 import { expect, it } from 'vitest'
+import { heapUsageOf } from '../../../../broker/engine/space/heap-usage.ts'
 import { encodeEntry, parseEntry } from '../../../../broker/state/entry/entry.ts'
 import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
@@ -22,6 +23,7 @@ it('long-running and restarted brokers compute the same assignment', async () =>
       const at = `seed ${seed}, entry ${header.sequence}`
       expect(restarting.digest(), at).toBe(lasting.digest())
       expect(observable(restarting), at).toEqual(observable(lasting))
+      expect(heapUsageOf(restarting), at).toEqual(heapUsageOf(lasting))
       if (rng.chance(0.6)) continue
       const changes = restarting.takeChanges()
       await store.commit(changes.ops)

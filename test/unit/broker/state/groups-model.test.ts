@@ -11,6 +11,7 @@ import {
   record,
 } from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { heapUsageOf } from '../../../../broker/engine/space/heap-usage.ts'
 import type { Command, Decision } from '../../../../broker/state/commands.ts'
 import { claimKey } from '../../../../broker/state/groups/claim.ts'
 import type { Group } from '../../../../broker/state/groups/group.ts'
@@ -75,6 +76,7 @@ class World {
     const restored = new StateMachine(this.store)
     expect(restored.digest()).toBe(this.machine.digest())
     expect(observable(restored)).toEqual(observable(this.machine))
+    expect(heapUsageOf(restored)).toEqual(heapUsageOf(this.machine))
     const replayed = new StateMachine(new MemoryStore())
     for (const apply of this.entries) apply(replayed)
     expect(replayed.digest()).toBe(this.machine.digest())

@@ -13,6 +13,7 @@ import {
   record,
 } from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { heapUsageOf } from '../../../../broker/engine/space/heap-usage.ts'
 import type { Decision } from '../../../../broker/state/commands.ts'
 import { type AckType, ackTypes } from '../../../../broker/state/share/commands.ts'
 import { recordLocksMax } from '../../../../broker/state/share/share-partition.ts'
@@ -198,6 +199,7 @@ class Run {
     const rebuilt = await this.fed.rebuilt()
     expect(rebuilt.digest()).toBe(this.fed.machine.digest())
     expect(observable(rebuilt)).toEqual(observable(this.fed.machine))
+    expect(heapUsageOf(rebuilt)).toEqual(heapUsageOf(this.fed.machine))
     const untils = [...share.records.values()].flatMap(({ until }) => until ?? [])
     expect(share.due).toBeLessThanOrEqual(Math.min(...untils))
   }

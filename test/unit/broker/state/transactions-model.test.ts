@@ -17,6 +17,7 @@ import { walkStored } from '../../../../broker/batches/stored-batch.ts'
 import { pastResult } from '../../../../broker/engine/read/past-read.ts'
 import { Reader, type ReadResult } from '../../../../broker/engine/read/reader.ts'
 import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
+import { heapUsageOf } from '../../../../broker/engine/space/heap-usage.ts'
 import { integrityLevel } from '../../../../broker/state/feature-level.ts'
 import type { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
@@ -267,6 +268,7 @@ describe('transactions', () => {
         await world.fed.finishCommit()
         const rebuilt = await world.fed.rebuilt()
         expect(rebuilt.digest()).toBe(world.fed.machine.digest())
+        expect(heapUsageOf(rebuilt)).toEqual(heapUsageOf(world.fed.machine))
         await world.check(rebuilt)
       }),
       { numRuns: 100 },

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { detachFromCache } from '../../../../../broker/engine/read/reader.ts'
 import { kafkaError } from '../../../../../broker/kafka/errors.ts'
 import type { AckTopics } from '../../../../../broker/kafka/share/acks.ts'
+import { ShareWaiter } from '../../../../../broker/service/share/share-waiters.ts'
 import { type Client, connect, type JobLimit } from '../../../../../client/index.ts'
 import { apiVersions } from '../../../../../wire/kafka/messages/cluster.ts'
 import {
@@ -328,6 +329,25 @@ describe('acknowledgments', () => {
     await broker.propose({ type: 'acknowledgeRecords', group, memberId, acks: [shortLock] })
     expect(acquiredIn(await b.fetch(long))).toEqual(['0:0-0#2'])
     expect(await a.acknowledge(acks(topic, 0, 0, accept))).toEqual([kafkaError.invalidRecordState])
+  })
+})
+
+describe('waiting consumers', () => {
+  it('are not all woken for a record', async () => {
+    const { join, write } = await setUp()
+    const consumers = await Promise.all(Array.from({ length: 20 }, () => join()))
+    for (const consumer of consumers) await consumer.fetch()
+    const sleeps = vi.spyOn(ShareWaiter.prototype, 'sleep')
+    onTestFinished(() => sleeps.mockRestore())
+    const fetches = consumers.map(consumer =>
+      consumer.fetch({ ...long, ...recordLimit, maxRecords: 1 }),
+    )
+    await until(() => sleeps.mock.calls.length >= consumers.length)
+    await write(1)
+    await Promise.race(fetches)
+    expect(sleeps.mock.calls.length - consumers.length).toBeLessThanOrEqual(4)
+    await write(consumers.length - 1)
+    for (const fetched of await Promise.all(fetches)) expect(acquiredIn(fetched)).toHaveLength(1)
   })
 })
 
