@@ -63,6 +63,8 @@ export interface ApplicationHost {
   isHeld(time: number): boolean
   /** Log time, and what waits because of a jump of the clock. */
   time(): Pick<LogTime, 'now' | 'wait'>
+  /** The size of a cache under this broker's memory limit. It differs between brokers, so no decision may use it. */
+  scaleCache(bytes: number): number
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }

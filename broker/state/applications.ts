@@ -1,6 +1,7 @@
 // Runs the applications inside the state machine (application.ts): routes commands and topic hooks to their machines,
 // and owns their rows.
 
+import { scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import {
   type ApplicationHost,
@@ -116,6 +117,7 @@ export class Applications {
       shares: this.deps.shares.registry,
       skipRecords: (...range) => this.deps.shares.skip(...range),
       level: this.deps.level,
+      scaleCache: scaleToMemoryLimit,
       machine: other => this.machineOf(other),
     })
     this.machines.set(application, machine)

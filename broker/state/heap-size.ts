@@ -1,8 +1,8 @@
-// Estimates of the heap that the state takes. Each registry keeps a running sum, so the total costs nothing to read, and
-// does not depend on garbage or on requests in flight. Apply never reads these sums, so releases may differ in them.
+// Estimates of the heap that the state takes. Each registry keeps a running sum, so the total costs nothing to read,
+// and does not depend on garbage or on requests in flight. Apply never reads the sums, so releases may differ in them.
 //
-// The weights are for V8 on 64 bits, and include what the services keep for an item. heap-estimate.long.test.ts compares
-// them with measurements.
+// The weights are for V8 on 64 bits, and include what the services keep for an item. heap-estimate.long.test.ts
+// compares them with measurements.
 
 /** The bytes of one item, besides its strings. */
 export const heapWeights = {

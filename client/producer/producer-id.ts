@@ -3,8 +3,8 @@
 // A source requests one shared ID and keeps it across reconnects. A lane whose sequence is broken gets its own new ID,
 // so the other lanes are unaffected. Retrying `initProducer` at worst wastes an ID.
 //
-// The broker keeps an ID long after its last use. So an ID that is no longer needed serves the connection's next source,
-// in the next epoch, whose sequence numbers start at 0 again.
+// The broker keeps an ID long after its last use. So an ID that is no longer needed serves the connection's next
+// source, in the next epoch, whose sequence numbers start at 0 again.
 
 import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'

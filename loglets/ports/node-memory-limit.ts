@@ -1,7 +1,7 @@
 // The memory limit of the process, and the sizes of the heap and the caches that follow from it.
 //
 // libuv reads only the process's own cgroup, but the limit of a parent binds it too (the kernel's cgroup-v2.rst, and
-// cgroup-v1/memory.rst). ECS and systemd slices put the limit there. Some platforms hide it, so it can also be declared.
+// cgroup-v1/memory.rst). ECS and systemd slices put the limit there. Where it is hidden, a setting declares it.
 
 import { readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
@@ -42,8 +42,8 @@ export function heapLimitBytes(): number {
 }
 
 /**
- * The size of a cache or buffer that has `bytes` without a limit: a quarter of that in 512 MiB, for example. Do not call
- * it at the top level of a module, which runs before a limit is declared.
+ * The size of a cache or buffer that has `bytes` without a limit: a quarter of that in 512 MiB, for example. Do not
+ * call it at the top level of a module, which runs before a limit is declared.
  */
 export function scaleToMemoryLimit(bytes: number, limitBytes = memoryLimitBytes()): number {
   const scale = Math.max(scaleMin, Math.min(1, limitBytes / fullSizeLimitBytes))

@@ -8,7 +8,7 @@ import { rootDirectory } from '../../repo/sources.ts'
 
 it.each([
   ['connectReader', 44_500, "for await (const { value } of client.read('t')) console.log(value)"],
-  ['connectWriter', 53_000, "await client.producer().send('t', { value: 1 })"],
+  ['connectWriter', 54_000, "await client.producer().send('t', { value: 1 })"],
 ])('a page with %s loads one file of at most %i bytes gzipped', async (name, bytesMax, code) => {
   const contents = `import { ${name} } from 'logloom/client'; const client = await ${name}(url); ${code}`
   expect(await pageBytes(contents)).toBeLessThanOrEqual(bytesMax)

@@ -3,7 +3,6 @@
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
-import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { lowerBound } from '../../../application-api.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
@@ -15,7 +14,8 @@ interface Entry {
   children: string[] | undefined
 }
 
-const unscaledBytesMax = 64 << 20
+/** Its size without a memory limit. */
+export const nodeCacheBytes = 64 << 20
 /** Estimates of heap bytes. */
 const entryBytes = 400
 const nameBytes = 48
@@ -23,9 +23,13 @@ const nameBytes = 48
 const childrenMax = 100_000
 
 export class NodeCache {
-  private readonly bytesMax = scaleToMemoryLimit(unscaledBytesMax)
   private readonly entries = new Map<string, Entry>()
+  private readonly bytesMax: number
   private bytes = 0
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax
+  }
 
   get(path: string): Node | undefined {
     return this.entries.get(path)?.node

@@ -42,13 +42,14 @@ export class NodeStore {
   /** Called before a stored node changes. */
   readonly onFlush = new Set<(path: string, before: Node | undefined) => void>()
   private readonly rows: Rows
-  private readonly cache = new NodeCache()
+  private readonly cache: NodeCache
   private readonly changes = new Map<string, Change>()
   /** The changed numbers of ephemeral nodes, by session. */
   private readonly ephemeralCounts = new Map<number, number>()
   private undoLog: (readonly [path: string, node: Node | undefined])[] = []
 
-  constructor(rows: Rows, totals: Totals) {
+  constructor(rows: Rows, totals: Totals, cacheBytes: number) {
+    this.cache = new NodeCache(cacheBytes)
     this.rows = rows
     this.totals = totals
   }

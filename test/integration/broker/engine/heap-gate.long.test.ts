@@ -184,7 +184,7 @@ it('restarts with less memory, serves existing applications, and creates again a
   const { running, client, admin } = await start({ data })
   await runApplication(client, 'second')
   await expect(admin.createTopic('new')).rejects.toMatchObject(rejection)
-  for (const { name } of [...running.broker.topics()])
+  for (const { name } of running.broker.topics())
     if (name.startsWith('filler')) await admin.deleteTopic(name)
   await admin.createTopic('new')
 })
