@@ -19,6 +19,7 @@ import { FetchWindow } from './fetch-window.ts'
 import type { FullLogRetries } from './full-log-retries.ts'
 import { GroupTopics } from './group-topics.ts'
 import type { HeldRecords } from './held-records.ts'
+import { beginIdlePoll, pollMs } from './idle-polls.ts'
 import { type Isolation, suspectLocksMin } from './isolation.ts'
 import {
   concurrencyMax,
@@ -28,7 +29,6 @@ import {
 } from './queue-options.ts'
 import type { Receiver } from './receiver.ts'
 
-const pollMs = 1000
 const suspectPollMs = 1000
 /** The lowest limit on held records, unless `maxRecords` is set. */
 const windowRecordsMin = 100
@@ -60,6 +60,7 @@ export class Fetcher {
   #hasLevel25 = false
   /** The link of a fetch that has timed out, which the broker may yet serve. */
   #timedOutOn: Link | undefined
+  #timedOutWaitMs = pollMs
 
   constructor(options: FetcherOptions) {
     this.#options = options
@@ -167,7 +168,7 @@ export class Fetcher {
     if (this.#timedOutOn !== undefined && this.#timedOutOn === connection.link) {
       // On the control connection, the release would overtake that fetch. A pong shows that its long poll has begun.
       await connection.call('ping', {}, { signal })
-      await sleep(connection.clock, pollMs, signal)
+      await sleep(connection.clock, this.#timedOutWaitMs, signal)
     }
     this.#timedOutOn = undefined
     records.needsRelease = false
@@ -190,7 +191,7 @@ export class Fetcher {
     const sentMs = clock.nowMs()
     const maxRecords = Math.min(this.#capacity(), recordsPerFetchMax)
     if (maxRecords < 1 || signal.aborted) return
-    const polling = this.#pollingFields(sentMs)
+    const { end, ...polling } = this.#pollingFields(sentMs)
     const fields = {
       group,
       memberId: memberId(),
@@ -207,9 +208,13 @@ export class Fetcher {
     const response = await link
       .request('shareFetch', fields, { timeoutMs })
       .catch((error: unknown) => {
-        if (hasCode(error, ['TIMEOUT'])) this.#timedOutOn = link
+        if (hasCode(error, ['TIMEOUT'])) {
+          this.#timedOutOn = link
+          this.#timedOutWaitMs = Math.max(pollMs, polling.maxWaitMs)
+        }
         throw error
       })
+      .finally(end)
     // The close releases these records.
     if (signal.aborted) return
     this.#takeOver(link, response)
@@ -256,12 +261,14 @@ export class Fetcher {
     if (typeof warning === 'string') warn(warning, 'LOGLOOM_TAKEOVER')
   }
 
-  #pollingFields(nowMs: number) {
-    const { dispatcher, isolation } = this.#options
+  #pollingFields(nowMs: number): ReturnType<typeof beginIdlePoll> & { readonly isolation: string } {
+    const { connection, dispatcher, isolation, settings } = this.#options
     const { buffered, prefetch } = dispatcher
     if (!isolation.hasSuspect) {
-      if (!isolation.isBusy && buffered === 0)
-        return { isolation: 'takeSuspect', maxWaitMs: pollMs }
+      if (!isolation.isBusy && buffered === 0) {
+        const queue = JSON.stringify([settings.group, this.#topics.names])
+        return { isolation: 'takeSuspect', ...beginIdlePoll(connection, queue) }
+      }
       if (nowMs >= this.#nextSuspectPollMs) return { isolation: 'takeSuspect', maxWaitMs: 0 }
     }
     // A waiting fetch would delay the release of buffered records, and the next suspect of a series.

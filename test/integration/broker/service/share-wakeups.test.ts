@@ -2,6 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ShareWaiter } from '../../../../broker/service/share/share-waiters.ts'
+import { ShareWorkers } from '../../../../broker/service/share/share-workers.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../../client/memory-broker.ts'
@@ -74,4 +75,16 @@ it('redelivers an expired lock although the member that saw it has left', async 
   await until(() => served.includes('holder'))
   await connection.call('leaveShareGroup', { group, memberId: 'm0' })
   await until(() => served.includes('m1'))
+})
+
+it("lets most of a client's idle workers poll rarely, and still ends them at a close", async () => {
+  const client = await newClient()
+  const requests = vi.spyOn(ShareWorkers.prototype, 'onRequest')
+  onTestFinished(() => requests.mockRestore())
+  const working = members(20).map(() => client.jobs('mail').work(() => {}))
+  const waits = () => new Map(requests.mock.calls.map(([, { memberId }, ms]) => [memberId, ms]))
+  await until(() => waits().size === 20)
+  expect([...waits().values()].filter(ms => ms === 1000)).toHaveLength(4)
+  await client.close()
+  await Promise.all(working)
 })
