@@ -11,8 +11,7 @@
 // the extent that the backlog exceeds them. Caches have their own limits. So do subscriptions
 // (subscription-limiter.ts): they are long-lived, so waiting would not free their memory.
 
-import { getHeapStatistics } from 'node:v8'
-import { memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
+import { heapLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { MemoryPool } from './memory-pool.ts'
 
@@ -124,8 +123,8 @@ export class MemoryBudget {
   }
 }
 
-/** A quarter of the heap limit or the container's memory limit, whichever is lower. */
+/** A quarter of the heap limit, which follows the container's memory limit. */
 export function defaultBudgetBytes(): number {
-  const limit = Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes())
+  const limit = heapLimitBytes()
   return Math.round(Math.min(defaultBytesMax, Math.max(defaultBytesMin, limit * defaultShare)))
 }

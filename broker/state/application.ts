@@ -63,6 +63,8 @@ export interface ApplicationHost {
   isHeld(time: number): boolean
   /** Log time, and what waits because of a jump of the clock. */
   time(): Pick<LogTime, 'now' | 'wait'>
+  /** The size of a cache under this broker's memory limit. It differs between brokers, so no decision may use it. */
+  scaleCache(bytes: number): number
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
@@ -112,6 +114,8 @@ export interface ApplicationMachine {
   readonly topicRules?: TopicRules
   /** For `health`, which warns before a limit is reached. */
   limits?(): readonly LimitUsage[]
+  /** The heap that brokers keep for its rows, such as timers (heap-size.ts). Apply must not read it. */
+  readonly heapBytes?: number
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
   /** The log is a copy, whose original may or may not have continued. */
@@ -208,7 +212,7 @@ export function commandOf(
   { type, ...fields }: Frame & { readonly type: string },
   options: Pick<
     ApplicationCommand,
-    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom' | 'freesSpace'
+    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom' | 'freesSpace' | 'heapGrowth'
   > = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code
