@@ -8,19 +8,20 @@ import type { ApplicationContext } from '../application-context.ts'
 /** A read of this size fits in an allowance, also as JSON text. */
 export const smallReadBytes = allowanceBytes / 4
 
-/** The stored size of the batches from `from` on, or undefined if it exceeds `bytesMax`. */
+/** The stored size of the batches in `[from, to)`, or undefined if it exceeds {@link smallReadBytes}. */
 export function remainingBytes(
   { broker }: ApplicationContext,
   state: PartitionState,
   from: number,
-  bytesMax = smallReadBytes,
+  to = state.next,
 ): number | undefined {
   let bytes = 0
-  if (from >= state.next) return bytes
-  for (const { length } of broker.entriesFrom(state, from)) {
+  if (from >= to) return bytes
+  for (const { base, length } of broker.entriesFrom(state, from)) {
+    if (base >= to) break
     // A gap has no bytes, but must end the loop too.
     bytes += Math.max(length, 1)
-    if (bytes > bytesMax) return undefined
+    if (bytes > smallReadBytes) return undefined
   }
   return bytes
 }

@@ -20,6 +20,7 @@ import type { Call, Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'
 import { appendOrTimeout } from '../read/fetch.ts'
+import { remainingBytes, smallReadBytes } from '../read/read-size.ts'
 import { activityOf } from './share-activity.ts'
 import { demandOf } from './share-demand.ts'
 import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
@@ -132,7 +133,10 @@ async function poll(
     if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
       // The next poll gets what this one leaves, or all of it while this one waits for its connection.
       waiter.leave()
-      const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
+      // While memory is short, a small job must not wait for the size of the largest response.
+      const isShort = maxBytes > smallReadBytes && !caller.output.hasCapacity(maxBytes)
+      const reservedBytes = isShort ? smallReadBytes : Math.max(maxBytes, 1)
+      const reservation = caller.output.reserve(call, reservedBytes)
       if (reservation !== undefined) await reservation
       // A departing member must not lock records that it will never receive.
       if (caller.isClosing || signal.aborted) return undefined
@@ -143,10 +147,13 @@ async function poll(
       const waitedMs = Math.floor(context.broker.clock.now() - startMs)
       const polled = await acquire(context, group, lease, chosen)
       const { acquired, skipped, expired } = polled
-      const batchBytes = oversizedBatchBytes(context, acquired)
-      if (batchBytes > maxBytes) {
+      const bytes = Math.max(
+        oversizedBatchBytes(context, acquired),
+        isShort && !isSmall(context, acquired) ? maxBytes : 0,
+      )
+      if (bytes > reservedBytes) {
         caller.output.release(call)
-        await caller.output.reserve(call, batchBytes)
+        await caller.output.reserve(call, bytes)
       }
       const reportsExpired = expired !== undefined && lease.isolation !== undefined
       if (acquired.length > 0 || skipped.length > 0 || reportsExpired)
@@ -233,6 +240,17 @@ async function acquire(
   const { result = {} } = acceptedOrThrow(decision)
   const { taken: acquired, ...rest } = result as AcquireRecordsResult
   return { ...rest, acquired, skipped: skippedBy(acquired) }
+}
+
+/** Whether the batches of the acquired records fit in a small read. */
+function isSmall(context: ServiceContext, acquired: readonly AcquiredRun[]): boolean {
+  let bytes = 0
+  for (const [topicId, partition, from, count] of acquired) {
+    const state = context.broker.topicById(topicId)?.partitions[partition]
+    if (state !== undefined) bytes += remainingBytes(context, state, from, from + count) ?? Infinity
+    if (bytes > smallReadBytes) return false
+  }
+  return true
 }
 
 /** The size of an acquired batch above `batchBytesMax`, or 0. Only the first or last run can exceed `maxBytes`. */
