@@ -22,6 +22,9 @@ it.each([
       .join('|'),
     `${names(40)[39]}-2026`,
   ],
+  ['case-insensitive ranges', `(?i)${'[a-zà-ÿ]'.repeat(200)}`, 'A'.repeat(200)],
+  ['an anchored Unicode class', String.raw`^a[\p{L}\p{N}._-]{1,248}$`, 'abc'],
+  ['a quoted range', String.raw`(?i)a(\Q${'[B-\u{1E942}]'.repeat(10)}\E)?`, 'a'],
 ])('accepts %s', (_, pattern, topic = '') => {
   checkPattern(pattern)
   expect(matchesPattern(pattern, topic)).toBe(true)
@@ -39,6 +42,17 @@ it.each([
   ['patternProgramMax', `(${'ab'.repeat(20)}){999}`],
   ['patternExpandedMax', `(${'ab'.repeat(2000)}){999}`],
   ['patternExpandedMax', 'a{999}b{999}'.repeat(600)],
+  ['patternExpandedMax', '.{0,1000}'.repeat(280)],
+  ['patternExpandedMax', `(?:${'.'.repeat(250)})(?i)\\Q\\E{1000}`],
+  ['patternFoldedMax', `(?i)${'[B-\u{1E942}]'.repeat(1000)}`],
+  ['patternFoldedMax', `(?si:${String.raw`[^\102-\x{1E942}]`.repeat(10)})`],
+  ['patternFoldedMax', `(?i)[]${String.raw`[:alpha:]\]-\x{FFFF}`.repeat(20)}]`],
+  ['patternUnicodeClassesMax', String.raw`\pL|`.repeat(300)],
+  ['patternUnicodeClassesMax', `[${String.raw`\P{Greek}`.repeat(300)}]`],
+  [
+    'patternOnePassMax',
+    `^${Array.from({ length: 480 }, (_, i) => `${String.fromCodePoint(0x4e00 + 2 * i)}?`).join('')}$`,
+  ],
   ['patternLengthMax', 'a'.repeat(8193)],
 ])('rejects a pattern beyond %s (%#)', (limit, pattern) => {
   expect(() => checkPattern(pattern)).toThrow(limit)
