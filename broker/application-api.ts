@@ -22,6 +22,7 @@ export * from './state/application.ts'
 // Deterministic code. Only these, and state/application.ts, may be used inside apply.
 
 export { Knob } from '../loglets/knob.ts'
+export { checkWholeBatch, headerMemoryBytes } from './batches/batch-part.ts'
 export { latin1Bytes, latin1Of } from './batches/latin1.ts'
 export { walkStored } from './batches/stored-batch.ts'
 export type { Command, PartitionBatch, PartitionOffset } from './state/commands.ts'

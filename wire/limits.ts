@@ -13,7 +13,10 @@ export const wireLimits = {
   topicBatchBytesMax: 15 * mib,
   /** Largest decompressed batch body. Bounds what a reader allocates for a small batch that declares a large body. */
   batchRawBytesMax: 64 * mib,
-  /** Records plus headers per batch: as many as fit in 1 MiB. Each becomes an object, however well it compresses. */
+  /**
+   * Records plus headers of a batch that the SDK builds or receives. Each becomes an object, however well it
+   * compresses. A broker sends a stored batch with more in parts, so only a single record must not exceed it.
+   */
   batchElementsMax: 262_144,
   /** Nesting of a frame; the frame's own map is level 1. */
   depthMax: 8,

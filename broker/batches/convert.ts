@@ -2,14 +2,8 @@
 // Records and offsets are preserved. Producer fields are dropped, since consumers do not need them.
 
 import { allocate, compress } from '#platform'
-import {
-  type BatchProducer,
-  type BatchRecord,
-  compressBatch,
-  verifyBatch,
-} from '../../wire/batches/batch.ts'
-import { corrupt } from '../../wire/batches/batch-body.ts'
-import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
+import { type BatchRecord, compressBatch, verifyBatch } from '../../wire/batches/batch.ts'
+import { BatchBuilder, unlimited } from '../../wire/batches/batch-builder.ts'
 import { crc32c } from '../../wire/bytes/crc32c.ts'
 import {
   at,
@@ -19,6 +13,7 @@ import {
   kafkaHeaderBytes,
   type StoredHeader,
 } from '../../wire/kafka/kafka-batch.ts'
+import { type BatchPart, walkPart } from './batch-part.ts'
 import { decompressNative } from './decompress-stored.ts'
 import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
@@ -42,53 +37,40 @@ export function gzipLevel(original: KafkaCodec, bodyBytes: number): number | und
   return bodyBytes <= fastGzipBytesMax ? 1 : 6
 }
 
-/**
- * Converts any batch to a native one, with gzip or uncompressed. `stored` may change once the call has returned.
- * @throws BATCH_CORRUPT
- */
-export async function toNative(stored: Uint8Array): Promise<Uint8Array> {
-  const { codec } = readStoredHeader(stored)
-  const batch = await rebuild(new Uint8Array(stored))
-  const level = gzipLevel(codec, batch.length)
-  if (level !== undefined) return compressBatch(batch, 'gzip', level)
-  // The builder's buffer is much larger than a small batch, and the converter's cache counts only the batch.
-  return batch.length < gzipBytesMin ? batch.slice() : batch
+/** A part of a stored batch in the native format. The base offset of its batch is the start of the part. */
+export interface NativePart extends BatchPart {
+  /** Undefined if the part has no readable record. */
+  readonly batch: Uint8Array | undefined
+  readonly count: number
 }
 
 /**
- * Builds an uncompressed native batch from the records whose offset deltas are in `kept` (default: all), preserving
- * their offsets. At least one record MUST remain.
+ * Converts the part of any batch that starts at offset delta `from`, with gzip or uncompressed. An ordinary batch has
+ * only one part.
  * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
  */
-export async function rebuild(
-  stored: Uint8Array,
-  kept?: ReadonlySet<number>,
-  producer?: BatchProducer,
-): Promise<Uint8Array> {
-  const { baseTimestamp, count, span } = readStoredHeader(stored)
-  const isSparse = kept !== undefined || span !== count
-  const build = async (from: number): Promise<Uint8Array | undefined> => {
-    const builder = new BatchBuilder({
-      bytesMax: Number.MAX_SAFE_INTEGER,
-      now: 0,
-      baseTimestamp: from,
-    })
-    let isOlder = false
-    const visit = (record: BatchRecord): boolean => {
-      const { offsetDelta } = record
-      if (kept?.has(offsetDelta) === false) return true
-      isOlder = !builder.tryAppend(record, isSparse ? offsetDelta : undefined)
-      return !isOlder && builder.count !== kept?.size
-    }
-    await walkStored(stored, { from: 0, recordBytesMax: Number.MAX_SAFE_INTEGER, visit })
-    return isOlder ? undefined : builder.build(producer, isSparse ? span : undefined)
+export async function toNative(stored: Uint8Array, from = 0): Promise<NativePart> {
+  const { baseTimestamp, codec, count, span } = readStoredHeader(stored)
+  const isSparse = span !== count
+  let builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp })
+  let isComplete = true
+  const append = (record: BatchRecord): void => {
+    isComplete &&= builder.tryAppend(record, isSparse ? record.offsetDelta - from : undefined)
   }
+  let part = await walkPart(stored, from, append)
   // Some Kafka clients send records with timestamps before the base timestamp.
-  return (
-    (await build(baseTimestamp)) ??
-    (await build(0)) ??
-    corrupt('none of its records can be converted')
-  )
+  if (!isComplete) {
+    builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp: 0 })
+    isComplete = true
+    part = await walkPart(stored, from, append)
+  }
+  if (builder.count === 0) return { ...part, batch: undefined, count: 0 }
+  const plain = builder.build(undefined, isSparse ? part.next - from : undefined)
+  const level = gzipLevel(codec, plain.length)
+  // The builder's buffer is much larger than a small batch, and the converter's cache counts only the batch.
+  const fitted = plain.length < gzipBytesMin ? plain.slice() : plain
+  const batch = level === undefined ? fitted : await compressBatch(plain, 'gzip', level)
+  return { ...part, batch, count: builder.count }
 }
 
 /**
@@ -105,10 +87,15 @@ export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
   return header.codec === 'none' ? batch : compressRecords(batch.subarray(kafkaHeaderBytes), header)
 }
 
-/** The general form of {@link toKafka}, which decodes each record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+/**
+ * The general form of {@link toKafka}, which decodes each record. It omits a record with too many headers to decode,
+ * like any lost one, because Kafka's protocol cannot report a gap.
+ * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
+ */
 export async function reencode(stored: Uint8Array): Promise<Uint8Array> {
   const header = readStoredHeader(stored)
-  const { baseTimestamp, count } = header
+  const { baseTimestamp, span } = header
+  let { count } = header
   const writer = new RecordWriter(stored.length + 4 * count)
   await walkStored(stored, {
     from: 0,
@@ -117,8 +104,13 @@ export async function reencode(stored: Uint8Array): Promise<Uint8Array> {
       writer.add(record, record.timestamp - baseTimestamp)
       return true
     },
+    visitWithoutHeaders: () => {
+      count--
+      return true
+    },
   })
-  return compressRecords(writer.done(), header)
+  if (count === 0) return fillerBatch(span, baseTimestamp)
+  return compressRecords(writer.done(), { ...header, count })
 }
 
 /** Builds the Kafka batch for the encoded records of a stored one. See {@link gzipLevel} for its codec. */

@@ -1,8 +1,13 @@
 // An uncompressed copy of a stored batch with the position of each record. It yields a batch of any of its records by
 // copying their bytes. Like a compacted batch, that one keeps the format and the offset range of the original.
 
-import { batchHeaderBytes, readBatchHeader, walkBatch } from '../../wire/batches/batch.ts'
-import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
+import {
+  type BatchRecord,
+  batchHeaderBytes,
+  readBatchHeader,
+  walkBatch,
+} from '../../wire/batches/batch.ts'
+import { BatchBuilder, unlimited } from '../../wire/batches/batch-builder.ts'
 import { partitionPoint } from '../../wire/binary-search.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { withDecompressed } from '../../wire/kafka/decompressors.ts'
@@ -19,6 +24,7 @@ import {
   setMaxTimestamp,
   storedHeaderBytes,
   withKafkaRecords,
+  withoutHeaders,
 } from './stored-batch.ts'
 
 /** Offset deltas `[from, to)`. */
@@ -67,7 +73,7 @@ async function indexNative(
 ): Promise<IndexedBatch | undefined> {
   const { baseTimestamp, count, rawLength, span } = readBatchHeader(stored)
   if (rawLength > bytesMax) return undefined
-  const builder = new BatchBuilder({ bytesMax: Number.MAX_SAFE_INTEGER, now: 0, baseTimestamp })
+  const builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp })
   const [deltas, ends, start] = [new Uint32Array(count), new Uint32Array(count), builder.bytes]
   await walkBatch(stored, {
     ...allRecords,
@@ -92,11 +98,11 @@ function indexKafka(stored: Uint8Array, bytesMax: number): Promise<IndexedBatch 
     let index = 0
     await walkRecords(body, fields, declaredTimestamps(stored).base, {
       ...allRecords,
-      visit: ({ offsetDelta }, _bytes, _start, end) => {
+      ...withoutHeaders(({ offsetDelta }: BatchRecord, _: number, _start: number, end: number) => {
         deltas[index] = offsetDelta
         ends[index++] = end
         return true
-      },
+      }),
     })
     const header = new Uint8Array(stored.subarray(0, storedHeaderBytes))
     return { header, records: new Uint8Array(body), deltas, ends }

@@ -3,23 +3,53 @@
 // negative timestamps and a timestamp type.
 
 import { compress } from '#platform'
-import { codecOf, compressBatch } from '../../wire/batches/batch.ts'
+import {
+  type BatchRecord,
+  batchHeaderBytes,
+  codecOf,
+  compressBatch,
+} from '../../wire/batches/batch.ts'
+import { corrupt } from '../../wire/batches/batch-body.ts'
+import { BatchBuilder, unlimited } from '../../wire/batches/batch-builder.ts'
 import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { at, declaredTimestamps, recordsOf, wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import { walkRecords } from '../../wire/kafka/kafka-records.ts'
-import { rebuild } from './convert.ts'
-import { readStoredHeader, setMaxTimestamp, withKafkaRecords } from './stored-batch.ts'
+import { wireLimits } from '../../wire/limits.ts'
+import {
+  readStoredHeader,
+  setMaxTimestamp,
+  walkStored,
+  withKafkaRecords,
+  withoutHeaders,
+} from './stored-batch.ts'
 
-/** Keeps only the offset deltas in `kept`, which MUST match a record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+/**
+ * Keeps only the offset deltas in `kept`, which MUST match a record.
+ * @throws BATCH_CORRUPT, also if the result could not be read; UNSUPPORTED_CODEC
+ */
 export async function retainRecords(
   stored: Uint8Array,
   kept: ReadonlySet<number>,
 ): Promise<Uint8Array> {
   const header = readStoredHeader(stored)
   if (header.kafka !== undefined) return retainKafkaRecords(stored, header, kept)
-  const { baseSequence, producerEpoch, producerId } = header
-  const batch = await rebuild(stored, kept, { producerId, producerEpoch, baseSequence })
+  const builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp: header.baseTimestamp })
+  await walkStored(stored, {
+    from: 0,
+    recordBytesMax: Number.MAX_SAFE_INTEGER,
+    visit: record => {
+      if (kept.has(record.offsetDelta)) builder.tryAppend(record, record.offsetDelta)
+      return builder.count < kept.size
+    },
+    visitWithoutHeaders: ({ offsetDelta }, headerCount) =>
+      !kept.has(offsetDelta) || corrupt(`record ${offsetDelta} has ${headerCount} headers`),
+  })
+  const batch = builder.build(header, header.span)
+  // Each record has gained an offset delta.
+  if (batch.length - batchHeaderBytes > wireLimits.batchRawBytesMax) {
+    corrupt(`the remaining records have more than ${wireLimits.batchRawBytesMax} bytes`)
+  }
   return compressBatch(batch, codecOf(stored))
 }
 
@@ -35,13 +65,15 @@ async function retainKafkaRecords(
     await walkRecords(body, header, declaredTimestamps(stored).base, {
       from: 0,
       recordBytesMax: Number.MAX_SAFE_INTEGER,
-      visit: ({ offsetDelta, timestamp }, _bytes, start, end) => {
-        if (!kept.has(offsetDelta)) return true
-        copy.set(body.subarray(start, end), length)
-        length += end - start
-        maxTimestamp = Math.max(maxTimestamp, timestamp)
-        return true
-      },
+      ...withoutHeaders(
+        ({ offsetDelta, timestamp }: BatchRecord, _: number, start: number, end: number) => {
+          if (!kept.has(offsetDelta)) return true
+          copy.set(body.subarray(start, end), length)
+          length += end - start
+          maxTimestamp = Math.max(maxTimestamp, timestamp)
+          return true
+        },
+      ),
     })
     return copy.subarray(0, length)
   })

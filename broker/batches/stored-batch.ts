@@ -16,6 +16,7 @@ import { crc32c } from '../../wire/bytes/crc32c.ts'
 import { getU64, putU32 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { OutputLimit } from '../../wire/kafka/decompress.ts'
 import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
@@ -33,6 +34,8 @@ import {
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { decodeRecords, walkRecords } from '../../wire/kafka/kafka-records.ts'
+import { wireLimits } from '../../wire/limits.ts'
+import { declaredRawBytes, walkLargeBody } from './large-body.ts'
 
 /** Neither CRC nor records are checked. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function readStoredHeader(batch: Uint8Array): StoredHeader {
@@ -61,16 +64,32 @@ export function verifyStored(batch: Uint8Array): StoredHeader {
 }
 
 /**
- * Visits the records, like {@link walkBatch}: keys, values and headers are valid while `visit` runs.
- * @throws BATCH_CORRUPT, possibly after some records were visited, and UNSUPPORTED_CODEC
+ * Visits the records, like {@link walkBatch}: keys, values and headers are valid while `visit` runs. `limit` applies to
+ * the decompressed body of a Kafka batch.
+ * @throws BATCH_CORRUPT, possibly after some records were visited; UNSUPPORTED_CODEC; the error of `limit`
  */
-export async function walkStored(batch: Uint8Array, walk: RecordWalk): Promise<void> {
+export async function walkStored(
+  batch: Uint8Array,
+  walk: RecordWalk,
+  limit?: OutputLimit,
+): Promise<void> {
   if (!isKafkaBatch(batch)) return walkBatch(batch, walk)
   const header = checkStored(batch, { bytesMax: Number.MAX_SAFE_INTEGER })
+  if (limit === undefined && declaredRawBytes(batch) > wireLimits.batchRawBytesMax) {
+    return walkLargeBody(batch, header, walk)
+  }
   const { base } = declaredTimestamps(batch)
-  return withDecompressed(header.codec, recordsOf(batch), body =>
-    walkRecords(body, header, base, walk),
+  await withDecompressed(
+    header.codec,
+    recordsOf(batch),
+    body => walkRecords(body, header, base, walk),
+    limit,
   )
+}
+
+/** The fields of a walk that decodes no headers, and so accepts any number of them. */
+export function withoutHeaders<Visitor>(visit: Visitor) {
+  return { visit, headersMax: 0, visitWithoutHeaders: visit }
 }
 
 /** Decodes an uncompressed batch; keys, values and headers are views of it. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */

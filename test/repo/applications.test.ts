@@ -34,7 +34,7 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
   },
   verifiable: {
     'its worker thread and the CLI hash batches without loading the broker':
-      'batches/decode-blocking batches/latin1 batches/stored-batch host/package-version host/plug-n-play',
+      'batches/batch-part batches/decode-blocking batches/latin1 batches/stored-batch host/package-version host/plug-n-play',
     'it needs the durability and the lost ranges of the log': 'core/api loglets/durability',
     'its signing key belongs to the data directory':
       'gateway/operations security/secret-file service/context',

@@ -21,15 +21,16 @@ export const sliceClock = { now: () => performance.now(), sleep: nextLoopIterati
 let slicer: TimeSlicer | undefined
 let queue: Promise<void> = Promise.resolve()
 
-/** Calls `visit` with consecutive chunks of `bytes`, yielding between time slices. */
+/** Calls `visit` with consecutive chunks of `bytes`, yielding between time slices and if it returns a promise. */
 export async function forEachChunkSliced(
   bytes: Uint8Array,
-  visit: (chunk: Uint8Array) => void,
+  visit: (chunk: Uint8Array) => unknown,
 ): Promise<void> {
   for (let at = 0; at < bytes.length; at += scanChunkBytes) {
     const wait = yieldIfNeeded()
     if (wait !== undefined) await wait
-    visit(bytes.subarray(at, at + scanChunkBytes))
+    const visited = visit(bytes.subarray(at, at + scanChunkBytes))
+    if (visited instanceof Promise) await visited
   }
 }
 

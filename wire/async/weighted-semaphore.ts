@@ -30,6 +30,11 @@ export class WeightedSemaphore {
     }
   }
 
+  /** Like {@link run}, for work that is already in progress. @returns the function that releases the bytes */
+  acquire(bytes: number): Promise<() => void> {
+    return new Promise(resolve => void this.run(bytes, () => new Promise<void>(resolve)))
+  }
+
   #fits(bytes: number): boolean {
     return this.#bytesInUse === 0 || this.#bytesInUse + bytes <= this.#bytesMax
   }

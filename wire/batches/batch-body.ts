@@ -7,7 +7,6 @@
 import { getU32 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { LogloomError } from '../errors.ts'
-import { wireLimits } from '../limits.ts'
 
 export interface BatchRecord {
   /** Offset of the record minus the batch's base offset. */
@@ -34,6 +33,12 @@ export const noHeaders: BatchRecord['headers'] = Object.freeze([])
 export const utf8: { decode(bytes: Uint8Array): string } = new TextDecoder('utf-8', {
   ignoreBOM: true,
 })
+
+/**
+ * The records and headers that a decoder holds as objects. It is above `batchElementsMax`, because the broker accepts a
+ * body of 1 MiB without counting its headers, and a header takes at least two bytes.
+ */
+export const decodedElementsMax = 524_288
 
 /** @throws BATCH_CORRUPT naming the record and the byte */
 export function readBody(body: Uint8Array, shape: BodyShape): readonly BatchRecord[] {
@@ -72,7 +77,7 @@ function readHeaders(reader: BodyReader, record: number, elements: number): Batc
     corrupt(`record ${record}: ${items} header names and values do not form pairs`)
   const headers: (readonly [string, Uint8Array])[] = []
   for (let i = 0; i < items; i += 2) {
-    const name = utf8.decode(reader.text('a header name'))
+    const name = headerName(reader.text('a header name'))
     const value = reader.bytesOrNil('a header value')
     if (value === null) corrupt(`record ${record}: header ${name} has no value`)
     headers.push([name, value])
@@ -80,13 +85,18 @@ function readHeaders(reader: BodyReader, record: number, elements: number): Batc
   return headers
 }
 
+/** Decodes a header's name. An empty one needs no call into the runtime. */
+export function headerName(bytes: Uint8Array): string {
+  return bytes.length === 0 ? '' : utf8.decode(bytes)
+}
+
 /** Checks the number of records and headers so far. @returns `elements` @throws BATCH_CORRUPT */
 export function checkElementCount(elements: number): number {
-  const limit = wireLimits.batchElementsMax
+  const limit = decodedElementsMax
   if (elements <= limit) return elements
   throw new LogloomError(
     'BATCH_CORRUPT',
-    `at least ${Math.ceil(elements)} records and headers, the limit is ${limit} (batchElementsMax)`,
+    `at least ${Math.ceil(elements)} records and headers, the limit is ${limit} (decodedElementsMax)`,
     { limit, actual: Math.ceil(elements) },
   )
 }

@@ -14,6 +14,8 @@ export type HeadersInput =
   | Readonly<Record<string, string | Uint8Array>>
   | readonly (readonly [string, string | Uint8Array])[]
 
+type HeaderPairs = readonly (readonly [string, string | Uint8Array])[]
+
 /** A record to produce. Strings are stored as UTF-8. */
 export interface RecordInput {
   readonly key?: Uint8Array | string | null
@@ -35,6 +37,8 @@ export interface BatchProducer {
 export interface BatchBuilderOptions {
   /** Maximum batch size, including the header. */
   readonly bytesMax: number
+  /** Maximum number of records plus headers; default: `batchElementsMax`. */
+  readonly elementsMax?: number
   /** Timestamp for records without one, in ms. */
   readonly now: number
   /**
@@ -46,6 +50,9 @@ export interface BatchBuilderOptions {
   readonly memory?: Uint8Array<ArrayBuffer> | undefined
 }
 
+/** Options of a builder that never reports a full batch. */
+export const unlimited = { bytesMax: Infinity, elementsMax: Infinity } as const
+
 export const batchHeaderBytes = 64
 /** Leaves space for the array header, which is written once the record count is known. */
 const bodyStart = batchHeaderBytes + 5
@@ -53,6 +60,7 @@ const bodyStart = batchHeaderBytes + 5
 const timestampSlackMs = 86_400_000
 const recordOverheadMax = 64
 const utf8 = /* @__PURE__ */ new TextEncoder()
+const noHeaders: HeaderPairs = []
 const noProducer: BatchProducer = { producerId: 0, producerEpoch: 0, baseSequence: 0 }
 
 /** A batch being filled. Call `tryAppend` until it returns false, then `build` once. */
@@ -61,6 +69,7 @@ export class BatchBuilder {
   private buffer: Uint8Array<ArrayBuffer>
   private at = bodyStart
   private records = 0
+  private elements = 0
   private baseTimestamp = 0
   private maxTimestamp = 0
   private sparse = false
@@ -84,10 +93,10 @@ export class BatchBuilder {
   /**
    * Adds a record. Returns false, leaving the batch unchanged, if the record does not fit or is older than the base
    * timestamp. The caller should then add it to the next batch.
-   * @throws MESSAGE_TOO_LARGE if the record alone exceeds `bytesMax`; INVALID_REQUEST, NUMBER_OUT_OF_RANGE
+   * @throws MESSAGE_TOO_LARGE if the record alone exceeds a limit; INVALID_REQUEST, NUMBER_OUT_OF_RANGE
    */
   tryAppend(record: RecordInput, offsetDelta?: number): boolean {
-    const { bytesMax, now } = this.options
+    const { bytesMax, elementsMax = wireLimits.batchElementsMax, now } = this.options
     const timestamp = record.timestamp ?? now
     if (!Number.isSafeInteger(timestamp) || timestamp < 0)
       outOfRange('timestamp', timestamp, Number.MAX_SAFE_INTEGER)
@@ -95,12 +104,18 @@ export class BatchBuilder {
     if (timestamp < this.baseTimestamp) return false
     // Check this first to avoid growing the buffer needlessly.
     if (this.records > 0 && this.at + sizeMin(record) > bytesMax) return false
-    this.reserve(record)
+    const headers = record.headers === undefined ? noHeaders : entries(record.headers)
+    const elements = this.elements + 1 + headers.length
+    if (elements > elementsMax) {
+      if (this.records > 0) return false
+      throw tooManyHeaders(headers.length)
+    }
+    this.reserve(record, headers)
     const start = this.at
     this.buffer[this.at++] = this.sparse ? 0x95 : 0x94
     this.bytesField(record.key)
     this.bytesField(record.value)
-    this.headersField(record.headers)
+    this.headersField(headers)
     this.uint(timestamp - this.baseTimestamp)
     if (this.sparse) this.uint(offsetDelta ?? this.records)
     if (this.at > bytesMax) {
@@ -116,6 +131,7 @@ export class BatchBuilder {
       )
     }
     this.records++
+    this.elements = elements
     if (record.key === null || record.key === undefined) this.keyed = false
     if (offsetDelta !== undefined) this.lastDelta = offsetDelta
     if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp
@@ -158,10 +174,9 @@ export class BatchBuilder {
   }
 
   /** Grows the buffer to fit the worst-case encoding of this record. */
-  private reserve(record: RecordInput): void {
+  private reserve(record: RecordInput, headers: HeaderPairs): void {
     let need = recordOverheadMax + sizeMax(record.key) + sizeMax(record.value)
-    if (record.headers !== undefined)
-      for (const [name, value] of entries(record.headers)) need += headerSizeMax(name, value)
+    for (const [name, value] of headers) need += headerSizeMax(name, value)
     if (this.at + need <= this.buffer.length) return
     const grown = new Uint8Array(Math.max(this.buffer.length * 2, this.at + need))
     grown.set(this.buffer.subarray(0, this.at))
@@ -205,8 +220,7 @@ export class BatchBuilder {
     return true
   }
 
-  private headersField(headers: HeadersInput | undefined): void {
-    const pairs = headers === undefined ? [] : entries(headers)
+  private headersField(pairs: HeaderPairs): void {
     if (pairs.length === 0) {
       this.buffer[this.at++] = 0xc0
       return
@@ -243,6 +257,16 @@ export class BatchBuilder {
     buffer[this.at++] = type
     for (let shift = 8 * bytes - 8; shift >= 0; shift -= 8) buffer[this.at++] = value >>> shift
   }
+}
+
+/** The error for a record that alone exceeds `batchElementsMax`. It has no `limit`, which producers take for bytes. */
+export function tooManyHeaders(actual: number): LogloomError {
+  const limit = wireLimits.batchElementsMax - 1
+  return new LogloomError(
+    'MESSAGE_TOO_LARGE',
+    `a record has ${actual} headers, the limit is ${limit} (batchElementsMax): put the data in its value`,
+    { actual },
+  )
 }
 
 /** Writes the producer's fields into the header at `start`. @throws NUMBER_OUT_OF_RANGE */
@@ -295,8 +319,8 @@ function headerSizeMax(name: unknown, value: unknown): number {
   )
 }
 
-function entries(headers: HeadersInput): readonly (readonly [string, string | Uint8Array])[] {
+function entries(headers: HeadersInput): HeaderPairs {
   return Array.isArray(headers)
-    ? (headers as readonly (readonly [string, string | Uint8Array])[])
+    ? (headers as HeaderPairs)
     : Object.entries(headers as Readonly<Record<string, string | Uint8Array>>)
 }

@@ -18,9 +18,10 @@ import {
   type BatchProducer,
   batchHeaderBytes,
   type RecordInput,
+  unlimited,
   writeProducer,
 } from './batch-builder.ts'
-import { BodyScan, type RecordWalk } from './body-scan.ts'
+import { BodyScan, decodedHeadersMax, type RecordWalk, visitWithoutHeaders } from './body-scan.ts'
 
 export type { BatchRecord } from './batch-body.ts'
 export { type BatchProducer, batchHeaderBytes } from './batch-builder.ts'
@@ -92,7 +93,7 @@ export function encodeBatch(
     (min, { timestamp = now }) => Math.min(min, timestamp),
     Number.POSITIVE_INFINITY,
   )
-  const builder = new BatchBuilder({ bytesMax: Number.MAX_SAFE_INTEGER, now, baseTimestamp })
+  const builder = new BatchBuilder({ ...unlimited, now, baseTimestamp })
   records.forEach((record, i) => builder.tryAppend(record, isSparse ? deltas[i] : undefined))
   return builder.build(producer, isSparse ? span : undefined)
 }
@@ -246,12 +247,12 @@ export async function walkBatch(batch: Uint8Array, walk: RecordWalk): Promise<vo
   const isSmall = header.rawLength <= smallBatchBytesMax && count <= smallBatchRecordsMax
   if (codec === 'none' && isSmall) return visitAll(readBody(body, header), walk)
   const scan = new BodyScan(header, walk)
-  if (codec === 'none') await forEachChunkSliced(body, chunk => scan.add(chunk))
+  if (codec === 'none') await scanChunks([body], scan)
   else {
     const rawLength = checkDecompressible(codec, header)
     if (isSmall) return visitAll(await decodeBody(batch, header), walk)
     await decompressionMemory.run(Math.min(rawLength, scanBytes + walk.recordBytesMax), () =>
-      scanCompressed(codec, body, header, scan),
+      scanChunks(bodyChunks(codec, body, header), scan),
     )
   }
   scan.end()
@@ -262,29 +263,38 @@ const smallBatchBytesMax = 1 << 20
 const smallBatchRecordsMax = 4096
 
 function visitAll(records: readonly BatchRecord[], walk: RecordWalk): void {
-  const { from, recordBytesMax, visit } = walk
+  const { from, recordBytesMax, headersMax = decodedHeadersMax } = walk
   for (const record of records) {
     if (record.offsetDelta < from) continue
-    const bytes = bytesOf(record)
+    const headerCount = record.headers.length
+    const decoded = headerCount > headersMax ? { ...record, headers: noHeaders } : record
+    const bytes = bytesOf(decoded)
     const fits = bytes <= recordBytesMax
-    const visited = fits ? record : { ...record, key: null, value: null, headers: noHeaders }
-    if (!visit(visited, bytes)) return
+    const visited = fits ? decoded : { ...record, key: null, value: null, headers: noHeaders }
+    const continues =
+      decoded === record
+        ? walk.visit(visited, bytes)
+        : visitWithoutHeaders(walk, visited, headerCount)
+    if (!continues) return
   }
 }
 
 function bytesOf({ key, value, headers }: BatchRecord): number {
   let bytes = (key?.length ?? 0) + (value?.length ?? 0)
-  for (const [name, headerValue] of headers) bytes += utf8.encode(name).length + headerValue.length
+  for (const [name, headerValue] of headers) {
+    bytes += (ascii.test(name) ? name : utf8.encode(name)).length + headerValue.length
+  }
   return bytes
 }
 
+const ascii = /^[ -~]*$/
 const utf8 = /* @__PURE__ */ new TextEncoder()
 
 /**
  * Finds the first record without a key in a batch whose header was already validated. Memory use stays low regardless
  * of the decompressed size.
  * @returns its index, or -1
- * @throws BATCH_CORRUPT for anything that {@link decodeBatch} would reject, UNSUPPORTED_CODEC
+ * @throws BATCH_CORRUPT for a malformed body, UNSUPPORTED_CODEC
  */
 export async function findKeyless(batch: Uint8Array, header: BatchHeader): Promise<number> {
   const body = batch.subarray(batchHeaderBytes)
@@ -292,11 +302,11 @@ export async function findKeyless(batch: Uint8Array, header: BatchHeader): Promi
   const scan = new BodyScan(header)
   if (codec === 'none') {
     if (header.count <= smallBatchRecordsMax) scan.add(body)
-    else await forEachChunkSliced(body, chunk => scan.add(chunk))
+    else await scanChunks([body], scan)
   } else {
     checkDecompressible(codec, header)
     await decompressionMemory.run(Math.min(rawLength, scanBytes), () =>
-      scanCompressed(codec, body, header, scan),
+      scanChunks(bodyChunks(codec, body, header), scan),
     )
   }
   scan.end()
@@ -306,21 +316,42 @@ export async function findKeyless(batch: Uint8Array, header: BatchHeader): Promi
 /** Approximate memory that a scan needs. */
 const scanBytes = 1 << 20
 
-async function scanCompressed(
+/** Each header is an object, so only one scan at a time may keep more than this across time slices. */
+const heldHeadersMax = 4096
+const manyHeadersLock = /* @__PURE__ */ new WeightedSemaphore(1)
+
+async function scanChunks(
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  scan: BodyScan,
+): Promise<void> {
+  let unlock: (() => void) | undefined
+  const lock = async (): Promise<void> => {
+    unlock = await manyHeadersLock.acquire(1)
+  }
+  const add = (part: Uint8Array): Promise<void> | undefined => {
+    scan.add(part)
+    return unlock === undefined && scan.heldHeaders > heldHeadersMax ? lock() : undefined
+  }
+  try {
+    for await (const chunk of chunks) await forEachChunkSliced(chunk, add)
+  } finally {
+    unlock?.()
+  }
+}
+
+async function* bodyChunks(
   codec: 'gzip' | 'zstd',
   body: Uint8Array,
   { rawLength }: BatchHeader,
-  scan: BodyScan,
-): Promise<void> {
+): AsyncGenerator<Uint8Array, void> {
   let size = 0
   try {
     for await (const chunk of decompressChunks(codec, body, rawLength)) {
       size += chunk.length
       if (size > rawLength) break
-      await forEachChunkSliced(chunk, part => scan.add(part))
+      yield chunk
     }
   } catch (error) {
-    if (error instanceof LogloomError) throw error
     decompressionFailed(codec, rawLength, error as Error)
   }
   if (size !== rawLength)

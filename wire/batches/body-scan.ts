@@ -1,9 +1,10 @@
 // A streaming parser for batch bodies (batch-body.ts gives the grammar). It finds records without a key and can emit
 // records to a visitor.
 //
-// Guarantees: it accepts and rejects exactly the same inputs as `readBody`, however the body is chunked. It retains no
-// chunks, so a small batch that decompresses to a huge body costs time but not memory. It copies the key, value and
-// headers of one record at a time, and only if the visitor wants them and they are within its size limit.
+// Guarantees: it accepts and rejects the same inputs as `readBody`, however the body is chunked, except that it allows
+// any number of records and headers. It retains no chunks, so a small batch that decompresses to a huge body costs time
+// but not memory. It copies the key, value and headers of one record at a time, and only if the visitor wants them and
+// they are within its limits.
 
 import { viewOf } from '../bytes/view.ts'
 import { isString } from '../frames/guard.ts'
@@ -12,8 +13,9 @@ import {
   type BodyShape,
   checkElementCount,
   corrupt,
+  decodedElementsMax,
+  headerName,
   noHeaders,
-  utf8,
 } from './batch-body.ts'
 
 /** Length of the longest token including its number, in bytes. */
@@ -45,7 +47,30 @@ export interface RecordWalk {
    * @returns whether to continue with the next record
    */
   readonly visit: (record: BatchRecord, bytes: number) => boolean
+  /** The most headers that are decoded for a record; default: as many as `decodedElementsMax` allows. */
+  readonly headersMax?: number
+  /**
+   * Replaces `visit` for a record with more headers, which it gets without them. If it is undefined, such a record
+   * fails the walk with BATCH_CORRUPT.
+   */
+  readonly visitWithoutHeaders?: (record: BatchRecord, headerCount: number) => boolean
 }
+
+/** The default of {@link RecordWalk.headersMax}. */
+export const decodedHeadersMax = decodedElementsMax - 1
+
+/** Passes a record with more than `headersMax` headers to its visitor. @throws BATCH_CORRUPT if there is none */
+export function visitWithoutHeaders(
+  walk: Pick<RecordWalk, 'visitWithoutHeaders'>,
+  record: BatchRecord,
+  headerCount: number,
+): boolean {
+  if (walk.visitWithoutHeaders === undefined) checkElementCount(1 + headerCount)
+  return walk.visitWithoutHeaders?.(record, headerCount) ?? false
+}
+
+/** Shared by all empty fields, since a batch may have millions of them. */
+export const noBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(0)
 
 export class BodyScan {
   /** Index of the first record without a key; -1 if none was found yet. */
@@ -54,8 +79,8 @@ export class BodyScan {
   private record = 0
   private lastOffset = -1
   private headerItems = 0
-  /** Records and headers so far. */
-  private elements: number
+  /** The number of headers of the current record. */
+  private headerCount = 0
   /** Remaining bytes of the current key, value or header. */
   private skip = 0
   /** The start of a token that continues in the next chunk. */
@@ -75,8 +100,12 @@ export class BodyScan {
 
   constructor(shape: BodyShape, visitor?: RecordWalk) {
     this.shape = shape
-    this.elements = shape.count
     this.visitor = visitor
+  }
+
+  /** The number of headers that it has copied for the current record. */
+  get heldHeaders(): number {
+    return this.headers?.length ?? 0
   }
 
   /** Scans the next chunk without retaining it. @throws BATCH_CORRUPT */
@@ -132,7 +161,6 @@ export class BodyScan {
       case states.records:
         if (arrayOf(token, value) !== count)
           corrupt(`the body does not hold ${count} records, as the header says`)
-        checkElementCount(count)
         this.next = states.record
         return
       case states.record:
@@ -142,26 +170,27 @@ export class BodyScan {
         return
       case states.key:
         if (token === 0xc0 && this.keyless < 0) this.keyless = this.record
-        this.key = this.bin(token, value, true)
+        this.key = this.binOrNil(token, value)
         this.next = states.value
         return
       case states.value:
-        this.value = this.bin(token, value, true)
+        this.value = this.binOrNil(token, value)
         this.next = states.headers
         return
       case states.headers:
         this.headerItems = token === 0xc0 ? 0 : arrayOf(token, value)
         if (this.headerItems % 2 !== 0) corrupt(`record ${this.record}: headers do not form pairs`)
-        this.elements = checkElementCount(this.elements + this.headerItems / 2)
+        this.headerCount = this.headerItems / 2
         this.next = this.headerItems > 0 ? states.headerName : states.timestamp
         return
       case states.headerName:
         if (!isString(token)) this.unexpected(token)
-        this.headerName = this.beginField(value)
+        this.headerName = this.beginHeaderField(value)
         this.next = states.headerValue
         return
       case states.headerValue:
-        this.headerValue(this.bin(token, value, false))
+        this.checkBin(token)
+        this.headerValue(this.beginHeaderField(value))
         this.headerItems -= 2
         this.next = this.headerItems > 0 ? states.headerName : states.timestamp
         return
@@ -191,8 +220,9 @@ export class BodyScan {
     this.next = ++this.record === count ? states.end : states.record
   }
 
-  private emit({ from, recordBytesMax, visit }: RecordWalk, offsetDelta: number): void {
-    const { recordBytes, timestamp } = this
+  private emit(walk: RecordWalk, offsetDelta: number): void {
+    const { from, recordBytesMax, headersMax = decodedHeadersMax } = walk
+    const { headerCount, recordBytes, timestamp } = this
     const fits = recordBytes <= recordBytesMax
     const key = fits ? this.key : null
     const value = fits ? this.value : null
@@ -202,20 +232,38 @@ export class BodyScan {
     this.value = null
     this.headers = undefined
     if (offsetDelta < from) return
-    if (!visit({ offsetDelta, timestamp, key, value, headers }, recordBytes))
-      this.visitor = undefined
+    const record = { offsetDelta, timestamp, key, value, headers }
+    const continues =
+      headerCount > headersMax
+        ? visitWithoutHeaders(walk, record, headerCount)
+        : walk.visit(record, recordBytes)
+    if (!continues) this.visitor = undefined
   }
 
   private headerValue(value: Uint8Array | null): void {
     if (this.headerName !== null && value !== null)
-      (this.headers ??= []).push([utf8.decode(this.headerName), value])
+      (this.headers ??= []).push([headerName(this.headerName), value])
     this.headerName = null
   }
 
-  private bin(token: number, value: number, mayBeNil: boolean): Uint8Array | null {
-    if (token === 0xc0 && mayBeNil) return null
-    if (token < 0xc4 || token > 0xc6) this.unexpected(token)
+  private binOrNil(token: number, value: number): Uint8Array | null {
+    if (token === 0xc0) return null
+    this.checkBin(token)
     return this.beginField(value)
+  }
+
+  private checkBin(token: number): void {
+    if (token < 0xc4 || token > 0xc6) this.unexpected(token)
+  }
+
+  private beginHeaderField(length: number): Uint8Array | null {
+    const headersMax = this.visitor?.headersMax ?? decodedHeadersMax
+    if (this.headerCount > headersMax) {
+      this.skip = length
+      this.copy = null
+      return null
+    }
+    return this.beginField(length)
   }
 
   /** @returns the buffer that will receive the field's bytes, or null if they are skipped */
@@ -234,7 +282,7 @@ export class BodyScan {
       this.headers = undefined
       return null
     }
-    this.copy = new Uint8Array(length)
+    this.copy = length === 0 ? noBytes : new Uint8Array(length)
     this.copied = 0
     return this.copy
   }

@@ -2,9 +2,9 @@
 
 import { type Decompressor, decompressGzip, type OutputLimit, withOutput } from './decompress.ts'
 import type { KafkaCodec } from './kafka-batch.ts'
-import { decompressLz4 } from './lz4.ts'
-import { decompressSnappy } from './snappy.ts'
-import { decompressZstd } from './zstd.ts'
+import { decompressLz4, lz4Steps } from './lz4.ts'
+import { decompressSnappy, snappySteps } from './snappy.ts'
+import { decompressZstd, zstdSteps } from './zstd.ts'
 
 const decompressors: Readonly<Record<Exclude<KafkaCodec, 'none'>, Decompressor>> = {
   gzip: decompressGzip,
@@ -12,6 +12,9 @@ const decompressors: Readonly<Record<Exclude<KafkaCodec, 'none'>, Decompressor>>
   lz4: decompressLz4,
   zstd: decompressZstd,
 }
+
+/** The codecs that are implemented in JavaScript, as generators of short steps. */
+export const decompressSteps = { lz4: lz4Steps, snappy: snappySteps, zstd: zstdSteps }
 
 /** Calls `use` with the decompressed `bytes`; see {@link withOutput}. */
 export function withDecompressed<T>(

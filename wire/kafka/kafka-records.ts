@@ -4,45 +4,78 @@
 //           varint header count · { bytes name, bytes value } …
 //   bytes   varint length (−1 for null), then the data
 
-import { yieldIfNeeded } from '../async/time-slice.ts'
+import { scanChunkBytes, yieldIfNeeded } from '../async/time-slice.ts'
 import type { BatchRecord } from '../batches/batch.ts'
-import { corrupt, noHeaders, utf8 } from '../batches/batch-body.ts'
-import type { RecordWalk } from '../batches/body-scan.ts'
-import { wireLimits } from '../limits.ts'
+import { checkElementCount, corrupt, headerName, noHeaders } from '../batches/batch-body.ts'
+import { decodedHeadersMax, noBytes, type RecordWalk } from '../batches/body-scan.ts'
 import type { StoredHeader } from './kafka-batch.ts'
 
-const recordsPerCheck = 256
+/** Also receives the record's byte range `[start, end)` in the uncompressed body. */
+type KafkaVisitor = (record: BatchRecord, amount: number, start: number, end: number) => boolean
 
-/** A {@link RecordWalk} that also receives each record's byte range `[start, end)` in the uncompressed body. */
-export interface KafkaRecordWalk extends Omit<RecordWalk, 'visit'> {
-  readonly visit: (record: BatchRecord, bytes: number, start: number, end: number) => boolean
+/** A {@link RecordWalk} whose visitors also learn where each record is. */
+export interface KafkaRecordWalk extends Omit<RecordWalk, 'visit' | 'visitWithoutHeaders'> {
+  readonly visit: KafkaVisitor
+  readonly visitWithoutHeaders?: KafkaVisitor
 }
 
 /**
  * Visits the records in order; keys, values and headers are views of `body`. `baseTimestamp` is the batch's own field,
- * which may be negative. @throws BATCH_CORRUPT
+ * which may be negative.
+ * @returns false if a visitor has stopped it
+ * @throws BATCH_CORRUPT
  */
-export async function walkRecords(
+export function walkRecords(
   body: Uint8Array,
   header: StoredHeader,
   baseTimestamp: number,
   walk: KafkaRecordWalk,
-): Promise<void> {
+): Promise<boolean> {
+  return runSteps(walkSteps(body, header, baseTimestamp, walk))
+}
+
+/** Unlike `runSliced`, it runs the first step at once, which is all that a small batch needs. */
+async function runSteps(steps: Generator<void, boolean>): Promise<boolean> {
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+    const wait = yieldIfNeeded()
+    if (wait !== undefined) await wait
+  }
+}
+
+/** {@link walkRecords} in short steps. */
+export function* walkSteps(
+  body: Uint8Array,
+  header: StoredHeader,
+  baseTimestamp: number,
+  walk: KafkaRecordWalk,
+): Generator<void, boolean> {
+  const { from, recordBytesMax, headersMax = decodedHeadersMax } = walk
   const reader = new RecordReader(body, { ...header, baseTimestamp })
+  let elements = 0
   for (let i = 0; i < header.count; i++) {
-    if (i % recordsPerCheck === recordsPerCheck - 1) {
-      const wait = yieldIfNeeded()
-      if (wait !== undefined) await wait
+    if (elements >= elementsPerStep) {
+      elements = 0
+      yield
     }
     const start = body.length - reader.remaining
-    const { record, bytes } = reader.next(i)
-    if (record.offsetDelta < walk.from) continue
-    const fits = bytes <= walk.recordBytesMax
+    const { record, bytes, headerCount } = reader.next(i, from, headersMax)
+    elements += 1 + record.headers.length + bytes / scanChunkBytes
+    if (record.offsetDelta < from) continue
+    const end = body.length - reader.remaining
+    const fits = bytes <= recordBytesMax
     const visited = fits ? record : { ...record, key: null, value: null, headers: noHeaders }
-    if (!walk.visit(visited, bytes, start, body.length - reader.remaining)) return
+    if (headerCount > headersMax) {
+      if (walk.visitWithoutHeaders === undefined) checkElementCount(1 + headerCount)
+      if (!walk.visitWithoutHeaders?.(visited, headerCount, start, end)) return false
+    } else if (!walk.visit(visited, bytes, start, end)) return false
   }
   reader.end()
+  return true
 }
+
+const elementsPerStep = 256
 
 /** Like {@link walkRecords}, but decodes all records in one synchronous step. @throws BATCH_CORRUPT */
 export function decodeRecords(
@@ -52,7 +85,12 @@ export function decodeRecords(
 ): readonly BatchRecord[] {
   const reader = new RecordReader(body, { ...header, baseTimestamp })
   const records: BatchRecord[] = []
-  for (let i = 0; i < header.count; i++) records.push(reader.next(i).record)
+  let elements = header.count
+  for (let i = 0; i < header.count; i++) {
+    const { record, headerCount } = reader.next(i, 0, decodedHeadersMax)
+    elements = checkElementCount(elements + headerCount)
+    records.push(record)
+  }
   reader.end()
   return records
 }
@@ -96,7 +134,6 @@ class RecordReader {
   private readonly input: VarintReader
   private readonly buffer: ArrayBufferLike
   private readonly byteOffset: number
-  private headersSeen = 0
   private lastDelta = -1
 
   constructor(bytes: Uint8Array, header: StoredHeader) {
@@ -110,8 +147,15 @@ class RecordReader {
     return this.input.bytes.length - this.input.at
   }
 
-  /** `bytes` is the total size of the key, value and headers. */
-  next(index: number): { readonly record: BatchRecord; readonly bytes: number } {
+  /**
+   * Skips the headers if the offset delta is below `from`, or if there are more than `headersMax`. `bytes` is the size
+   * of the key, the value and the decoded headers.
+   */
+  next(
+    index: number,
+    from: number,
+    headersMax: number,
+  ): { readonly record: BatchRecord; readonly bytes: number; readonly headerCount: number } {
     const { input } = this
     const length = input.varint()
     const end = input.at + length
@@ -125,18 +169,18 @@ class RecordReader {
     const value = this.field()
     let bytes = (key?.length ?? 0) + (value?.length ?? 0)
     let headers = noHeaders
-    const headerCount = input.varint()
-    if (headerCount > 0) {
-      this.headersSeen += headerCount
-      if (this.headersSeen > wireLimits.batchElementsMax)
-        corrupt(`more than ${wireLimits.batchElementsMax} headers (batchElementsMax)`)
+    const headerCount = Math.max(0, input.varint())
+    if (headerCount > 0 && 2 * headerCount > end - input.at)
+      corrupt(`${headerCount} headers extend past their record`)
+    if (headerCount > 0 && (offsetDelta < from || headerCount > headersMax)) input.at = end
+    else if (headerCount > 0) {
       const pairs: [string, Uint8Array][] = []
       for (let i = 0; i < headerCount; i++) {
         const name = this.field()
         if (name === null) corrupt('a header has a null name')
-        const headerValue = this.field() ?? empty
+        const headerValue = this.field() ?? noBytes
         bytes += name.length + headerValue.length
-        pairs.push([utf8.decode(name), headerValue])
+        pairs.push([headerName(name), headerValue])
       }
       headers = pairs
     }
@@ -145,7 +189,7 @@ class RecordReader {
     if (offsetDelta <= last || offsetDelta >= span)
       corrupt(`record ${index}: offset delta ${offsetDelta} after ${last}, the span is ${span}`)
     this.lastDelta = offsetDelta
-    return { record: { offsetDelta, timestamp, key, value, headers }, bytes }
+    return { record: { offsetDelta, timestamp, key, value, headers }, bytes, headerCount }
   }
 
   end(): void {
@@ -155,7 +199,7 @@ class RecordReader {
   private field(): Uint8Array | null {
     const { input } = this
     const length = input.varint()
-    if (length < 0) return null
+    if (length <= 0) return length < 0 ? null : noBytes
     const start = input.at
     input.at += length
     if (input.at > input.bytes.length) corrupt(`a field of ${length} bytes extends past the end`)
@@ -163,5 +207,3 @@ class RecordReader {
     return new Uint8Array(this.buffer, this.byteOffset + start, length)
   }
 }
-
-const empty = new Uint8Array(0)

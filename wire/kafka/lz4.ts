@@ -12,42 +12,68 @@ import { runSliced } from '../async/time-slice.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
 import type { Decompressor } from './decompress.ts'
-import { OutputBuffer } from './output-buffer.ts'
+import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const magic = 0x184d_2204
 const flag = { contentChecksum: 4, contentSize: 8, blockChecksum: 16, dictionary: 1 } as const
 const uncompressed = 0x8000_0000
+/** Each further byte of a match length adds 255 bytes. */
+const ratioMax = 255
 /** Match lengths are unbounded, so matches longer than this are copied in steps. */
 const longMatchBytes = 32 << 10
 
 export const decompressLz4: Decompressor = (bytes, bytesMax) => runSliced(lz4Steps(bytes, bytesMax))
 
-export function* lz4Steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
+export function* lz4Steps(
+  bytes: Uint8Array,
+  bytesMax: number,
+  onFull?: OnOutput,
+): Generator<void, Uint8Array> {
+  const out = new OutputBuffer(4 * bytes.length, bytesMax, onFull)
+  for (const { block, isCompressed } of blocksIn(bytes)) {
+    if (isCompressed) yield* decompressBlock(block, out)
+    else out.literal(block, 0, block.length)
+    if (out.shouldYield()) yield
+  }
+  return out.bytes()
+}
+
+/** The largest output that the headers allow. @throws BATCH_CORRUPT */
+export function lz4BytesMax(bytes: Uint8Array): number {
+  let total = 0
+  for (const { block, blockBytesMax, isCompressed } of blocksIn(bytes)) {
+    total += isCompressed ? Math.min(blockBytesMax, ratioMax * block.length) : block.length
+  }
+  return total
+}
+
+/** Includes the empty block that ends each frame. */
+function* blocksIn(
+  bytes: Uint8Array,
+): Generator<{ block: Uint8Array; blockBytesMax: number; isCompressed: boolean }, void> {
   const view = viewOf(bytes)
   const u32 = (at: number): number =>
     at + 4 <= bytes.length ? view.getUint32(at, true) : corrupt('an LZ4 frame is truncated')
-  const out = new OutputBuffer(4 * bytes.length, bytesMax)
   for (let at = 0; at < bytes.length; ) {
     if (u32(at) !== magic) corrupt('not an LZ4 frame')
     const flags = bytes[at + 4] ?? 0
     if (flags >>> 6 !== 1) corrupt(`LZ4 frame version ${flags >>> 6} is not 1`)
     if ((flags & flag.dictionary) !== 0) corrupt('LZ4 dictionaries are not supported')
+    // The values 4 to 7 in BD stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
+    const blockBytesMax = 256 << (2 * (((bytes[at + 5] ?? 0) >>> 4) & 7))
     at += 7 + ((flags & flag.contentSize) === 0 ? 0 : 8)
     for (;;) {
       const size = u32(at)
       at += 4
-      if (size === 0) break
       const length = size % uncompressed
       if (at + length > bytes.length) corrupt('an LZ4 block extends past the end')
-      if (size >= uncompressed) out.literal(bytes, at, length)
-      else yield* decompressBlock(bytes.subarray(at, at + length), out)
+      const block = bytes.subarray(at, at + length)
+      yield { block, blockBytesMax, isCompressed: size < uncompressed }
+      if (size === 0) break
       at += length + ((flags & flag.blockChecksum) === 0 ? 0 : 4)
-      if (out.shouldYield()) yield
     }
     if ((flags & flag.contentChecksum) !== 0) at += 4
-    if (out.shouldYield()) yield
   }
-  return out.bytes()
 }
 
 function* decompressBlock(block: Uint8Array, out: OutputBuffer): Generator<void, void> {

@@ -1,4 +1,5 @@
-// Output buffer for LZ77-style decompression. It grows up to a limit and supports back-references.
+// Output buffer for LZ77-style decompression. It grows up to a limit and supports back-references. With `onFull`, it
+// passes on its content at the limit instead of failing.
 
 import { allocate } from '#platform'
 import { corrupt } from '../batches/batch-body.ts'
@@ -15,33 +16,45 @@ const shortCopyBytes = 32
 /** Overlapping matches shorter than this are copied byte by byte. */
 const longMatchBytes = 256
 
+/** The longest match distance of LZ4, and of the encoders of Snappy. */
+const windowBytes = 64 << 10
+
+/** Receives output that is valid only during the call. */
+export type OnOutput = (bytes: Uint8Array) => void
+
 export class OutputBuffer {
   private memory: Uint8Array
   private readonly bytesMax: number
+  private readonly onFull: OnOutput | undefined
   private at = 0
+  /** The start of the output that `onFull` has not received. */
+  private start = 0
+  /** The number of output bytes before those in `memory`. */
+  private dropped = 0
   private stepEnd = stepBytes
   private parts = 0
 
   /** Starts with a capacity of `expected` bytes and grows up to `bytesMax`. */
-  constructor(expected: number, bytesMax: number) {
+  constructor(expected: number, bytesMax: number, onFull?: OnOutput) {
+    this.onFull = onFull
     this.bytesMax = bytesMax
     this.memory = allocate(Math.min(expected, bytesMax))
   }
 
   get length(): number {
-    return this.at
+    return this.dropped + this.at
   }
 
   /** Call after each literal or match. True if enough work has been done since the last yield. */
   shouldYield(): boolean {
-    if (this.at < this.stepEnd && ++this.parts < stepPartsMax) return false
-    this.stepEnd = this.at + stepBytes
+    if (this.length < this.stepEnd && ++this.parts < stepPartsMax) return false
+    this.stepEnd = this.length + stepBytes
     this.parts = 0
     return true
   }
 
   bytes(): Uint8Array {
-    return this.memory.subarray(0, this.at)
+    return this.memory.subarray(this.start, this.at)
   }
 
   /** @throws BATCH_CORRUPT, OutputLimitError */
@@ -56,9 +69,9 @@ export class OutputBuffer {
 
   /** Copies `length` bytes from `distance` bytes back, overlap allowed. @throws BATCH_CORRUPT, OutputLimitError */
   repeat(distance: number, length: number): void {
-    if (distance < 1 || distance > this.at)
-      corrupt(`invalid match distance ${distance} at output byte ${this.at}`)
     this.reserve(length)
+    if (distance < 1 || distance > this.at)
+      corrupt(`invalid match distance ${distance} at output byte ${this.length}`)
     const { memory, at } = this
     const from = at - distance
     if (distance >= length && length >= shortCopyBytes) memory.copyWithin(at, from, from + length)
@@ -84,12 +97,22 @@ export class OutputBuffer {
   }
 
   private reserve(length: number): void {
+    if (this.at + length <= this.memory.length) return
+    if (this.at + length > this.bytesMax && this.onFull !== undefined) this.flush(this.onFull)
     const needed = this.at + length
     if (needed <= this.memory.length) return
     if (needed > this.bytesMax) throw new OutputLimitError()
     const capacity = Math.max(2 * this.memory.length, needed)
     const grown = allocate(capacity > grownBytesMax ? this.bytesMax : capacity)
-    grown.set(this.bytes())
+    grown.set(this.memory.subarray(0, this.at))
     this.memory = grown
+  }
+
+  private flush(onFull: OnOutput): void {
+    onFull(this.bytes())
+    const kept = Math.min(this.at, windowBytes)
+    this.memory.copyWithin(0, this.at - kept, this.at)
+    this.dropped += this.at - kept
+    this.at = this.start = kept
   }
 }

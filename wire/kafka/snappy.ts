@@ -8,7 +8,7 @@ import { runSliced } from '../async/time-slice.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
 import type { Decompressor } from './decompress.ts'
-import { OutputBuffer } from './output-buffer.ts'
+import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const xerialMagic = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0]
 const xerialHeaderBytes = 16
@@ -16,24 +16,42 @@ const xerialHeaderBytes = 16
 export const decompressSnappy: Decompressor = (bytes, bytesMax) =>
   runSliced(snappySteps(bytes, bytesMax))
 
-export function* snappySteps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
-  const isFramed = xerialMagic.every((byte, i) => bytes[i] === byte)
-  if (!isFramed) {
-    const out = new OutputBuffer(uvarint(bytes, 0).value, bytesMax)
-    yield* decompressRaw(bytes, out)
-    return out.bytes()
+export function* snappySteps(
+  bytes: Uint8Array,
+  bytesMax: number,
+  onFull?: OnOutput,
+): Generator<void, Uint8Array> {
+  const expected = isFramed(bytes) ? 4 * bytes.length : uvarint(bytes, 0).value
+  const out = new OutputBuffer(expected, bytesMax, onFull)
+  for (const block of blocksIn(bytes)) {
+    yield* decompressRaw(block, out)
+    if (out.shouldYield()) yield
+  }
+  return out.bytes()
+}
+
+/** The size of the output, as the blocks declare it. @throws BATCH_CORRUPT */
+export function snappyBytesMax(bytes: Uint8Array): number {
+  let total = 0
+  for (const block of blocksIn(bytes)) total += uvarint(block, 0).value
+  return total
+}
+
+const isFramed = (bytes: Uint8Array): boolean => xerialMagic.every((byte, i) => bytes[i] === byte)
+
+function* blocksIn(bytes: Uint8Array): Generator<Uint8Array, void> {
+  if (!isFramed(bytes)) {
+    yield bytes
+    return
   }
   const view = viewOf(bytes)
-  const out = new OutputBuffer(4 * bytes.length, bytesMax)
   for (let at = xerialHeaderBytes; at < bytes.length; ) {
     if (at + 4 > bytes.length) corrupt('a snappy frame ends inside a length')
     const end = at + 4 + view.getUint32(at)
     if (end > bytes.length) corrupt('a snappy block extends past the end')
-    yield* decompressRaw(bytes.subarray(at + 4, end), out)
-    if (out.shouldYield()) yield
+    yield bytes.subarray(at + 4, end)
     at = end
   }
-  return out.bytes()
 }
 
 function* decompressRaw(bytes: Uint8Array, out: OutputBuffer): Generator<void, void> {

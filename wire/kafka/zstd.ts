@@ -13,7 +13,7 @@ import { runSliced } from '../async/time-slice.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
 import type { Decompressor } from './decompress.ts'
-import { OutputBuffer } from './output-buffer.ts'
+import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const magic = 0xfd2f_b528
 /** Magic number of a skippable frame; the last digit may vary. */
@@ -40,15 +40,13 @@ function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
 const isSkippable = (view: DataView, at: number): boolean =>
   (view.getUint32(at, true) & ~15) >>> 0 === skippable
 
-export function* zstdSteps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
-  const view = viewOf(bytes)
-  const out = new OutputBuffer(4 * bytes.length, bytesMax)
-  for (let at = 0; at < bytes.length; ) {
-    if (at + 8 <= bytes.length && isSkippable(view, at)) {
-      at += 8 + view.getUint32(at + 4, true)
-      continue
-    }
-    const frame = frameAt(view, at, bytesMax)
+export function* zstdSteps(
+  bytes: Uint8Array,
+  bytesMax: number,
+  onFull?: OnOutput,
+): Generator<void, Uint8Array> {
+  const out = new OutputBuffer(4 * bytes.length, bytesMax, onFull)
+  for (const frame of framesIn(bytes, bytesMax)) {
     const stream = new Decompress(chunk => out.literal(chunk, 0, chunk.length))
     stream.push(frame.header)
     let from = frame.start
@@ -57,9 +55,29 @@ export function* zstdSteps(bytes: Uint8Array, bytesMax: number): Generator<void,
       from = end
       yield
     }
-    at = from + frame.checksumBytes
   }
   return out.bytes()
+}
+
+/** The largest output that the headers allow. @throws BATCH_CORRUPT */
+export function zstdBytesMax(bytes: Uint8Array): number {
+  let total = 0
+  // Nothing is decompressed, so the window has no limit to exceed.
+  for (const { size } of framesIn(bytes, 0)) total += size
+  return total
+}
+
+function* framesIn(bytes: Uint8Array, bytesMax: number): Generator<ZstdFrame, void> {
+  const view = viewOf(bytes)
+  for (let at = 0; at < bytes.length; ) {
+    if (at + 8 <= bytes.length && isSkippable(view, at)) {
+      at += 8 + view.getUint32(at + 4, true)
+      continue
+    }
+    const frame = frameAt(view, at, bytesMax)
+    yield frame
+    at = (frame.ends.at(-1) as number) + frame.checksumBytes
+  }
 }
 
 interface ZstdFrame {
@@ -69,6 +87,8 @@ interface ZstdFrame {
   /** Ends of the blocks, each including its header. */
   readonly ends: readonly number[]
   readonly checksumBytes: number
+  /** The largest possible output. */
+  readonly size: number
 }
 
 function frameAt(view: DataView, begin: number, bytesMax: number): ZstdFrame {
@@ -81,7 +101,6 @@ function frameAt(view: DataView, begin: number, bytesMax: number): ZstdFrame {
   const sizeBytes = flags >>> 6 === 0 ? Number(isSingle) : 1 << (flags >>> 6)
   const start = begin + (isSingle ? 5 : 6) + sizeBytes
   const ends: number[] = []
-  /** The largest possible output. */
   let size = 0
   for (let at = start, isLast = false; !isLast; ends.push(at)) {
     if (at + 3 > view.byteLength) corrupt('a Zstandard frame is truncated')
@@ -101,7 +120,7 @@ function frameAt(view: DataView, begin: number, bytesMax: number): ZstdFrame {
   if (moved > movedBytesMax)
     corrupt(`too many Zstandard blocks (${ends.length}) for a window of ${2 ** exponent} bytes`)
   const header = Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, (exponent - 10) << 3)
-  return { header, start, ends, checksumBytes: (flags & flag.checksum) === 0 ? 0 : 4 }
+  return { header, start, ends, size, checksumBytes: (flags & flag.checksum) === 0 ? 0 : 4 }
 }
 
 /** RFC 8878, 3.1.1.1.2. */

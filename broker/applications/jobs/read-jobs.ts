@@ -2,7 +2,12 @@
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { failureHeaderPrefix, jobIdHeader } from '../../../wire/jobs.ts'
-import { type ApplicationBroker, readPage, walkStored } from '../../application-api.ts'
+import {
+  type ApplicationBroker,
+  headerMemoryBytes,
+  readPage,
+  walkStored,
+} from '../../application-api.ts'
 
 export interface JobRecord extends BatchRecord {
   readonly offset: number
@@ -49,7 +54,7 @@ export async function readJobs(
         if (offset === wanted) {
           const isTooLarge = size > recordBytesMax
           records.push({ ...copyOf(record), offset, isTooLarge })
-          bytes += isTooLarge ? 0 : size
+          bytes += isTooLarge ? 0 : size + headerMemoryBytes * record.headers.length
           wanted = next(offset + 1)
         }
         return !isDone()
@@ -58,6 +63,7 @@ export async function readJobs(
         from: Math.max(0, wanted - item.offset),
         recordBytesMax,
         visit,
+        visitWithoutHeaders: record => visit({ ...record, key: null, value: null }, Infinity),
       })
     }
     if (!isDone() && wanted < page.next) wanted = next(page.next)

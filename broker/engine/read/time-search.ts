@@ -11,9 +11,15 @@
 import type { Lsn } from '../../../loglets/contract.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { partitionPoint } from '../../../wire/binary-search.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { storedHeaderBytes, timestampBound, walkStored } from '../../batches/stored-batch.ts'
+import {
+  storedHeaderBytes,
+  timestampBound,
+  walkStored,
+  withoutHeaders,
+} from '../../batches/stored-batch.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
@@ -217,11 +223,11 @@ export class TimeSearch {
       await walkStored(batch, {
         from: state.start - base,
         recordBytesMax: -1,
-        visit: record => {
+        ...withoutHeaders((record: BatchRecord) => {
           max = Math.max(max, record.timestamp)
           if (max >= timestamp) found = { offset: base + record.offsetDelta, timestamp: max }
           return found === undefined
-        },
+        }),
       })
     } catch (error) {
       // The client gets the same error when it reads from this offset.

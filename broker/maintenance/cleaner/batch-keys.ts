@@ -1,7 +1,8 @@
 // The per-record data that compaction needs from a batch: key hash, offset, and whether it is a tombstone. The arrays
 // are reused across batches to avoid allocating long-lived objects per record.
 
-import { walkStored } from '../../batches/stored-batch.ts'
+import type { BatchRecord } from '../../../wire/batches/batch.ts'
+import { walkStored, withoutHeaders } from '../../batches/stored-batch.ts'
 import { hashWords, type KeyHash } from './key-hash.ts'
 
 const keyless = 0
@@ -33,13 +34,13 @@ export class BatchKeys {
     await walkStored(plain, {
       from: 0,
       recordBytesMax: Number.MAX_SAFE_INTEGER,
-      visit: ({ key, offsetDelta, value }) => {
+      ...withoutHeaders(({ key, offsetDelta, value }: BatchRecord) => {
         const i = this.count++
         this.deltas[i] = offsetDelta
         this.kinds[i] = key === null ? keyless : value === null ? tombstone : regular
         if (key !== null) this.hash.write(key, this.hashes, i * hashWords)
         return true
-      },
+      }),
     })
   }
 

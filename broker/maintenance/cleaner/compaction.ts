@@ -190,10 +190,12 @@ export class Compaction {
       }
       isAnnounced ||= await this.announce(partition, to)
       if (!isAnnounced) return false
-      const compacted =
-        kept.records === 0 ? new Uint8Array() : await retainRecords(batch, kept.deltas)
+      const compacted = kept.records === 0 ? new Uint8Array() : await tryRetain(batch, kept.deltas)
       // gzip may compress much worse than the producer's codec.
-      if (compacted.length > Math.max(batch.length, wireLimits.topicBatchBytesMax)) {
+      if (
+        compacted === undefined ||
+        compacted.length > Math.max(batch.length, wireLimits.topicBatchBytesMax)
+      ) {
         sweepBelow = 0
         bytes += entry.length
         continue
@@ -445,6 +447,19 @@ async function tryLoadKeys(
     return true
   } catch (error) {
     if (error instanceof LogloomError && error.code === 'BATCH_CORRUPT') return false
+    throw error
+  }
+}
+
+/** @returns undefined if the batch is too large to be rewritten */
+async function tryRetain(
+  batch: Uint8Array,
+  kept: ReadonlySet<number>,
+): Promise<Uint8Array | undefined> {
+  try {
+    return await retainRecords(batch, kept)
+  } catch (error) {
+    if (error instanceof LogloomError && error.code === 'BATCH_CORRUPT') return undefined
     throw error
   }
 }

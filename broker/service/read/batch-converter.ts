@@ -1,98 +1,185 @@
-// Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
-// cache lets consumers at the same position share one conversion.
+// Converts batches to the consumer's format, so that native and Kafka clients can read each other's records, and
+// divides those that the SDK could not decode at once. An LRU cache lets consumers at the same position share one
+// conversion.
 
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
+import { wireLimits } from '../../../wire/limits.ts'
 import { evictOldest } from '../../../wire/lru.ts'
-import { toKafka, toNative } from '../../batches/convert.ts'
+import { countElements } from '../../batches/batch-part.ts'
+import { type NativePart, toKafka, toNative } from '../../batches/convert.ts'
+import { declaredRawBytes, uncountedBodyBytesMax } from '../../batches/large-body.ts'
 import type { ReadItem, ReadResult } from '../../engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
 export const convertedBytesMax = scaleToMemoryLimit(16 << 20)
 /** The memory that a cached batch takes besides its bytes. */
 const entryOverheadBytes = 256
+/**
+ * The decompressed bytes that one read converts, unless its first batch has more. gzip may compress much worse than the
+ * producer's codec, and the SDK accepts frames of 64 MiB.
+ */
+const readRawBytesMax = 32 << 20
 
 const hasZstd = supportedCodecs.includes('zstd')
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
 
+/** A result in the cache. */
+interface Converted {
+  readonly batch?: Uint8Array | undefined
+}
+
+interface Counted extends Converted {
+  readonly isOversized: boolean
+}
+
 export class BatchConverter {
-  private readonly cache = new Map<string, Uint8Array>()
-  private readonly inProgress = new Map<string, Promise<Uint8Array>>()
+  private readonly cache = new Map<string, Converted>()
+  private readonly inProgress = new Map<string, Promise<Converted>>()
   private bytes = 0
 
   /**
-   * Converts the Kafka and zstd batches that `format` does not accept to native ones, with gzip or uncompressed. The
-   * result is returned unchanged if there are none. Otherwise, views of the tail cache are copied, because they are
-   * valid only synchronously. A batch that cannot be converted becomes a `lost` gap.
+   * Converts the Kafka and zstd batches that `format` does not accept to native ones, with gzip or uncompressed. A
+   * batch above `batchElementsMax` is reduced to the part that has offset `from`, and the read ends after that part.
+   *
+   * The result is returned unchanged if there are no such batches. Otherwise, views of the tail cache are copied,
+   * because they are valid only synchronously. A batch that cannot be converted becomes a `lost` gap.
    */
   asNative(
     topicId: number,
     partition: number,
     result: ReadResult,
-    { codecs, kafkaCodecs }: ReadFormat,
+    from: number,
+    { codecs, isStored, kafkaCodecs }: ReadFormat,
   ): ReadResult | Promise<ReadResult> {
-    const { items } = result
     // Browsers cannot read zstd, so one writer's choice of codec would end the reads of all pages.
     const convertsZstd = hasZstd && !codecs.has('zstd') && codecs.has('gzip')
-    const needsConversion = (batch: Uint8Array): boolean =>
+    const needsConversion = ({ batch }: BatchItem): boolean =>
       isKafkaBatch(batch)
         ? !kafkaCodecs.includes(kafkaCodecOf(batch))
         : convertsZstd && codecOf(batch) === 'zstd'
-    if (!items.some(item => item.kind === 'batch' && needsConversion(item.batch))) return result
-    const partitionKey = `${topicId}/${partition}`
-    const converted = items.map(async (item): Promise<ReadItem> => {
-      if (item.kind === 'gap') return item
-      if (!needsConversion(item.batch)) return { ...item, batch: new Uint8Array(item.batch) }
-      return this.convert(partitionKey, item, toNative).then(
-        batch => ({ ...item, batch }),
-        (): ReadItem => ({
-          kind: 'gap',
-          gap: 'lost',
-          offset: item.offset,
-          next: item.offset + item.span,
-        }),
-      )
+    const needsWork = (item: ReadItem): item is BatchItem =>
+      item.kind === 'batch' &&
+      (needsConversion(item) || (!isStored && this.mayBeOversized(topicId, partition, item)))
+    if (!result.items.some(needsWork)) return result
+    const converted: (ReadItem | Promise<ReadItem>)[] = []
+    let rawBytes = 0
+    for (const item of result.items) {
+      if (needsWork(item)) {
+        rawBytes += declaredRawBytes(item.batch)
+        if (rawBytes > readRawBytesMax && converted.length > 0) break
+      }
+      const own = item.kind === 'gap' ? item : { ...item, batch: new Uint8Array(item.batch) }
+      if (!needsWork(own)) converted.push(own)
+      else
+        converted.push(
+          this.nativeItem(keyOf(topicId, partition, own), own, from, needsConversion(own)),
+        )
+    }
+    return Promise.all(converted).then(all => {
+      const partial = all.findIndex((item, i) => endOf(item) < endOf(result.items[i] as ReadItem))
+      const items = partial < 0 ? all : all.slice(0, partial + 1)
+      const isWhole = partial < 0 && all.length === result.items.length
+      const next = isWhole ? result.next : endOf(items.at(-1) as ReadItem)
+      return { ...result, items, next, bytes: batchBytesOf(items) }
     })
-    return Promise.all(converted).then(all => ({ ...result, items: all, bytes: batchBytesOf(all) }))
   }
 
   /** Converts to a Kafka batch with base offset 0 and no Logloom header. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
-  asKafka(topicId: number, partition: number, item: BatchItem): Promise<Uint8Array> {
-    return this.convert(`${topicId}/${partition}`, item, toKafka)
+  async asKafka(topicId: number, partition: number, item: BatchItem): Promise<Uint8Array> {
+    const convert = async () => ({ batch: await toKafka(item.batch) })
+    return (await this.cached(keyOf(topicId, partition, item), 'kafka', convert)).batch
   }
 
-  private convert(
-    partitionKey: string,
-    { batch, count, isSlice, lsn, offset }: BatchItem,
-    convert: (stored: Uint8Array) => Promise<Uint8Array>,
-  ): Promise<Uint8Array> {
-    if (isSlice) return convert(batch)
-    // The length distinguishes a batch from its version after compaction.
-    const target = convert === toKafka ? 'kafka' : 'native'
-    const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${count}/${target}`
+  /** The SDK itself requests the conversion of a Kafka batch that it cannot decode. */
+  private mayBeOversized(topicId: number, partition: number, item: BatchItem): boolean {
+    const { batch, count } = item
+    if (count < 2 || isKafkaBatch(batch) || declaredRawBytes(batch) <= uncountedBodyBytesMax) {
+      return false
+    }
+    const counted = this.cache.get(`${keyOf(topicId, partition, item)}/count`) as
+      | Counted
+      | undefined
+    return counted?.isOversized !== false
+  }
+
+  private async nativeItem(
+    key: string | undefined,
+    item: BatchItem,
+    from: number,
+    needsConversion: boolean,
+  ): Promise<ReadItem> {
+    const { batch: stored, offset, span } = item
+    const partFrom = (delta: number): Promise<NativePart> =>
+      this.cached(key, `native/${delta}`, () => toNative(stored, delta))
+    const count = async (): Promise<Counted> => ({
+      isOversized: (await countElements(stored)) > wireLimits.batchElementsMax,
+    })
+    let part: NativePart
+    let start = 0
+    try {
+      if (!needsConversion && !(await this.cached(key, 'count', count)).isOversized) return item
+      part = await partFrom(0)
+      if (offset + part.next <= from) {
+        start = from - offset
+        part = await partFrom(start)
+      }
+    } catch (error) {
+      if (!(error instanceof LogloomError)) throw error
+      // The reader reports what is wrong with a batch in its own format.
+      return needsConversion ? { kind: 'gap', gap: 'lost', offset, next: offset + span } : item
+    }
+    const { batch, isUnreadable, next } = part
+    if (batch !== undefined) {
+      return { ...item, batch, offset: offset + start, span: next - start, count: part.count }
+    }
+    const gap = isUnreadable ? 'lost' : 'compacted'
+    return { kind: 'gap', gap, offset: Math.max(offset, from), next: offset + next }
+  }
+
+  /** Each `variant` MUST have one type of result. */
+  private cached<T extends Converted>(
+    batchKey: string | undefined,
+    variant: string,
+    convert: () => Promise<T>,
+  ): Promise<T> {
+    if (batchKey === undefined) return convert()
+    const key = `${batchKey}/${variant}`
     const cached = this.cache.get(key)
     if (cached !== undefined) {
       this.cache.delete(key)
       this.cache.set(key, cached)
-      return Promise.resolve(cached)
+      return Promise.resolve(cached as T)
     }
     return getOrInsert(this.inProgress, key, () =>
-      convert(batch)
+      convert()
         .then(converted => this.store(key, converted))
         .finally(() => this.inProgress.delete(key)),
-    )
+    ) as Promise<T>
   }
 
-  private store(key: string, batch: Uint8Array): Uint8Array {
-    this.cache.set(key, batch)
-    this.bytes += batch.length + entryOverheadBytes
+  private store(key: string, converted: Converted): Converted {
+    this.cache.set(key, converted)
+    this.bytes += memoryBytes(converted)
     while (this.bytes > convertedBytesMax) {
       const [, oldest] = evictOldest(this.cache)
-      this.bytes -= oldest.length + entryOverheadBytes
+      this.bytes -= memoryBytes(oldest)
     }
-    return batch
+    return converted
   }
 }
+
+/** Undefined for a slice, which is not cached. The length distinguishes a batch from its version after compaction. */
+function keyOf(topicId: number, partition: number, item: BatchItem): string | undefined {
+  const { batch, count, isSlice, lsn, offset } = item
+  return isSlice ? undefined : `${topicId}/${partition}/${offset}/${lsn}/${batch.length}/${count}`
+}
+
+const endOf = (item: ReadItem): number =>
+  item.kind === 'gap' ? item.next : item.offset + item.span
+
+const memoryBytes = ({ batch }: Converted): number => (batch?.length ?? 0) + entryOverheadBytes

@@ -88,7 +88,7 @@ export async function fetch(
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
     const result = format.records
       ? read
-      : await context.converter.asNative(topic.id, partition, read, format)
+      : await context.converter.asNative(topic.id, partition, read, from, format)
     const now = context.broker.clock.now()
     // Waiting adds nothing to a point-in-time read, or to one that a limit has ended.
     const isComplete =

@@ -7,6 +7,7 @@ import {
   codecOf,
   supportedCodecs,
 } from '../../../wire/batches/batch.ts'
+import { decodedHeadersMax } from '../../../wire/batches/body-scan.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
@@ -36,6 +37,8 @@ export interface ReadFormat {
   readonly codecs: ReadonlySet<string>
   /** Kafka batches with these codecs are returned as stored. Others are converted. */
   readonly kafkaCodecs: readonly KafkaCodec[]
+  /** True if no batch may be divided, as for a snapshot. */
+  readonly isStored: boolean
   /** The topic's batch size limit, which raises the size limit of a decoded record. */
   readonly messageBytesMax?: number
 }
@@ -48,12 +51,13 @@ export function readFormat(
   const unconverted = stored === undefined ? announced : stored ? kafkaCodecs : []
   const codecs =
     requested === undefined ? allCodecs : allCodecs.filter(codec => requested.includes(codec))
-  const name = `${format}:${codecs.join()}:${unconverted.join()}`
+  const name = `${format}:${codecs.join()}:${unconverted.join()}:${stored === true}`
   const known = formats.get(name) ?? {
     name,
     records: format === 'records',
     codecs: new Set(codecs),
     kafkaCodecs: unconverted,
+    isStored: stored === true,
   }
   formats.set(name, known)
   return known
@@ -148,6 +152,10 @@ async function recordItems(
           skipTo(offset)
           return frame.tryAdd(offset, record, bytes, limit)
         },
+        visitWithoutHeaders: ({ offsetDelta }, headerCount) => {
+          skipTo(item.offset + offsetDelta)
+          return frame.stopAtHeaders(item.offset + offsetDelta, headerCount)
+        },
       })
       if (frame.stoppedAt === undefined) skipTo(item.offset + item.span)
     } catch (error) {
@@ -182,7 +190,9 @@ function copyOf({ headers, key, offset, timestamp, value }: DecodedRecord): Fram
     timestamp,
     key: key && new Uint8Array(key),
     value: value && new Uint8Array(value),
-    headers: Object.fromEntries(headers.map(([name, bytes]) => [name, new Uint8Array(bytes)])),
+    headers: Object.fromEntries(
+      Array.from(new Map(headers), ([name, bytes]) => [name, new Uint8Array(bytes)]),
+    ),
   }
 }
 
@@ -257,6 +267,23 @@ class RecordFrame {
     this.error = undefined
   }
 
+  /** Ends the frame before a record with too many headers to decode, which is an error if it is the first. */
+  stopAtHeaders(offset: number, actual: number): false {
+    const { budget } = this
+    if (offset >= budget.until || budget.elements > 0) {
+      this.stoppedAt = offset
+      budget.isFull ||= offset < budget.until
+      return false
+    }
+    this.error = new LogloomError(
+      'MESSAGE_TOO_LARGE',
+      `the record at offset ${offset} has ${actual} headers, the limit is ${decodedHeadersMax} ` +
+        '(decodedElementsMax): continue at the next offset',
+      { limit: decodedHeadersMax, actual, offset },
+    )
+    return false
+  }
+
   /** @returns false if the walk should stop */
   tryAdd(offset: number, record: BatchRecord, recordBytes: number, limit: number): boolean {
     const { timestamp, key, value, headers } = record
@@ -278,7 +305,7 @@ class RecordFrame {
       this.error = new LogloomError(
         'MESSAGE_TOO_LARGE',
         `the record at offset ${offset} has ${recordBytes} bytes, but format "records" allows ` +
-          `${limit}: read it with format "batches"`,
+          `${limit}: read it with format "batches", or raise the topic's max.message.bytes`,
         { limit, actual: recordBytes, offset },
       )
       return false

@@ -113,11 +113,11 @@ export class SharedReads {
 
   /** Converts the batches that the client cannot read. The `records` format needs no conversion. */
   private convert(params: ReadParams, result: Read | Promise<Read>): Read | Promise<Read> {
-    const { format, partition, topicId } = params
+    const { format, from, partition, topicId } = params
     if (format.records) return detachFromCache(result)
     if (result instanceof Promise)
-      return result.then(found => this.converter.asNative(topicId, partition, found, format))
-    return this.converter.asNative(topicId, partition, result, format)
+      return result.then(found => this.converter.asNative(topicId, partition, found, from, format))
+    return this.converter.asNative(topicId, partition, result, from, format)
   }
 
   private store(key: string, cached: CachedRead): void {

@@ -131,7 +131,7 @@ async function itemsOf(
       const read = before(await readPage(source, range), end)
       const result = format.records
         ? read
-        : await converter.asNative(topicId, partition, read, format)
+        : await converter.asNative(topicId, partition, read, from, format)
       traffic.fetchBytes += result.bytes
       call.readBytes += result.bytes
       try {

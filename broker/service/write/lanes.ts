@@ -47,7 +47,8 @@ export class Lanes {
     const lanes = getOrInsert(this.index, producerId, newLanes)
     let lane = lanes.get(target)
     const limit = wireLimits.producerInFlightMax
-    if (lane !== undefined && lane.inFlight >= limit)
+    // Batches without a producer ID are only kept in order.
+    if (producerId !== 0 && lane !== undefined && lane.inFlight >= limit)
       throw new LogloomError(
         'LIMIT_EXCEEDED',
         `more than ${limit} requests in flight on one lane of a producer (producerInFlightMax)`,

@@ -144,7 +144,7 @@ class BatchWrite {
     this.policy = policy
     const { batch } = this.request
     const header = policy.checkHeader(batch)
-    if (header.producerId !== 0) this.slot = this.caller.enterLane(header.producerId, partition)
+    this.slot = this.caller.enterLane(header.producerId, partition)
     const command = produceCommand(topic.id, partition.partition, batch, header)
     const wait = policy.checkBody(batch, header)
     return wait?.then(() => this.checkOwner(command)) ?? this.checkOwner(command)

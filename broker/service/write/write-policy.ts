@@ -5,20 +5,26 @@
 
 import {
   type BatchHeader,
+  type BatchRecord,
   batchHeaderBytes,
+  type Codec,
   checkBatch,
   findKeyless,
+  supportedCodecs,
 } from '../../../wire/batches/batch.ts'
-import { corrupt } from '../../../wire/batches/batch-body.ts'
-import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
+import { corrupt, noHeaders } from '../../../wire/batches/batch-body.ts'
+import { type RecordInput, tooManyHeaders } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { OutputLimit } from '../../../wire/kafka/decompress.ts'
 import {
   declaredTimestamps,
   type StoredHeader,
   wrapperBytes,
 } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
+import { checkWholeBatch } from '../../batches/batch-part.ts'
 import { checkSingleMember } from '../../batches/gzip-member.ts'
+import { declaredRawBytes, uncountedBodyBytesMax } from '../../batches/large-body.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
@@ -47,6 +53,15 @@ const anyTimestamp: TimestampRange = { now: 0, min: 0, max: Number.MAX_SAFE_INTE
 /** In either format. */
 const recordBytesMin = 5
 const keyMissing = 'a compacted topic (cleanup.policy=compact) needs a key'
+const headersMax = wireLimits.batchElementsMax - 1
+const rawLimit: OutputLimit = {
+  bytesMax: wireLimits.batchRawBytesMax,
+  exceeded: () => {
+    const limit = wireLimits.batchRawBytesMax
+    const message = `the batch decompresses to more than ${limit} bytes (batchRawBytesMax): send smaller batches`
+    throw new LogloomError('MESSAGE_TOO_LARGE', message, { limit })
+  },
+}
 
 export class WritePolicy {
   readonly topic: TopicState
@@ -99,10 +114,13 @@ export class WritePolicy {
     return batchTooLarge(this.context, this.topic, bytes)
   }
 
-  /** Checks a record that the broker will encode. @throws AUTHORIZATION_FAILED, INVALID_RECORD */
+  /** Checks a record that the broker will encode. @throws AUTHORIZATION_FAILED, INVALID_RECORD, MESSAGE_TOO_LARGE */
   checkRecord(record: RecordInput, index: number): void {
     const { key = null, timestamp } = record
     this.authorize(record)
+    const { headers = noHeaders } = record
+    const headerCount = (Array.isArray(headers) ? headers : Object.keys(headers)).length
+    if (headerCount > headersMax) throw tooManyHeaders(headerCount)
     if (key === null && cleanupPolicy(this.topic).compact) this.reject(index, 'key', keyMissing)
     const error = timestamp === undefined ? undefined : timestampError(timestamp, this.timestamps)
     if (error !== undefined) this.reject(index, 'timestamp', error)
@@ -129,7 +147,7 @@ export class WritePolicy {
 
   /**
    * Checks the records of a native batch. Returns undefined if its header suffices.
-   * @throws AUTHORIZATION_FAILED, INVALID_RECORD, BATCH_CORRUPT, UNSUPPORTED_CODEC
+   * @throws AUTHORIZATION_FAILED, INVALID_RECORD, MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC
    */
   checkBody(batch: Uint8Array, header: BatchHeader): Promise<void> | undefined {
     if (this.endUserRules !== undefined || header.keyed || !this.needsKeys)
@@ -147,9 +165,10 @@ export class WritePolicy {
     const countMax = isCompressed ? wireLimits.batchElementsMax : batch.length / recordBytesMin
     if (this.endUserRules !== undefined || header.count > countMax || header.maxTimestamp > max)
       return true
-    for (const rules of this.context.applications.rules) {
-      if (rules.needsDecoding?.(this.topic) === true) return true
-    }
+    if (this.isDecodedByApplication) return true
+    const isDecodable =
+      header.kafka !== undefined || supportedCodecs.includes(header.codec as Codec)
+    if (isDecodable && declaredRawBytes(batch) > uncountedBodyBytesMax) return true
     if (header.kafka === undefined) return header.baseTimestamp < min
     // Kafka's header has neither a flag for keys nor a lower bound for timestamps.
     if (this.needsKeys || min > 0) return true
@@ -159,33 +178,43 @@ export class WritePolicy {
   /**
    * Decodes a batch of either format, which verifies its count and offsets, and checks each record.
    * @returns the largest timestamp
-   * @throws AUTHORIZATION_FAILED, BATCH_CORRUPT, UNSUPPORTED_CODEC
+   * @throws AUTHORIZATION_FAILED, MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC
    */
   async checkRecords(
     batch: Uint8Array,
-    { codec, kafka }: StoredHeader,
+    header: StoredHeader,
     onInvalid: OnInvalid,
   ): Promise<number> {
+    const { codec, kafka } = header
     // The fields of a large native batch would be copied, so they are read only for end users.
     const readsFields = kafka !== undefined || this.endUserRules !== undefined
     const needsKeys = readsFields && this.needsKeys
     // As in Kafka, a record without a timestamp (-1, which is read as 0) is always accepted.
     const mayBeUnset = kafka !== undefined && declaredTimestamps(batch).base < 0
-    let max = 0
-    await walkStored(batch, {
+    // An end user's quota counts compressed bytes, and reading a header costs much more than its few bits.
+    const limitsWholeBatch = this.endUserRules !== undefined || this.isDecodedByApplication
+    let [max, headerTotal] = [0, 0]
+    const check = (record: BatchRecord, headerCount: number): boolean => {
+      const { key, offsetDelta, timestamp } = record
+      if (headerCount > headersMax) throw tooManyHeaders(headerCount)
+      headerTotal += headerCount
+      if (limitsWholeBatch) checkWholeBatch(header, headerTotal)
+      this.authorize(record)
+      max = Math.max(max, timestamp)
+      const error =
+        mayBeUnset && timestamp === 0 ? undefined : timestampError(timestamp, this.timestamps)
+      if (needsKeys && key === null) onInvalid(offsetDelta, 'key', keyMissing)
+      else if (error !== undefined) onInvalid(offsetDelta, 'timestamp', error)
+      return true
+    }
+    const walk = {
       from: 0,
-      recordBytesMax: readsFields ? wireLimits.batchRawBytesMax : 0,
-      visit: record => {
-        const { key, offsetDelta, timestamp } = record
-        this.authorize(record)
-        max = Math.max(max, timestamp)
-        const error =
-          mayBeUnset && timestamp === 0 ? undefined : timestampError(timestamp, this.timestamps)
-        if (needsKeys && key === null) onInvalid(offsetDelta, 'key', keyMissing)
-        else if (error !== undefined) onInvalid(offsetDelta, 'timestamp', error)
-        return true
-      },
-    })
+      recordBytesMax: readsFields ? wireLimits.batchRawBytesMax : -1,
+      headersMax: this.endUserRules === undefined ? 0 : headersMax,
+      visit: (record: BatchRecord) => check(record, record.headers.length),
+      visitWithoutHeaders: check,
+    }
+    await walkStored(batch, walk, rawLimit)
     // A Kafka batch that a browser cannot decompress is converted for it.
     if (this.endUserRules !== undefined && codec === 'gzip' && kafka === undefined)
       await checkSingleMember(batch.subarray(batchHeaderBytes))
@@ -204,6 +233,13 @@ export class WritePolicy {
     if (!this.mustDecode(batch, header)) return undefined
     const checked = this.checkRecords(batch, header, this.reject.bind(this))
     return checked.then(max => this.checkMaxTimestamp(header, max))
+  }
+
+  private get isDecodedByApplication(): boolean {
+    for (const rules of this.context.applications.rules) {
+      if (rules.needsDecoding?.(this.topic) === true) return true
+    }
+    return false
   }
 
   /** An application checks the keys in the batches of its own topics. */

@@ -322,7 +322,7 @@ const floods: readonly Attack[] = [
   produced('records of 48 MiB compressed to 48 KB, to a compacted topic', largeRecord, 'INVALID_RECORD'),
   produced('7 million records compressed to 48 KB', () => manyRecords(millions), 'MESSAGE_TOO_LARGE', 'batchElementsMax'),
   produced('7 million records compressed to 48 KB with a lower declared count, to a compacted topic', () => manyRecords(elementsMax), 'BATCH_CORRUPT'),
-  produced('16 million headers compressed to 48 KB, to a compacted topic', manyHeaders, 'BATCH_CORRUPT', 'batchElementsMax'),
+  produced('16 million headers compressed to 48 KB, to a compacted topic', manyHeaders, 'MESSAGE_TOO_LARGE', 'batchElementsMax'),
   readOneByOne('records of 48 MiB compressed to 48 KB, read one by one', largeRecord, 0, reply => codeOf(reply) === 'MESSAGE_TOO_LARGE'),
   // Read near the end, so that the preceding records are decoded but not delivered.
   readOneByOne('the maximum record count compressed to 2 KB, read one by one', () => manyRecords(elementsMax, elementsMax), wireLimits.batchElementsMax - 10, ({ items }) => Array.isArray(items) && items.length > 0),

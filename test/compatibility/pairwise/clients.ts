@@ -7,26 +7,13 @@ import { text } from 'node:stream/consumers'
 import { compressionsAlgorithms } from '@platformatic/kafka'
 import { decompress as zstdDecompress } from 'fzstd'
 import kafkajs from 'kafkajs'
-import { type ZstdBlock, zstdFrame } from '../../support/broker/batches/encoders.ts'
+import { zstdCompress } from '../../support/broker/batches/encoders.ts'
 import { cliPath } from '../../support/broker/cli/cli-process.ts'
 import type { SeenRecord } from './outcome.ts'
 import type { Header, TestRecord } from './records.ts'
 import type { TestBroker } from './test-broker.ts'
 
 const { CompressionCodecs, CompressionTypes, Kafka, logLevel } = kafkajs
-
-const zstdBlockBytes = 128 << 10
-
-/** Node 20 has no zstd encoder, so this one compresses only blocks of one repeated byte. */
-function zstdCompress(bytes: Buffer): Buffer {
-  const blocks: ZstdBlock[] = []
-  for (let at = 0; at < bytes.length; at += zstdBlockBytes) {
-    const block = bytes.subarray(at, at + zstdBlockBytes)
-    const byte = block[0] as number
-    blocks.push(block.every(each => each === byte) ? { byte, times: block.length } : block)
-  }
-  return zstdFrame(blocks, zstdBlockBytes)
-}
 
 /** Gives both Kafka clients all codecs: kafkajs has only gzip, and @platformatic/kafka takes zstd from Node. */
 function addCodecs(): void {

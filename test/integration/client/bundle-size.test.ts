@@ -8,14 +8,14 @@ import { rootDirectory } from '../../repo/sources.ts'
 
 it.each([
   ['connectReader', 44_500, "for await (const { value } of client.read('t')) console.log(value)"],
-  ['connectWriter', 53_000, "await client.producer().send('t', { value: 1 })"],
+  ['connectWriter', 54_000, "await client.producer().send('t', { value: 1 })"],
 ])('a page with %s loads one file of at most %i bytes gzipped', async (name, bytesMax, code) => {
   const contents = `import { ${name} } from 'logloom/client'; const client = await ${name}(url); ${code}`
   expect(await pageBytes(contents)).toBeLessThanOrEqual(bytesMax)
 })
 
 it.each([
-  ['LogloomReaderProvider, useRecords, useStatus', 48_000],
+  ['LogloomReaderProvider, useRecords, useStatus', 49_000],
   ['LogloomProvider, useRecords, useRows, useStatus, useClient', 120_000],
 ])('a page with %s loads at most %i bytes gzipped, besides React', async (names, bytesMax) => {
   expect(await pageBytes(`export { ${names} } from 'logloom/react'`)).toBeLessThanOrEqual(bytesMax)

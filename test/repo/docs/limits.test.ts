@@ -71,7 +71,9 @@ const documented = Object.fromEntries(
 it('docs/reference/limits.md has the values that the broker enforces', () => {
   expect(documented).toMatchObject({
     'partitions across all topics': partitionsMax,
-    'records plus headers per batch': wireLimits.batchElementsMax,
+    'records plus headers per batch; [larger batches](#large-batches) are read in parts (`batchElementsMax`)':
+      wireLimits.batchElementsMax,
+    'headers per record': wireLimits.batchElementsMax - 1,
     'decompressed batch size': wireLimits.batchRawBytesMax,
     'nesting depth of a frame': wireLimits.depthMax,
     'array items and map pairs per client frame': wireLimits.elementsMax,

@@ -104,7 +104,7 @@ it('indexes batches of both formats as the decoders read them', async () => {
         timestamp: index.timestamps[i],
         offsetDelta: index.offsetDeltas[i],
       }))
-      expect(decodeBlocking(batch)).toMatchObject(indexed)
+      expect([...decodeBlocking(batch)]).toMatchObject(indexed)
       expect(index.build(batch.subarray(0, -1))).toBe(false)
     }
   })

@@ -67,15 +67,14 @@ function* recordsIn(
   let records: ScannedRecord[] = []
   let bytes = 0
   for (const scanned of batches) {
-    const { from, offset: base, partition, to } = scanned
+    const { offset: base, partition } = scanned
     for (const record of (isSample && sampleOf(scanned)) ||
       decodeBatch(relation, scanned, isSample)) {
       const { headers, key, timestamp, value } = record
       const offset = base + record.offsetDelta
-      if (offset < from || offset >= to) continue
       records.push({ partition, offset, timestamp, key, value, headers })
       bytes += (key?.length ?? 0) + (value?.length ?? 0) + recordOverheadBytes
-      for (const header of headers) bytes += header[1].length
+      for (const header of headers) bytes += header[1].length + recordOverheadBytes
       if (bytes < chunkBytes) continue
       yield records
       records = []
@@ -104,16 +103,16 @@ function sampleOf({ batch, from, offset, to }: ScannedBatch): BatchRecord[] | un
   return records
 }
 
-function decodeBatch(
+function* decodeBatch(
   { name: topic }: Relation,
-  { batch, offset, partition }: ScannedBatch,
+  { batch, from, offset, partition, to }: ScannedBatch,
   isSample: boolean,
-): readonly BatchRecord[] {
+): Generator<BatchRecord, void> {
   try {
-    return decodeBlocking(batch)
+    yield* decodeBlocking(batch, from - offset, to - offset)
   } catch (error) {
     // If the statement needs this batch, its scan reports it.
-    if (isSample) return []
+    if (isSample) return
     throw new LogloomError(
       'BATCH_CORRUPT',
       `the batch at offset ${offset} of ${topic}[${partition}] is corrupt: ${(error as Error).message}`,

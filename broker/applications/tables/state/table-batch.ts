@@ -7,7 +7,7 @@ import { batchHeaderBytes } from '../../../../wire/batches/batch-builder.ts'
 import { type ErrorCode, LogloomError } from '../../../../wire/errors.ts'
 import type { StoredHeader } from '../../../../wire/kafka/kafka-batch.ts'
 import { expiresHeader, leaseHeader, tableLimits } from '../../../../wire/tables.ts'
-import { type Rejection, rejected } from '../../../application-api.ts'
+import { checkWholeBatch, type Rejection, rejected } from '../../../application-api.ts'
 import {
   decodeStoredSync,
   readStoredHeader,
@@ -42,7 +42,12 @@ export function decodeTableBatch(batch: Uint8Array): readonly TableRecord[] {
   checkTableBatchHeader(header)
   const actual = batch.length - (header.kafka ? storedHeaderBytes : batchHeaderBytes)
   if (actual > bodyBytesMax(header)) tooLarge('the batch', actual, 'bytes', 'tableBatchBytesMax')
-  return decodeStoredSync(batch).map(toTableRecord)
+  const records = decodeStoredSync(batch)
+  checkWholeBatch(
+    header,
+    records.reduce((sum, { headers }) => sum + headers.length, 0),
+  )
+  return records.map(toTableRecord)
 }
 
 /** The checks that need no decompression. @throws INVALID_RECORD, MESSAGE_TOO_LARGE */

@@ -6,9 +6,11 @@
 //
 // All numbers are big-endian. Records are hashed instead of batches, because the broker converts and rewrites batches.
 
-import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { type BatchRecord, corrupt } from '../../../../wire/batches/batch-body.ts'
 import { getU64, setU64 } from '../../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
+import { wireLimits } from '../../../../wire/limits.ts'
+import { exceedsWholeBatch } from '../../../batches/batch-part.ts'
 import { decodeBlocking } from '../../../batches/decode-blocking.ts'
 import { readStoredHeader } from '../../../batches/stored-batch.ts'
 import { sha256 } from './merkle.ts'
@@ -86,7 +88,7 @@ export function* recordsIn(
 ): Generator<HashedRecord | undefined> {
   const end = Math.min(to, endOfItem(item))
   let next = Math.max(from, item.offset)
-  for (const record of 'gap' in item ? [] : decodeBlocking(item.batch)) {
+  for (const record of 'gap' in item ? [] : decodeWhole(item.batch)) {
     const offset = item.offset + record.offsetDelta
     if (offset < next) continue
     if (offset >= end) break
@@ -95,4 +97,18 @@ export function* recordsIn(
     yield record
   }
   for (; next < end; next++) yield undefined
+}
+
+/** A tree has no hashes for a batch above the limits of a write, so it counts as corrupt. @throws BATCH_CORRUPT */
+function decodeWhole(batch: Uint8Array): readonly BatchRecord[] {
+  const header = readStoredHeader(batch)
+  const records: BatchRecord[] = []
+  let headers = 0
+  for (const record of decodeBlocking(batch, 0, Infinity, wireLimits.batchRawBytesMax)) {
+    headers += record.headers.length
+    if (exceedsWholeBatch(header, headers))
+      corrupt(`it has at least ${headers} headers (batchElementsMax)`)
+    records.push(record)
+  }
+  return records
 }

@@ -1,9 +1,13 @@
-// Decodes batches for filters, and caches the records, so that the readers of a batch share one decoding.
+// Decodes batches for filters, and caches the records, so that the readers of a batch share one decoding. Of a batch
+// with several parts (batch-part.ts), the cache has the first one and the one that was decoded last.
 
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { readStoredHeader, walkStored } from '../../../batches/stored-batch.ts'
+import { getOrInsert } from '../../../../wire/get-or-insert.ts'
+import { wireLimits } from '../../../../wire/limits.ts'
+import { walkPart } from '../../../batches/batch-part.ts'
+import { readStoredHeader } from '../../../batches/stored-batch.ts'
 import type { GapItem, ReadItem } from '../../../engine/read/reader.ts'
 import type { TopicIdPartition } from '../../../state/topics/topics.ts'
 import { GenerationalCache } from './generational-cache.ts'
@@ -11,8 +15,12 @@ import { PackedRecords } from './packed-records.ts'
 
 export type BatchItem = Exclude<ReadItem, GapItem>
 
-export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'span' | 'lsn' | 'timestamp'> {
-  /** Undefined if the batch is corrupt. */
+/** A part of a batch, which is usually all of it. */
+export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'lsn' | 'timestamp'> {
+  /** The offsets `[from, to)` of the part. Its offset deltas are relative to `offset`. */
+  readonly from: number
+  readonly to: number
+  /** Undefined if the part is corrupt. */
   readonly records: PackedRecords | undefined
   /** The size of the batch, or of its decompressed records if that is larger. */
   readonly bytes: number
@@ -42,48 +50,64 @@ export class DecodedBatches {
     return `${topicId}/${partition}/${offset}/${count}`
   }
 
-  get(key: string): DecodedBatch | undefined {
-    return this.cache.get(key)
+  /** The cached part that has this offset. */
+  get(key: string, offset: number): DecodedBatch | undefined {
+    const first = this.cache.get(key)
+    if (first !== undefined && offset < first.to) return first
+    const later = this.cache.get(laterKey(key))
+    return later !== undefined && offset >= later.from && offset < later.to ? later : undefined
   }
 
-  /** The batch MUST stay valid until it is decoded. @throws UNSUPPORTED_CODEC */
-  decode(of: TopicIdPartition, item: BatchItem): DecodedBatch | Promise<DecodedBatch> {
+  /** Decodes a part that has this offset. The batch MUST stay valid until then. @throws UNSUPPORTED_CODEC */
+  decode(
+    of: TopicIdPartition,
+    item: BatchItem,
+    offset: number,
+  ): DecodedBatch | Promise<DecodedBatch> {
     const key = DecodedBatches.keyOf(of, item.offset, item.count)
-    const cached = this.cache.get(key) ?? this.inFlight.get(key)
+    const cached = this.get(key, offset)
     if (cached !== undefined) return cached
-    this.decodings++
-    const decoding = this.decodeAndStore(key, item).finally(() => this.inFlight.delete(key))
-    this.inFlight.set(key, decoding)
-    return decoding
+    const decodeLater = () => this.decodeOnce(laterKey(key), item, offset)
+    if (this.cache.get(key) !== undefined) return decodeLater()
+    return this.decodeOnce(key, item, item.offset).then(first =>
+      offset < first.to ? first : decodeLater(),
+    )
   }
 
-  private async decodeAndStore(key: string, item: BatchItem): Promise<DecodedBatch> {
+  private decodeOnce(key: string, item: BatchItem, from: number): Promise<DecodedBatch> {
+    const flightKey = `${key}/${from}`
+    return getOrInsert(this.inFlight, flightKey, () =>
+      this.decodeAndStore(key, item, from).finally(() => this.inFlight.delete(flightKey)),
+    )
+  }
+
+  private async decodeAndStore(key: string, item: BatchItem, from: number): Promise<DecodedBatch> {
     const { batch, offset, span, lsn, timestamp } = item
     let records: PackedRecords | undefined
-    let [bytes, isCompressed] = [0, false]
+    let [to, bytes, isCompressed] = [offset + span, 0, false]
+    this.decodings++
     try {
       const { codec, count } = readStoredHeader(batch)
       isCompressed = codec !== 'none'
-      const packed = new PackedRecords(Math.min(count, batch.length), batch.length)
-      const walk = (): Promise<void> =>
-        walkStored(batch, {
-          from: 0,
-          recordBytesMax: Number.MAX_SAFE_INTEGER,
-          visit: (record, recordBytes) => {
-            bytes += recordBytes + headerBytesMin * record.headers.length
-            packed.add(record, recordBytes)
-            return true
-          },
+      const expected = Math.min(count, batch.length, wireLimits.batchElementsMax)
+      const packed = new PackedRecords(expected, batch.length)
+      const walk = () =>
+        walkPart(batch, from - offset, (record, recordBytes) => {
+          bytes += recordBytes + headerBytesMin * record.headers.length
+          packed.add(record, recordBytes)
         })
-      await (isCompressed ? this.slots.run(1, walk) : walk())
-      records = packed
+      const part = await (isCompressed ? this.slots.run(1, walk) : walk())
+      to = offset + part.next
+      records = part.isUnreadable ? undefined : packed
     } catch (error) {
       if (!(error instanceof LogloomError) || error.code !== 'BATCH_CORRUPT') throw error
     }
     bytes = Math.max(bytes, batch.length)
     const quotaBytes = Math.min(bytes, chargedRatioMax * batch.length)
-    const decoded = { offset, span, lsn, timestamp, records, bytes, quotaBytes, isCompressed }
+    const decoded = { offset, from, to, lsn, timestamp, records, bytes, quotaBytes, isCompressed }
     this.cache.set(key, decoded, (records?.memoryBytes ?? 0) + entryOverheadBytes)
     return decoded
   }
 }
+
+const laterKey = (key: string): string => `${key}/later`

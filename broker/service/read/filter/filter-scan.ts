@@ -5,6 +5,7 @@
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { wireLimits } from '../../../../wire/limits.ts'
 import type { StateView } from '../../../core/api.ts'
 import type { PastResult } from '../../../engine/read/past-read.ts'
 import { detachFromCache, type GapItem } from '../../../engine/read/reader.ts'
@@ -87,6 +88,8 @@ class FilterScan implements ScanResult {
   /** Bounds the time of a step, which the quota's count does not. */
   private decodedBytes = 0
   private matchedBytes = 0
+  /** The matching records and their headers. */
+  private matchedElements = 0
   private reads = 0
 
   constructor(sources: ScanSources, target: ScanTarget, range: ScanRange) {
@@ -115,7 +118,7 @@ class FilterScan implements ScanResult {
         this.next = from
         if (from === to) continue
         const key = isScanned ? this.nextBatchKey() : undefined
-        const cached = key === undefined ? undefined : this.sources.batches.get(key)
+        const cached = key === undefined ? undefined : this.sources.batches.get(key, from)
         if (cached === undefined) {
           const shared = key ?? hashes.pageKey(from)
           await (scans.get(shared) ??
@@ -174,7 +177,7 @@ class FilterScan implements ScanResult {
     const { batches, broker } = this.sources
     const { past, state } = this.target
     const key = past === undefined && !isWhole ? this.nextBatchKey() : undefined
-    const cached = key === undefined ? undefined : batches.get(key)
+    const cached = key === undefined ? undefined : batches.get(key, this.next)
     let to = this.next + 1
     if (cached?.records !== undefined) {
       this.count({ bytes: recordOverheadBytes, quotaBytes: recordOverheadBytes })
@@ -194,7 +197,11 @@ class FilterScan implements ScanResult {
 
   private addMatch(source: Matches['source'], record: BatchRecord): void {
     const last = this.parts.at(-1)
-    if (last?.kind === 'matches' && last.source.offset === source.offset) last.records.push(record)
+    this.matchedElements += 1 + record.headers.length
+    // Each part becomes a batch, which has to be within the limit.
+    const fits = this.matchedElements <= wireLimits.batchElementsMax
+    if (fits && last?.kind === 'matches' && last.source.offset === source.offset)
+      last.records.push(record)
     else this.parts.push({ kind: 'matches', source, records: [record] })
     this.matchedBytes += sizeOf(record)
   }
@@ -208,10 +215,13 @@ class FilterScan implements ScanResult {
   }
 
   private get isFull(): boolean {
-    const { maxBytes, scanBytesMax } = this.range
+    return this.hasEnoughMatches || this.decodedBytes >= this.range.scanBytesMax
+  }
+
+  private get hasEnoughMatches(): boolean {
     return (
-      this.matchedBytes >= maxBytes ||
-      this.decodedBytes >= scanBytesMax ||
+      this.matchedBytes >= this.range.maxBytes ||
+      this.matchedElements >= wireLimits.batchElementsMax ||
       this.parts.length >= partsMax
     )
   }
@@ -246,11 +256,13 @@ class FilterScan implements ScanResult {
     for (const item of read.items) {
       if (item.kind === 'gap') this.skip(item)
       else if (!this.skipOthers(item, to)) {
-        const wait = yieldIfNeeded()
-        if (wait !== undefined) await wait
-        const decoded = await batches.decode(state, item)
-        this.count(decoded)
-        this.select(decoded, to)
+        do {
+          const wait = yieldIfNeeded()
+          if (wait !== undefined) await wait
+          const decoded = await batches.decode(state, item, this.next)
+          this.count(decoded)
+          this.select(decoded, to)
+        } while (this.next < Math.min(item.offset + item.span, to) && !this.isFull)
       }
       if (this.isFull) return
     }
@@ -281,7 +293,7 @@ class FilterScan implements ScanResult {
   private select(source: DecodedBatch, limit: number): void {
     const { filter } = this.target
     const { offset: base, records } = source
-    const to = Math.min(base + source.span, limit)
+    const to = Math.min(source.to, limit)
     if (records === undefined) {
       this.addGap('corrupt', to)
       return
@@ -295,7 +307,7 @@ class FilterScan implements ScanResult {
       this.hashes?.set(offset, hash)
       if (hash !== filter.hash || !filter.matches(records, i)) continue
       this.addMatch(source, records.at(i))
-      if (this.matchedBytes >= this.range.maxBytes || this.parts.length >= partsMax) return
+      if (this.hasEnoughMatches) return
     }
     if (to > this.next) this.skipRemoved(to)
   }

@@ -5,7 +5,8 @@
 //   field   i32 length, or -1 for null · bytes
 
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
-import { noHeaders, utf8 } from '../../../../wire/batches/batch-body.ts'
+import { headerName, noHeaders } from '../../../../wire/batches/batch-body.ts'
+import { noBytes } from '../../../../wire/batches/body-scan.ts'
 import { partitionPoint } from '../../../../wire/binary-search.ts'
 
 const recordOverheadBytes = 24
@@ -51,7 +52,7 @@ export class PackedRecords {
     this.writeField(value)
     this.end = this.buffer.writeUInt32LE(headers.length, this.end)
     for (const [name, content] of headers) {
-      this.writeField(Buffer.from(name))
+      this.writeField(name === '' ? noBytes : Buffer.from(name))
       this.writeField(content)
     }
   }
@@ -94,7 +95,7 @@ export class PackedRecords {
     const length = buffer.readUInt32LE(this.position)
     this.position += 4
     const readHeader = (): readonly [string, Uint8Array] => [
-      utf8.decode(this.readField() as Uint8Array),
+      headerName(this.readField() as Uint8Array),
       this.readField() as Uint8Array,
     ]
     const headers = length === 0 ? noHeaders : Array.from({ length }, readHeader)
@@ -118,7 +119,8 @@ export class PackedRecords {
     const length = buffer.readInt32LE(this.position)
     const start = this.position + 4
     this.position = start + Math.max(0, length)
-    return length < 0 ? null : new Uint8Array(buffer.buffer, buffer.byteOffset + start, length)
+    if (length <= 0) return length < 0 ? null : noBytes
+    return new Uint8Array(buffer.buffer, buffer.byteOffset + start, length)
   }
 }
 

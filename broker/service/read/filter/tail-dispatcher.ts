@@ -139,11 +139,14 @@ export class TailDispatcher {
     for (const item of (await detachFromCache(reading)).items) {
       const to = item.kind === 'gap' ? item.next : item.offset + item.span
       if (item.kind === 'batch') {
-        const wait = yieldIfNeeded()
-        if (wait !== undefined) await wait
-        const { records } = await batches.decode(state, item)
-        if (records === undefined) this.notify(this.subscribers, this.next, to)
-        else await this.notifyMatching(item.offset, records)
+        for (let from = this.next; from < to; ) {
+          const wait = yieldIfNeeded()
+          if (wait !== undefined) await wait
+          const part = await batches.decode(state, item, from)
+          if (part.records === undefined) this.notify(this.subscribers, from, part.to)
+          else await this.notifyMatching(item.offset, part.records)
+          from = part.to
+        }
       } else if (item.gap === 'lost' || item.gap === 'trimmed')
         this.notify(this.subscribers, this.next, to)
       this.notify(this.unindexed, this.next, to)

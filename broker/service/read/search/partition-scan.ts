@@ -7,6 +7,7 @@ import type { BatchRecord } from '../../../../wire/batches/batch-body.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { type DecodedFields, hasSchema } from '../../../../wire/schemas.ts'
 import type { SearchGap } from '../../../../wire/search.ts'
+import { headerMemoryBytes } from '../../../batches/batch-part.ts'
 import { walkStored } from '../../../batches/stored-batch.ts'
 import type { OffsetRange } from '../../../engine/read/batch-window.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../../state/topics/topics.ts'
@@ -40,6 +41,22 @@ export type BatchSource = Uint8Array | 'trimmed' | 'compacted' | 'aborted' | 'lo
 
 /** A step scans only this many offsets of a larger batch. A compressed one may hold millions of records. */
 const batchRecordsMax = 50_000
+/** It ends earlier if the copies of its candidates take this much memory. */
+const candidateBytesMax = 32 << 20
+
+/** The records of a batch that may match. */
+interface Candidates {
+  readonly records: Match[]
+  /** The scanned offsets `[from, to)`, and the number of their records. */
+  readonly from: number
+  readonly to: number
+  readonly count: number
+}
+
+/** The approximate memory of a record's copy. */
+export function memoryBytes({ bytes, headers }: Pick<Match, 'bytes' | 'headers'>): number {
+  return bytes + headerMemoryBytes * headers.length
+}
 
 export class PartitionScan implements OffsetRange {
   readonly state: PartitionState
@@ -88,7 +105,11 @@ export class PartitionScan implements OffsetRange {
     if (batch === 'lost' || batch === 'trimmed') this.addGap(batch, from, to)
     else if (batch instanceof Uint8Array)
       try {
-        matches = await this.search(batch, entry.base, from, to)
+        const found = await this.findCandidates(batch, entry.base, from, to)
+        this.isWithinBatch ||= found.from > from || found.to < to
+        from = found.from
+        to = found.to
+        matches = await this.search(found)
       } catch (error) {
         if (!(error instanceof LogloomError)) throw error
         if (error.code === 'BATCH_CORRUPT') this.addGap('corrupt', from, to, error.message)
@@ -142,30 +163,57 @@ export class PartitionScan implements OffsetRange {
     return merged
   }
 
-  private async search(
+  /** If they do not all fit in memory, it scans only the start of the range, or its end in a reverse search. */
+  private async findCandidates(
     batch: Uint8Array,
     base: number,
-    from: number,
-    to: number,
-  ): Promise<Match[]> {
-    const { decode, filter, isReverse, limit, matcher } = this.options
-    const candidates: Match[] = []
-    let count = 0
+    first: number,
+    end: number,
+  ): Promise<Candidates> {
+    const { decode, filter, isReverse, matcher } = this.options
+    const records: Match[] = []
+    const unreadable: number[] = []
+    let [from, to, count, skipped, held] = [first, end, 0, 0, 0]
     await walkStored(batch, {
       from: from - base,
       recordBytesMax: Number.MAX_SAFE_INTEGER,
       visit: (record, bytes) => {
         const offset = base + record.offsetDelta
         if (offset >= to) return false
+        const size = memoryBytes({ bytes, headers: record.headers })
         // Large and encoded records are matched later, because that is asynchronous.
-        const isDeferred = bytes > chunkLength || (decode !== undefined && hasSchema(record))
+        const isDeferred = size > chunkLength || (decode !== undefined && hasSchema(record))
         const hasKey = filter?.matchesRecord(record) !== false
-        if (hasKey && (matcher === undefined || isDeferred || matcher.matches(record)))
-          candidates.push(this.copyOf(record, offset, bytes, count))
+        if (hasKey && (matcher === undefined || isDeferred || matcher.matches(record))) {
+          if (records.length > 0 && held + size > candidateBytesMax) {
+            if (!isReverse) {
+              to = offset
+              return false
+            }
+            ;[from, skipped, held, records.length] = [offset, count, 0, 0]
+          }
+          held += size
+          records.push(this.copyOf(record, offset, bytes, count - skipped))
+        }
         count++
         return true
       },
+      visitWithoutHeaders: ({ offsetDelta }) =>
+        base + offsetDelta < to && unreadable.push(base + offsetDelta) > 0,
     })
+    for (const offset of unreadable.filter(each => each >= from)) {
+      this.addGap(
+        'corrupt',
+        offset,
+        offset + 1,
+        'the record has too many headers (decodedElementsMax)',
+      )
+    }
+    return { records, from, to, count: count - skipped }
+  }
+
+  private async search({ records: candidates, count }: Candidates): Promise<Match[]> {
+    const { decode, isReverse, limit, matcher } = this.options
     if (isReverse) candidates.reverse()
     const matches: Match[] = []
     const records =
@@ -174,7 +222,7 @@ export class PartitionScan implements OffsetRange {
         : candidates.slice(0, matcher === undefined ? limit + 1 : undefined).map(each => [each])
     for await (const [match, decoded] of records as AsyncIterable<[Match, DecodedFields?]>) {
       const size =
-        match.bytes + (decoded?.key?.json?.length ?? 0) + (decoded?.value?.json?.length ?? 0)
+        memoryBytes(match) + (decoded?.key?.json?.length ?? 0) + (decoded?.value?.json?.length ?? 0)
       const isMatch =
         size > chunkLength
           ? await matcher?.matchesSliced(match, decoded)
@@ -202,7 +250,10 @@ export class PartitionScan implements OffsetRange {
       timestamp,
       key: key && Buffer.from(key),
       value: value && Buffer.from(value),
-      headers: headers.map(([name, content]) => [name, Buffer.from(content)]),
+      headers: headers.map(([name, content]) => [
+        name,
+        content.length === 0 ? content : Buffer.from(content),
+      ]),
       bytes,
       index,
       rank: 0,

@@ -17,7 +17,7 @@ import type { OpHandler, ServiceContext } from '../../context.ts'
 import type { SearchRequest } from '../../requests.ts'
 import { existingTopic } from '../fetch.ts'
 import { decodeCursor, encodeCursor } from './cursor.ts'
-import { type Match, PartitionScan, type ScanOptions } from './partition-scan.ts'
+import { type Match, memoryBytes, PartitionScan, type ScanOptions } from './partition-scan.ts'
 import { keyWindow, matchesMax, wholeWindow, windowBytesMax } from './step-window.ts'
 import { TextMatcher } from './text-matcher.ts'
 
@@ -141,7 +141,7 @@ async function scanWindow(
     if (scan.isFull) continue
     for (const match of await scan.scan(entry, from => window.read(scan, entry, from))) {
       matches.push(match)
-      bytes += match.bytes
+      bytes += memoryBytes(match)
     }
     if (isLast && !scan.isFull) scan.finish()
     if (call.readBytes > bytesMax) break

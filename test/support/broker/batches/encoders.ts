@@ -93,3 +93,16 @@ export function uvarint(value: number): number[] {
   for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push((rest % 128) | 128)
   return [...bytes, rest]
 }
+
+const zstdBlockBytes = 128 << 10
+
+/** Node 20 has no zstd encoder, so this one compresses only blocks of one repeated byte. */
+export function zstdCompress(bytes: Buffer): Buffer {
+  const blocks: ZstdBlock[] = []
+  for (let at = 0; at < bytes.length; at += zstdBlockBytes) {
+    const block = bytes.subarray(at, at + zstdBlockBytes)
+    const byte = block[0] as number
+    blocks.push(block.every(each => each === byte) ? { byte, times: block.length } : block)
+  }
+  return zstdFrame(blocks, zstdBlockBytes)
+}

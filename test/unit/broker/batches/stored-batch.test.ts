@@ -77,7 +77,7 @@ describe('a stored Kafka batch', () => {
 
   it.each(['none', 'gzip'] as const)('round-trips through the native format (%s)', async codec => {
     const records = recordsOf(300)
-    const own = await toNative(stored(records, codec))
+    const own = (await toNative(stored(records, codec))).batch as Uint8Array
     expect(plain(await decodeBatch(own))).toEqual(plain(records))
     expect(plain(await readAll(wrapped(await toKafka(own))))).toEqual(plain(records))
   })

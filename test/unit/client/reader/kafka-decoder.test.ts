@@ -6,7 +6,8 @@ import { expect, it } from 'vitest'
 import { kafkaBatch, toNative } from '../../../../broker/batches/convert.ts'
 import { wrapInPlace } from '../../../../broker/batches/stored-batch.ts'
 import { KafkaDecoder } from '../../../../client/reader/kafka-decoder.ts'
-import { type BatchRecord, decodeBatch, wireLimits } from '../../../../wire/index.ts'
+import { decodedElementsMax } from '../../../../wire/batches/batch-body.ts'
+import { type BatchRecord, decodeBatch } from '../../../../wire/index.ts'
 import { attribute, wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 import { uvarint, zstdFrame } from '../../../support/broker/batches/encoders.ts'
 import { framings } from '../../../support/client/reader/kafka-batches.ts'
@@ -76,7 +77,7 @@ const decode = (stored: Uint8Array): ReturnType<KafkaDecoder['decode']> =>
 /** @returns whether the batch is valid */
 async function expectSameAsConverted(stored: Uint8Array): Promise<boolean> {
   const converted = await toNative(stored)
-    .then(decodeBatch)
+    .then(({ batch }) => decodeBatch(batch as Uint8Array))
     .catch(() => undefined)
   expect(comparable(await decode(stored))).toEqual(comparable(converted))
   return converted !== undefined
@@ -153,6 +154,6 @@ it('limits the records and headers of a batch together', async () => {
     const parts = [Uint8Array.of(0, 0, 0, 1, 1), varint(count), Buffer.alloc(2 * count)]
     return wrap(field(Buffer.concat(parts)), {})
   }
-  expect(await decode(withHeaders(wireLimits.batchElementsMax - 1))).toHaveLength(1)
-  expect(await decode(withHeaders(wireLimits.batchElementsMax))).toBeUndefined()
+  expect(await decode(withHeaders(decodedElementsMax - 1))).toHaveLength(1)
+  expect(await decode(withHeaders(decodedElementsMax))).toBeUndefined()
 })

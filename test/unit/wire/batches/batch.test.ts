@@ -2,6 +2,7 @@ import { gzipSync } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findKeyless } from '../../../../wire/batches/batch.ts'
+import { decodedElementsMax } from '../../../../wire/batches/batch-body.ts'
 import {
   BatchBuilder,
   type BatchRecord,
@@ -596,27 +597,45 @@ describe('crc32', () => {
 })
 
 describe('a reader rejects', () => {
-  it('more headers than a batch may have', async () => {
-    const { batchElementsMax } = wireLimits
+  it('more headers than it can hold', async () => {
     const head = hex('9194c0c0dd')
     const pairs = Buffer.alloc(4)
-    pairs.writeUInt32BE(2 * batchElementsMax)
-    const headers = Buffer.alloc(3 * batchElementsMax, hex('a0c400'))
+    pairs.writeUInt32BE(2 * decodedElementsMax)
+    const headers = Buffer.alloc(3 * decodedElementsMax, hex('a0c400'))
     const batch = batchAround(join(head, pairs, headers, hex('00')))
     expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
-    await expect(findKeyless(batch, readBatchHeader(batch))).rejects.toMatchObject({
-      code: 'BATCH_CORRUPT',
-    })
+    expect(await findKeyless(batch, readBatchHeader(batch))).toBe(0)
   })
 
-  it('more records than a batch may have, which the producer learns immediately', () => {
-    const limit = wireLimits.batchElementsMax
-    const body = Buffer.concat([
-      hex('dd00040001'),
-      Buffer.alloc(5 * (limit + 1), hex('94c0c0c000')),
-    ])
-    const batch = batchAround(body, { count: limit + 1 })
+  it('more records than it can hold, which the producer learns immediately', () => {
+    const count = decodedElementsMax + 1
+    const body = Buffer.concat([hex('dd00080001'), Buffer.alloc(5 * count, hex('94c0c0c000'))])
+    const batch = batchAround(body, { count })
     expect(codeOf(() => checkBatch(batch, { bytesMax: 4 << 20 }))).toBe('MESSAGE_TOO_LARGE')
     expect(codeOf(() => decodeBatchSync(batch))).toBe('BATCH_CORRUPT')
+  })
+})
+
+describe('a builder', () => {
+  const withHeaders = (count: number) => ({
+    headers: new Array<[string, string]>(count).fill(['', '']),
+  })
+  const newBuilder = () => new BatchBuilder({ bytesMax: 15 << 20, now: 0 })
+
+  it('is full at the limit on records and headers', () => {
+    const builder = newBuilder()
+    const records = [
+      withHeaders(wireLimits.batchElementsMax - 3),
+      withHeaders(2),
+      withHeaders(1),
+      {},
+    ]
+    expect(records.map(record => builder.tryAppend(record))).toEqual([true, false, true, false])
+  })
+
+  it('rejects a record that alone exceeds it', () => {
+    expect(() => newBuilder().tryAppend(withHeaders(wireLimits.batchElementsMax))).toThrow(
+      'a record has 262144 headers, the limit is 262143 (batchElementsMax)',
+    )
   })
 })
