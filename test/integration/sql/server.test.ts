@@ -181,3 +181,20 @@ describe('the WebSocket operations', () => {
     expect((await pagesOf(client, first)).at(-1)).toMatchObject({ summary: { rowCount: 600 } })
   })
 })
+
+describe('a deep statement', () => {
+  it('runs if it is within the limit', async () => {
+    const text = `select 1${'+1'.repeat(899)} as total`
+    expect(await query(broker, text, broker.adminToken)).toMatchObject({ rows: [{ total: 900 }] })
+  })
+
+  it.each([
+    ['sum', `select 1${'+1'.repeat(5000)}`],
+    ['subquery', `${'from ('.repeat(3000)}select 1${')'.repeat(3000)}`],
+  ])('names the limit if it is a deeper %s', async (_, text) => {
+    expect((await query(broker, text, broker.adminToken)).error).toMatchObject({
+      sqlState: '54001',
+      message: expect.stringContaining('the limit is 1000 levels'),
+    })
+  })
+})

@@ -33,6 +33,9 @@ const states: readonly (readonly [RegExp, keyof typeof sqlStates])[] = [
   [/^(IO|HTTP) /, 'ioError'],
 ]
 
+const tooDeep =
+  /^([\w ]+ Error: )?(Max expression depth limit|Maximum call stack size|memory exhausted at)/
+
 const clauseHints = [
   [/\bemit\s+changes\b/i, 'there are no continuous queries: use a consumer to follow a topic'],
   [
@@ -48,6 +51,14 @@ export const isBindError = (error: unknown): boolean =>
 export function toSqlError(error: unknown, execution: Execution): LogloomError {
   if (error instanceof LogloomError) return error
   const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
+  // DuckDB's own message suggests a SET, which is not available.
+  if (tooDeep.test(text)) {
+    return sqlError(
+      'statementTooComplex',
+      'the statement is nested too deeply, the limit is 1000 levels (max_expression_depth)',
+      'each operator in a chain such as a + b + c is a level: group the terms in parentheses, or split the statement',
+    )
+  }
   const state = states.find(([pattern]) => pattern.test(text))?.[1] ?? 'internalError'
   // The excerpt after the message may be of our own SQL.
   const [, message = text, excerpt = '', line = ''] =

@@ -53,6 +53,11 @@ interface Running {
 const stderrLengthMax = 1000
 /** Batches count as external memory, which would trigger frequent major GCs of a small heap. */
 const nodeFlags = ['--initial-old-space-size=128', '--no-parallel-scavenge']
+/**
+ * In KiB: half of the usual 8 MiB of a main thread. Syntax trees are walked recursively, and V8's default is too small
+ * for the depth that DuckDB's parser accepts.
+ */
+const stackFlags = process.platform === 'win32' ? [] : ['--stack-size=4000']
 
 /** Runs one execution at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
 export class EngineProcess implements Engine {
@@ -136,7 +141,7 @@ export class EngineProcess implements Engine {
     requireDuckDb()
     const main = join(packageRoot(), 'dist/broker/applications/sql/duckdb/main.js')
     const loader = this.options.isConfined ? loaderFlags() : []
-    const args = [...nodeFlags, ...loader, main, JSON.stringify(this.options)]
+    const args = [...nodeFlags, ...stackFlags, ...loader, main, JSON.stringify(this.options)]
     const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
     // With this variable, Node parses all root certificates when it starts. The engine makes no TLS connections.
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
