@@ -57,9 +57,10 @@ function usageOf(error: CommanderError): UsageError | undefined {
 /** The requested output format, even if the arguments are invalid. */
 function formatOf(args: readonly string[]): Format {
   const at = args.lastIndexOf('--format')
+  const isJsonName = (text = ''): boolean => text.trim().toLowerCase() === 'json'
   const isJson =
-    args.includes('--format=json') ||
-    (at >= 0 && args[at + 1] === 'json') ||
+    args.some(arg => arg.startsWith('--format=') && isJsonName(arg.slice('--format='.length))) ||
+    (at >= 0 && isJsonName(args[at + 1])) ||
     ((args.includes('table') || args.includes('sql')) && args.includes('--json'))
   return isJson ? 'json' : 'table'
 }

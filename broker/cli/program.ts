@@ -18,7 +18,7 @@ import { addTopicCommand } from './admin/topic-command.ts'
 import { addTransactionCommand } from './admin/transaction-command.ts'
 import { UsageError } from './base/exit-codes.ts'
 import { addIdentityOptions } from './base/identity.ts'
-import { brokerUrls, examples } from './base/options.ts'
+import { brokerUrls, choiceOption, examples } from './base/options.ts'
 import { type Format, print, printStderr } from './base/output.ts'
 import { addBenchCommand } from './bench/bench-command.ts'
 import { addCompletionCommand } from './completion/completion-command.ts'
@@ -46,7 +46,7 @@ export function buildProgram(version: string, format: Format): Command {
         .env('LOGLOOM_URL'),
     )
     .addOption(
-      new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'),
+      choiceOption('--format <format>', 'output format', ['table', 'json']).default('table'),
     )
   addIdentityOptions(program, format, isWaitingForHealth)
   program.addHelpText(

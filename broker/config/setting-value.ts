@@ -4,30 +4,44 @@
 // bytes. A plain number is in the setting's own unit. Errors name the source, the value and the accepted forms.
 
 import { LogloomError } from '../../wire/errors.ts'
+import { matchChoice } from '../../wire/text/choice.ts'
 import { quantities } from '../../wire/text/units.ts'
 import type { Setting } from './settings-table.ts'
 
 /** Converts `value` to the setting's type. @throws INVALID_CONFIG naming `source` */
 export function parseSettingValue(source: string, value: unknown, setting: Setting): unknown {
-  const { type } = setting
-  if (type === 'string' && typeof value === 'string') return value
+  const { choices, type } = setting
+  if (isNested(value)) {
+    const hint = 'use a string, a number, true, false or a list of strings'
+    throw invalidConfig(`${source}: the value has nested lists or objects`, source, hint)
+  }
+  if (type === 'string' && typeof value === 'string') return matchChoice(value, choices)
   if (type === 'list') {
-    if (typeof value === 'string')
-      return value
-        .split(',')
-        .map(v => v.trim())
-        .filter(v => v !== '')
-    if (Array.isArray(value) && value.every(v => typeof v === 'string')) return value
+    const items =
+      typeof value === 'string'
+        ? value
+            .split(',')
+            .map(v => v.trim())
+            .filter(v => v !== '')
+        : value
+    if (Array.isArray(items) && items.every(v => typeof v === 'string'))
+      return items.map(item => matchChoice(item, choices))
   }
   if (type === 'boolean') {
     if (typeof value === 'boolean') return value
-    if (value === 'true' || value === '1' || value === '') return true
-    if (value === 'false' || value === '0') return false
+    const text = typeof value === 'string' ? matchChoice(value, ['true', '1', 'false', '0']) : value
+    if (text === 'true' || text === '1' || text === '') return true
+    if (text === 'false' || text === '0') return false
   }
   if (type === 'number') return numberValue(source, value, setting)
   const expected = { string: 'a string', list: 'a comma-separated list', boolean: 'true or false' }
   throw wrongType(source, value, expected[type])
 }
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
+
+/** No setting has such a value, and a deep one could not be shown in an error. */
+const isNested = (value: unknown): boolean => isObject(value) && Object.values(value).some(isObject)
 
 function numberValue(source: string, value: unknown, setting: Setting): number {
   const { unit, min = 1, max = Number.MAX_SAFE_INTEGER } = setting

@@ -14,6 +14,8 @@ export interface Setting {
   readonly max?: number
   /** Absent for a plain count. */
   readonly unit?: Unit
+  /** Values, or items of a list, that may be written in any letter case and with surrounding spaces. */
+  readonly choices?: readonly string[]
   readonly doc: string
   /** What happens at the limit. */
   readonly limit?: string
@@ -24,6 +26,10 @@ export interface Setting {
 type Unit = 'ms' | 'bytes' | 'bytes/s' | '%'
 
 const mib = 1 << 20
+
+/** Asymmetric algorithms only; never `none` or an HMAC. */
+export const signatureAlgorithms =
+  'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ')
 
 const listening = {
   host: text('127.0.0.1', 'address to listen on'),
@@ -50,7 +56,10 @@ const listening = {
 } as const satisfies Record<string, Setting>
 
 const security = {
-  authentication: text('none', '`required` (every client needs a token) or `none`'),
+  authentication: text('none', '`required` (every client needs a token) or `none`', [
+    'none',
+    'required',
+  ]),
   adminTokenFile: text(
     '',
     'admin token file, created on first start; by default `admin.token` in the data directory',
@@ -82,7 +91,11 @@ const security = {
     '',
     "claim that restricts the token's permissions, as in `topic:orders:read,write`",
   ),
-  jwtAlgorithms: { ...list('accepted signature algorithms'), default: ['RS256', 'ES256', 'EdDSA'] },
+  jwtAlgorithms: {
+    ...list('accepted signature algorithms'),
+    default: ['RS256', 'ES256', 'EdDSA'],
+    choices: signatureAlgorithms,
+  },
   jwtClockToleranceMs: ms(5000, 'allowed clock skew for JWTs', { min: 0, max: 300_000 }),
 } as const satisfies Record<string, Setting>
 
@@ -103,7 +116,11 @@ const cluster = {
   clusterSecretFile: text('', 'file with the secret shared by all nodes'),
   clusterSecret: text('', 'the secret itself; prefer `clusterSecretFile`'),
   otherClusterSecretFile: text('', 'file with a second accepted secret, for rotation'),
-  roles: { ...list('`broker`, `logserver` or both'), default: ['broker', 'logserver'] },
+  roles: {
+    ...list('`broker`, `logserver` or both'),
+    default: ['broker', 'logserver'],
+    choices: ['broker', 'logserver'],
+  },
   rack: text('', "this node's rack or availability zone; replicas are spread over racks"),
   label: list(
     "this node's labels; the loglet spec `native,on=LABEL` uses only the nodes with that label",
@@ -154,10 +171,12 @@ const storage = {
   loglet: text(
     'striped:auto:file',
     'loglet spec for a new log; change an existing log with `logloom log switch`',
+    ['file', 'memory', 'native'],
   ),
   metastore: text(
     'file',
     'where the segment chain is stored: `file`; in a cluster, `paxos` (on its own nodes) or a backend URL',
+    ['file', 'paxos'],
   ),
   appendsInFlightMax: count(8, 'concurrent log appends per stripe', {
     limit: 'writes join the next entry',
@@ -452,8 +471,12 @@ export type SettingName = keyof DeclaredSettings
 type Extras = Pick<Setting, 'min' | 'max' | 'limit'>
 type NumberSetting = Setting & { readonly type: 'number'; readonly default: number }
 
-function text(value: string, doc: string): Setting & { type: 'string' } {
-  return { type: 'string', default: value, doc }
+function text(
+  value: string,
+  doc: string,
+  choices?: readonly string[],
+): Setting & { type: 'string' } {
+  return { type: 'string', default: value, doc, ...(choices && { choices }) }
 }
 
 function count(value: number, doc: string, extras: Extras = {}): NumberSetting {

@@ -4,7 +4,12 @@
 import { scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
-import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'
+import {
+  type DeclaredSettings,
+  type Setting,
+  type SettingName,
+  signatureAlgorithms,
+} from './settings-table.ts'
 import { applyStorageDefaults, checkRecoverySettings } from './storage-defaults.ts'
 
 export type { SettingName }
@@ -248,10 +253,6 @@ function checkPrincipals(settings: Settings, key: SettingName, what: string): vo
   if (wrong !== undefined)
     throw invalidConfig(`${key}: ${wrong} is not one principal`, key, 'list each as User:NAME')
 }
-
-/** Asymmetric algorithms only; never `none` or an HMAC. */
-const signatureAlgorithms =
-  'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ')
 
 /** Requires HTTPS except on loopback: an attacker who can replace the keys can impersonate any principal. */
 function checkKeySetUrl(text: string): void {

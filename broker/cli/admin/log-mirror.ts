@@ -3,7 +3,7 @@
 // The brokers keep all state, so an interrupted command changes nothing and can be run again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import type { Admin, LogDescription, MirrorStatus } from '../../../client/index.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { isMirrorAction, unnotifiedWarning } from '../../../wire/text/mirror.ts'
@@ -11,7 +11,7 @@ import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { type GlobalOptions, subcommandFactory } from '../base/options.ts'
+import { choiceOption, type GlobalOptions, subcommandFactory } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { progressLine } from '../base/progress.ts'
@@ -46,11 +46,12 @@ export function addMirrorCommand(log: Command): void {
       parseTarget,
     )
     .addOption(
-      new Option(
+      choiceOption(
         '--acks <sides>',
         'acknowledge a write once the primary has it, or once both the primary and the mirror have it; a new ' +
           'mirror defaults to primary',
-      ).choices(['primary', 'both']),
+        ['primary', 'both'],
+      ),
     )
     .option('--no-wait', 'do not wait until the mirror has caught up')
     .action((target: string | undefined, _, command: Command) => {

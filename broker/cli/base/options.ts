@@ -1,8 +1,9 @@
 // Option parsers and types shared by commands: `--url`, `--format`, integers, durations, sizes, `key=value` pairs.
 
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { brokerUrls as urlsOf } from '../../../client/connection/broker-url.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
+import { matchChoice } from '../../../wire/text/choice.ts'
 import {
   durationExamples,
   parseDuration,
@@ -118,4 +119,15 @@ export function header(
   const at = text.indexOf('=')
   if (at < 1) throw new InvalidArgumentError('It must have the form name=value.')
   return [...previous, [text.slice(0, at), text.slice(at + 1)]]
+}
+
+/** An option with fixed choices, which may be written in any letter case and with surrounding spaces. */
+export function choiceOption(
+  flags: string,
+  description: string,
+  choices: readonly string[],
+): Option {
+  const option = new Option(flags, description).choices(choices)
+  const check = option.parseArg?.bind(option)
+  return option.argParser((text, previous) => check?.(matchChoice(text, choices), previous))
 }

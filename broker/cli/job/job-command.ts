@@ -1,8 +1,8 @@
 // Declares `logloom job …`. The implementations in inspect.ts and change.ts are loaded on demand.
 
-import { type Command, Option } from 'commander'
+import { type Command } from 'commander'
 import { jobLimits, listedStates } from '../../../wire/jobs.ts'
-import { duration, globalsOf, integer, subcommandFactory } from '../base/options.ts'
+import { choiceOption, duration, globalsOf, integer, subcommandFactory } from '../base/options.ts'
 
 const offsetHelp = 'select a failed job by its offset in `job list --state failed`'
 const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
@@ -22,9 +22,7 @@ export function addJobCommand(program: Command): void {
     'list emails --state scheduled --limit 10 --format json',
   )
     .addOption(
-      new Option('--state <state>', 'state of the jobs')
-        .choices(listedStates)
-        .makeOptionMandatory(),
+      choiceOption('--state <state>', 'state of the jobs', listedStates).makeOptionMandatory(),
     )
     .option('--limit <n>', 'stop after this many jobs', integer(1), 100)
     .option('--json-values', jsonValuesHelp)

@@ -6,6 +6,7 @@ import type {
   ConfigWarnings,
   TopicSetting as SettingEntry,
 } from '../../../wire/responses/topics.ts'
+import { matchChoice } from '../../../wire/text/choice.ts'
 import { quantities } from '../../../wire/text/units.ts'
 import type { Settings } from '../../config/settings.ts'
 import {
@@ -57,14 +58,17 @@ export function topicConfigOf(
         { key, known: topicConfigKeys(context) },
         { hint: `use ${suggestKeys(context, key)}: keys that have no effect are rejected` },
       )
+    // Kafka rejects its own choices in another letter case.
+    const isAnyCase = source === 'native' || key.startsWith('logloom.')
+    const given = isAnyCase ? chosenValue(textOf(key, value), definition) : textOf(key, value)
     // Kafka clients send plain numbers, and expect Kafka's error for anything else.
-    const text = source === 'native' ? parseUnit(key, textOf(key, value)) : textOf(key, value)
+    const text = source === 'native' ? parseUnit(key, given) : given
     const isVerbatim =
       (verbatimKeys.test(key) &&
         javaLong.test(text) &&
         (source === 'stored' || Number(text) >= (definition.min ?? 0))) ||
       (source !== 'native' && definition.type === 'long' && isLargeLong(text))
-    if (definition.parse !== undefined) config[key] = definition.parse(textOf(key, value))
+    if (definition.parse !== undefined) config[key] = definition.parse(given)
     else if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
@@ -163,6 +167,12 @@ function textOf(key: string, value: unknown): string {
   throw new LogloomError('INVALID_CONFIG', `${key}: the value must be a string or a number`, {
     key,
   })
+}
+
+/** The allowed value that `text` spells in any letter case, or else `text`. */
+function chosenValue(text: string, { values }: TopicSetting): string {
+  const choice = matchChoice(text.replaceAll(' ', ''), values)
+  return values?.includes(choice) === true ? choice : text
 }
 
 /** Validates a value and returns its stored form. @throws INVALID_CONFIG */

@@ -173,3 +173,30 @@ describe('settings', () => {
     )
   })
 })
+
+describe('a value from a fixed set', () => {
+  it('may have any letter case and surrounding spaces, in each source', () => {
+    const settings = resolveSettings({
+      flags: { authentication: ' REQUIRED ', sql: 'True ', loglet: 'Memory' },
+      env: { LOGLOOM_JWT_ALGORITHMS: 'eddsa, es256', LOGLOOM_INSECURE_PUBLIC: ' FALSE' },
+      file: { metastore: 'FILE', roles: [' Broker', 'LOGSERVER'], clusterId: ' Mine ' },
+    })
+    expect(settings).toMatchObject({
+      authentication: 'required',
+      sql: true,
+      loglet: 'memory',
+      jwtAlgorithms: ['EdDSA', 'ES256'],
+      insecurePublic: false,
+      metastore: 'file',
+      roles: ['broker', 'logserver'],
+      clusterId: ' Mine ',
+    })
+  })
+})
+
+it('rejects a deeply nested value with INVALID_CONFIG', () => {
+  const port: unknown = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`)
+  expect(() => resolveSettings({ file: { port } })).toThrow(
+    'logloom.json: port: the value has nested lists or objects',
+  )
+})
