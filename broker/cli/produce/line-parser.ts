@@ -9,7 +9,6 @@ import { explainJsonError } from '../../../wire/text/json-error.ts'
 import { memberSource, numbersIn } from '../../../wire/text/json-text.ts'
 import { notUtf8 } from '../../../wire/text/text-input.ts'
 import { delimiterBytes } from '../base/escapes.ts'
-import { createCsvDetector } from './csv-detector.ts'
 
 export interface LineRecord {
   readonly key?: Uint8Array | string | null
@@ -36,20 +35,15 @@ interface KeyOptions {
 /** Hint for files with CR-only line endings. */
 export const crLineEndingsHint = String.raw`if lines end with CR, convert them: tr '\r' '\n' < FILE`
 
-const csvHint = `-K does not parse CSV: import it with logloom sql "CREATE TABLE name AS FROM 'FILE.csv'"`
 const fieldsShown = 10
 const fieldLength = 40
 /** Longer lines are not analyzed for JSON syntax errors. */
 const analyzedLengthMax = 100_000
 
 /** Returns the parser that the options select. */
-export function createLineParser(
-  { keyDelimiter, keyField, raw }: KeyOptions,
-  warn: (warning: string) => void,
-): LineParser {
+export function createLineParser({ keyDelimiter, keyField, raw }: KeyOptions): LineParser {
   const clean = raw === true ? (line: Buffer) => line : stripBom
-  if (keyDelimiter !== undefined)
-    return new DelimitedParser(keyDelimiter, clean, raw ? undefined : warn)
+  if (keyDelimiter !== undefined) return new DelimitedParser(keyDelimiter, clean)
   if (keyField !== undefined) return new KeyFieldParser(keyField, clean)
   return { parse: line => ({ value: line }), missingKeyWarning: () => undefined }
 }
@@ -57,30 +51,16 @@ export function createLineParser(
 class DelimitedParser implements LineParser {
   readonly #delimiter: Buffer
   readonly #clean: (line: Buffer) => Buffer
-  readonly #warn: ((warning: string) => void) | undefined
-  /** Undefined after the first warning. */
-  #detectCsv: ReturnType<typeof createCsvDetector>
   #state: 'no line' | 'none found' | 'found' = 'no line'
 
-  constructor(
-    delimiter: string,
-    clean: (line: Buffer) => Buffer,
-    warn?: (warning: string) => void,
-  ) {
+  constructor(delimiter: string, clean: (line: Buffer) => Buffer) {
     // For backward compatibility, unknown escapes are literal text: `-K '\\'`.
     this.#delimiter = delimiterBytes(delimiter, '-K', true)
     this.#clean = clean
-    this.#warn = warn
-    this.#detectCsv = warn && createCsvDetector(this.#delimiter.toString())
   }
 
-  parse(raw: Buffer, number: number): LineRecord | undefined {
+  parse(raw: Buffer): LineRecord | undefined {
     const line = this.#clean(raw)
-    const reason = this.#detectCsv?.(line, number)
-    if (reason !== undefined) {
-      this.#detectCsv = undefined
-      this.#warn?.(`line ${number} ${reason}; ${csvHint}`)
-    }
     const at = line.indexOf(this.#delimiter)
     if (at < 0 && isBlank(line)) return undefined
     if (at >= 0) this.#state = 'found'

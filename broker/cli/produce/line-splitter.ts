@@ -9,7 +9,14 @@ import { LogloomError } from '../../../wire/errors.ts'
 const newline: Buffer = Buffer.of(10)
 const empty: Buffer = Buffer.alloc(0)
 
-export class LineSplitter {
+export interface Splitter {
+  /** The line number of the last result, if the results are not lines. */
+  readonly line?: number | undefined
+  split(chunk: Buffer): Iterable<Buffer>
+  end(): Iterable<Buffer>
+}
+
+export class LineSplitter implements Splitter {
   readonly #lineBytesMax: number
   readonly #delimiter: Buffer
   #rest: Buffer[] = []

@@ -1,31 +1,34 @@
 // Declares `logloom produce`. The implementation in produce.ts is loaded on demand.
 
-import { type Command, Option } from 'commander'
+import { type Command } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { duration, examples, header, integer } from '../base/options.ts'
+import { choiceOption, duration, examples, header, integer } from '../base/options.ts'
+import { addFileOptions } from '../sql/file-options.ts'
 import type { ProduceOptions } from './produce.ts'
 
 export function addProduceCommand(program: Command): void {
-  program
+  const declared = program
     .command('produce')
     .description('write each line of stdin as a record; exits with 0 only if all are acked')
     .argument('<topic>', 'created if missing, unless auto-creation is disabled')
     .addOption(
-      new Option(
+      choiceOption(
         '--input <format>',
-        'input format; json reads the output of `consume --format json`',
-      )
-        .choices(['lines', 'json'])
-        .default('lines'),
+        'input format; json reads the output of `consume --format json`, and csv makes a JSON object of each row',
+        ['lines', 'json', 'csv'],
+      ).default('lines'),
     )
     .option(
       '--file <path...>',
-      'write each file as one record (- for stdin); must follow the topic',
+      'write each file as one record (- for stdin), or read it with --input csv; must follow the topic',
     )
     .option('-D, --delimiter <text>', String.raw`record delimiter (default: \n)`)
     .option('-k, --key <text>', 'key for all records')
     .option('-K, --key-delimiter <text>', 'split each line into key and value at the first <text>')
-    .option('--key-field <name>', 'parse lines as JSON and use this field as the key')
+    .option(
+      '--key-field <name>',
+      'use this field of JSON lines, of a JSON array or of CSV rows as the key',
+    )
     .option('-H, --header <name=value>', 'header for all records; repeatable', header)
     .option('-Z, --tombstone', 'write empty values as null (tombstones)')
     .option('--raw', 'keep byte order marks, UTF-16 and carriage returns unchanged')
@@ -41,6 +44,7 @@ export function addProduceCommand(program: Command): void {
       duration('ms', 1),
       120_000,
     )
+  addFileOptions(declared)
     .addHelpText(
       'after',
       String.raw`
@@ -49,6 +53,7 @@ ${examples(
   'echo hello | logloom produce greetings',
   String.raw`printf 'user-7:login\nuser-8:logout\n' | logloom produce events -K :`,
   'logloom produce orders --key-field customer < orders.ndjson',
+  'logloom produce orders --input csv --key-field customer < orders.csv',
   String.raw`find . -type f -print0 | logloom produce paths -D '\0' -H host=web-1`,
   'logloom produce photos --key cat --file cat.jpg',
   'echo user-7: | logloom produce users -K : -Z',
@@ -79,6 +84,14 @@ function checkConflicts(o: ProduceOptions): void {
   const conflicting = Object.entries(lineOptions).flatMap(([name, value]) =>
     value === undefined ? [] : name,
   )
+  const { dateOrder, decimalSeparator, skipLines, columns } = o
+  if (
+    o.input !== 'csv' &&
+    (dateOrder ?? decimalSeparator ?? o.null ?? skipLines ?? columns) !== undefined
+  )
+    throw new UsageError(
+      '--date-order, --decimal-separator, --null, --skip-lines and --columns require --input csv',
+    )
   if (o.input === 'json') {
     if (o.file !== undefined) conflicting.push('--file')
     if (o.key !== undefined) conflicting.push('-k')
@@ -93,7 +106,16 @@ function checkConflicts(o: ProduceOptions): void {
     return
   }
   if (o.repartition === true) throw new UsageError('--repartition requires --input json')
-  if (o.file !== undefined && conflicting.length > 0)
+  if (o.input === 'csv') {
+    const others = conflicting
+      .filter(name => name !== '--key-field')
+      .concat(o.tombstone ? '-Z' : [])
+    if (others.length > 0)
+      throw new UsageError(
+        `${others.join(', ')} cannot be used with --input csv`,
+        'the delimiter and the encoding are detected; name the key column with --key-field',
+      )
+  } else if (o.file !== undefined && conflicting.length > 0)
     throw new UsageError(
       `${conflicting.join(', ')} cannot be used with --file: a file is one record`,
       'omit --file to write each line: logloom produce TOPIC < FILE',

@@ -1,4 +1,4 @@
-// Implements `logloom produce`: writes stdin lines or whole files as records and waits for their acks.
+// Implements `logloom produce`: writes stdin lines, CSV rows or whole files as records and waits for their acks.
 //
 // Guarantees: it succeeds only if every record was acked. The producer's in-flight limit applies backpressure to stdin.
 // The first rejection stops reading, but records already read still complete. Short lines need neither a promise nor a
@@ -19,15 +19,18 @@ import type { GlobalOptions } from '../base/options.ts'
 import { printStderr } from '../base/output.ts'
 import { type ProgressCount, withProgress } from '../base/progress.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
+import type { CsvOptions } from '../sql/files/csv-survey.ts'
+import { CsvDetector } from './csv-detector.ts'
+import { ArraySplitter } from './json-array.ts'
 import { jsonRecords } from './json-records.ts'
-import { createLineParser, crLineEndingsHint, type LineRecord } from './line-parser.ts'
-import { LineSplitter } from './line-splitter.ts'
+import { createLineParser, crLineEndingsHint, type LineRecord, stripBom } from './line-parser.ts'
+import { LineSplitter, type Splitter } from './line-splitter.ts'
 import { checkReadable, readWhole } from './read-whole.ts'
 
 export type Header = readonly [name: string, value: string]
 
-export interface ProduceOptions extends GlobalOptions {
-  readonly input: 'lines' | 'json'
+export interface ProduceOptions extends GlobalOptions, CsvOptions {
+  readonly input: 'lines' | 'json' | 'csv'
   readonly file?: readonly string[]
   readonly delimiter?: string
   readonly key?: string
@@ -58,8 +61,8 @@ interface ProduceStats {
   rejected: number
   retries: number
   failure: LogloomError | undefined
-  /** True after a stop signal. */
-  isStopped: boolean
+  /** Aborted by a stop signal. */
+  readonly stopped: AbortSignal
 }
 
 /** Runs `logloom produce`. @throws the first rejection, or TIMEOUT after the delivery timeout */
@@ -75,6 +78,7 @@ export async function produce(topic: string, o: ProduceOptions): Promise<void> {
     lazy: true,
     deliveryTimeoutMs,
   })
+  const stopping = new AbortController()
   const stats: ProduceStats = {
     lines: 0,
     records: 0,
@@ -82,10 +86,10 @@ export async function produce(topic: string, o: ProduceOptions): Promise<void> {
     rejected: 0,
     retries: 0,
     failure: undefined,
-    isStopped: false,
+    stopped: stopping.signal,
   }
   const stop = onStopSignal(() => {
-    stats.isStopped = true
+    stopping.abort()
     process.stdin.destroy()
   })
   const watching = watch(client, stats, o)
@@ -148,7 +152,8 @@ async function sendAll(
     })
   }
   try {
-    if (o.file === undefined) await sendLines(producer, send, stats, o)
+    if (o.input === 'csv') await sendRows(producer, send, stats, o)
+    else if (o.file === undefined) await sendLines(producer, send, stats, o)
     else await sendFiles(o.file, producer, send, stats)
   } finally {
     await producer.flush()
@@ -183,9 +188,31 @@ async function sendFiles(
   for (const file of files) {
     const value = await readWhole(file, lineBytesMax)
     // Records read before a signal are still written.
-    if (value === undefined || stats.failure || stats.isStopped) return
+    if (value === undefined || stats.failure || stats.stopped.aborted) return
     if (producer.inflightBytes >= inflightBytesMax) await producer.ready()
     send({ value }, value.length)
+  }
+}
+
+async function sendRows(
+  producer: Producer,
+  send: Send,
+  stats: ProduceStats,
+  o: ProduceOptions,
+): Promise<void> {
+  const { csvRecords } = await import('./csv-records.ts')
+  const context = { warn: (warning: string) => warn(warning, o.format), signal: stats.stopped }
+  try {
+    for (const file of o.file ?? ['-']) {
+      for await (const record of csvRecords(file, o, context)) {
+        if (producer.inflightBytes >= inflightBytesMax) await producer.ready()
+        if (stats.failure || stats.stopped.aborted) return
+        send(record, record.value.length)
+      }
+    }
+  } catch (error) {
+    // Records read before a signal are still written.
+    if (!stats.stopped.aborted || (error as Error).name !== 'AbortError') throw error
   }
 }
 
@@ -199,14 +226,25 @@ async function sendLines(
   const records =
     o.input === 'json'
       ? jsonRecords(o.partition === undefined && o.repartition !== true)
-      : createLineParser(o, printWarning)
+      : createLineParser(o)
   const raw = o.raw === true
   // Carriage returns are removed only before newlines.
   const stripsCr = !raw && o.delimiter === undefined
+  const keyDelimiter = o.keyDelimiter && delimiterBytes(o.keyDelimiter, '-K', true).toString()
+  const mayBeCsv = !raw && o.input === 'lines' && o.keyField === undefined
+  const csv = mayBeCsv ? new CsvDetector(keyDelimiter, printWarning) : undefined
+  const lines = new LineSplitter(
+    lineBytesMax,
+    o.delimiter === undefined ? undefined : delimiterBytes(o.delimiter, '-D'),
+  )
+  const mayBeArray = o.keyField !== undefined && o.delimiter === undefined
+  const splitter: Splitter = mayBeArray ? new ArraySplitter(lines) : lines
   const onLine = (read: Buffer): void => {
     const endsWithCr = stripsCr && read[read.length - 1] === carriageReturn
     const line = endsWithCr ? read.subarray(0, -1) : read
-    const record = records.parse(line, ++stats.lines)
+    stats.lines++
+    csv?.add(stripBom(line), stats.lines)
+    const record = records.parse(line, splitter.line ?? stats.lines)
     if (stats.lines === linesUntilWarning) warnIfNoKeys()
     if (record !== undefined) send(record, line.length)
   }
@@ -215,11 +253,8 @@ async function sendLines(
     const warning = records.missingKeyWarning()
     if (warning !== undefined) printWarning(warning)
   }
-  const splitter = new LineSplitter(
-    lineBytesMax,
-    o.delimiter === undefined ? undefined : delimiterBytes(o.delimiter, '-D'),
-  )
   await readLines(producer, splitter, onLine, stats, raw ? undefined : printWarning)
+  csv?.end()
   if (stats.lines < linesUntilWarning) warnIfNoKeys()
 }
 
@@ -229,7 +264,7 @@ async function sendLines(
  */
 async function readLines(
   producer: Producer,
-  lines: LineSplitter,
+  lines: Splitter,
   onLine: (line: Buffer) => void,
   stats: ProduceStats,
   printWarning: ((warning: string) => void) | undefined,

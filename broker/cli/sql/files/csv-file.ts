@@ -21,11 +21,19 @@ interface CopyPlan {
   readonly types: TargetTypes
 }
 
+export interface CsvTable extends FileTable {
+  /** DuckDB's type of each column. */
+  readonly types: readonly string[]
+  /** Reads the rows in chunks, with their values as DuckDB writes them. Undefined is null. */
+  rows(): AsyncGenerator<readonly (readonly (string | undefined)[])[]>
+}
+
+/** Without the path `copy`, only `rows` and `cells` can read the result. */
 export async function writeCsvCopy(
   file: TextFile,
-  copy: string,
+  copy: string | undefined,
   { options, survey, columns, types: targetTypes }: CopyPlan,
-): Promise<FileTable> {
+): Promise<CsvTable> {
   const { path } = file
   const { header, isExport, readers } = survey
   // As in `a, b, c`.
@@ -43,33 +51,36 @@ export async function writeCsvCopy(
   ): string | undefined => {
     const field = readers[index]?.(fields[index]) ?? null
     if (field === null || notation !== undefined) return notation?.parse(field?.trim() ?? '')
-    if (parse !== undefined) return rawCsvField(parse(field) ?? field)
-    if (isPadded && index > 0) return field === ' ' ? '' : rawCsvField(field.replace(/^ /, ''))
+    if (parse !== undefined) return parse(field) ?? field
+    if (isPadded && index > 0) return field === ' ' ? undefined : field.replace(/^ /, '')
     const text = isExport ? withoutApostrophes(field) : field
     if (text !== field) restored++
-    return rawCsvField(text)
+    return text
   }
+  const isData = (row: CsvRow): boolean => row.line !== header.line && !isBlankLine(row, survey)
+  const fieldOf = (value: string | undefined, i: number): string | undefined =>
+    value === undefined || columns[i]?.notation !== undefined ? value : rawCsvField(value)
   let last = header
   let lineLengthMax = 2 ** 20
   for await (const { rows } of csvRowsOf(file, options.columns?.length)) {
     let text = ''
     for (const row of rows) {
-      if (row.line === header.line || isBlankLine(row, survey)) continue
+      if (!isData(row)) continue
       last = row
       const values = columns.map(column => convert(row, column))
       for (const sum of sums) {
         sum.above += sum.last
         sum.last = Number(values[sum.at] ?? 0)
       }
-      const line = `${values.join()}\n`
+      const line = `${values.map(fieldOf).join()}\n`
       lineLengthMax = Math.max(lineLengthMax, line.length)
       text += line
     }
-    await appendFile(copy, text)
+    if (copy !== undefined) await appendFile(copy, text)
   }
   const types = columns.map(({ name, type }) => `${quoteString(name)}: '${type}'`).join()
   const table =
-    `read_csv(${quoteString(copy)}, columns = {${types}}, auto_detect = false, header = false, quote = '"', ` +
+    `read_csv(${quoteString(copy ?? '')}, columns = {${types}}, auto_detect = false, header = false, quote = '"', ` +
     `escape = '"', new_line = '\\n', allow_quoted_nulls = false, max_line_size = ${3 * lineLengthMax})`
   async function* cells(): AsyncGenerator<Cell> {
     for await (const { rows } of csvRowsOf(file, options.columns?.length))
@@ -90,8 +101,21 @@ export async function writeCsvCopy(
           }
         }
   }
+  async function* dataRows(): ReturnType<CsvTable['rows']> {
+    for await (const { rows } of csvRowsOf(file, options.columns?.length)) {
+      yield rows.filter(isData).map(row => columns.map(column => convert(row, column)))
+    }
+  }
   const names = columns.map(({ name }) => name)
-  const copied = { path, table, names, lines: names.map(() => header.line), cells }
+  const copied = {
+    path,
+    table,
+    names,
+    lines: names.map(() => header.line),
+    cells,
+    types: columns.map(({ type }) => type),
+    rows: dataRows,
+  }
   if (isExport) {
     const message = `removed the apostrophes that --output adds from ${pluralize(restored, 'value')} of ${path}`
     const hint = "use read_csv('FILE') to keep them"

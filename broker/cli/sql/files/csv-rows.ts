@@ -77,7 +77,7 @@ function delimiterOf(sample: string, known: number | undefined): string {
 }
 
 /** Stops before a row that is malformed, or that may continue in the next chunk. */
-function parseRows(
+export function parseRows(
   text: string,
   delimiter: string,
   firstLine: number,

@@ -6,7 +6,7 @@ import type { ColumnRead, FileColumn } from '../../../applications/sql/session/m
 import { isNumeric, isTemporal } from './cell-forms.ts'
 import { CellParser } from './cell-parser.ts'
 import { type CsvColumn, chooseCandidate, type NotationContext } from './csv-column.ts'
-import { writeCsvCopy } from './csv-file.ts'
+import { type CsvTable, writeCsvCopy } from './csv-file.ts'
 import { csvRowsOf } from './csv-rows.ts'
 import {
   type CsvOptions,
@@ -24,7 +24,6 @@ import { explainTextColumn } from './text-columns.ts'
 import {
   cellText,
   type Example,
-  type FileTable,
   fileError,
   type Parser,
   type Suspicion,
@@ -83,12 +82,12 @@ export class CsvSource {
     })
   }
 
-  /** Writes the copy. @throws SQL_ERROR */
+  /** Writes the copy, if it has a path. @throws SQL_ERROR */
   async convert(
-    copy: string,
+    copy: string | undefined,
     types: TargetTypes,
     reads: readonly ColumnRead[],
-  ): Promise<FileTable> {
+  ): Promise<CsvTable> {
     const { file, options, title } = this
     const converted = this.named.flatMap(({ name, index, column }, i) => {
       const type = types(name, i) ?? ''

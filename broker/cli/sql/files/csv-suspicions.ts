@@ -1,7 +1,7 @@
 // Detects a CSV file that is well-formed, but whose first line is data, or whose last line is not.
 
 import type { CsvRow } from './csv-rows.ts'
-import type { Suspicion } from './text-file.ts'
+import type { FileTable, Suspicion } from './text-file.ts'
 
 const totalLabel =
   /^((grand |sub-?)?totals?|totale|totaal|sum|suma|summe|somme|gesamt(summe|ergebnis)?|итого|合計|合计)\s*:?$/i
@@ -47,4 +47,10 @@ export function looksLike(name: string, value = ''): boolean {
   const formOf = (text: string): string =>
     /^[^\s@]+@\S+$/.test(text) ? '@' : text.replace(/\p{L}+/gu, 'a').replace(/\d+/g, '0')
   return /[\d@]/.test(name) && formOf(name) === formOf(value)
+}
+
+/** For a file whose names are not compared with the columns of a table. */
+export function unusualHeader({ mayLackHeader, names, path }: FileTable): Suspicion[] {
+  if (!mayLackHeader || names.some(isUsualName)) return []
+  return [missingHeader(path, `${JSON.stringify(names.join().slice(0, 100))} may be a row`)]
 }

@@ -23,7 +23,7 @@ import type {
 } from '../../../applications/sql/session/messages.ts'
 import { CsvSource } from './csv-source.ts'
 import type { CsvOptions } from './csv-survey.ts'
-import { isUsualName, missingHeader } from './csv-suspicions.ts'
+import { unusualHeader } from './csv-suspicions.ts'
 import { InsertTarget, type TargetTypes } from './insert-target.ts'
 import { convertJson, type JsonCopy } from './json-file.ts'
 import { JsonSource } from './json-source.ts'
@@ -177,10 +177,7 @@ export class FileEngine implements Engine {
     target?.checkNames(file)
     if ('copy' in file) return { copy: file.copy, records: file.records }
     const suspicions = [...file.suspicions, ...(target?.suspicionsOf(path, file) ?? [])]
-    if (target === undefined && file.mayLackHeader && !file.names.some(isUsualName))
-      suspicions.push(
-        missingHeader(path, `${JSON.stringify(file.names.join().slice(0, 100))} may be a row`),
-      )
+    if (target === undefined) suspicions.push(...unusualHeader({ ...file, path }))
     for (const { message, hint, isCertain } of execution.type === 'execute' ? suspicions : []) {
       if (isCertain && isUnfilteredWrite) throw fileError(message, hint)
       this.warn(`${message}; ${hint}`)

@@ -10,9 +10,10 @@ const jsonRecordLengthMax = 16 * 2 ** 20
 /** Finds the items of one array, or else the values that follow each other. */
 export class JsonSplitter {
   state: 'start' | 'values' | 'array' | 'end' = 'start'
+  /** The line at which the text that is not split yet starts. */
+  line = 1
   private readonly path: string
   private text = ''
-  private line = 1
 
   constructor(path: string) {
     this.path = path

@@ -86,8 +86,12 @@ const unlikeWindows1252 = /[\xc2\xc3][\x80-\xbf]|\xe2[\x80\x82]|[\x80-\xff]{4}/
 export const fileError = (message: string, hint: string): LogloomError =>
   sqlError('dataException', message, hint)
 
-/** Reads the file once to find its encoding. @throws SQL_ERROR */
-export async function openTextFile(path: string, { warn, signal }: FileContext): Promise<TextFile> {
+/** Reads the file once to find its encoding. `path` is its name in messages. @throws SQL_ERROR */
+export async function openTextFile(
+  source: string,
+  { warn, signal }: FileContext,
+  path = source,
+): Promise<TextFile> {
   const hint = 'save it as UTF-8, or convert it: iconv -f ENCODING -t UTF-8 FILE'
   let marked: string | undefined
   let decoder: InstanceType<typeof TextDecoder> | undefined
@@ -109,7 +113,7 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
       invalidLine = line + text.slice(0, Math.max(0, text.indexOf('\ufffd'))).split('\n').length - 1
     }
   }
-  for await (const bytes of bytesOf(path, signal)) {
+  for await (const bytes of bytesOf(source, signal)) {
     if (decoder === undefined) marked = byteOrderMark(bytes, path)?.encoding
     decoder ??= new TextDecoder(marked, { fatal: true })
     if (marked === undefined && bytes.includes(0))
@@ -134,7 +138,7 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
     hasUtf8Bom: marked === 'utf-8',
     async *chunks() {
       const text = new TextDecoder(isValid ? marked : 'windows-1252')
-      for await (const bytes of bytesOf(path, signal)) yield text.decode(bytes, { stream: true })
+      for await (const bytes of bytesOf(source, signal)) yield text.decode(bytes, { stream: true })
     },
   }
 }

@@ -43,7 +43,10 @@ describe('loading', () => {
       expect(packagesOf(loaded).filter(each => !allowed.includes(each))).toEqual([])
       const files = [...loaded].filter(each => each.startsWith('/'))
       const own = /\/dist\/(wire\/|client\/|broker\/cli\/|broker\/batches\/json-record\.js$)/
-      const foreign = files.filter(file => !own.test(file))
+      // The file readers that `produce` shares with `sql` use its errors.
+      const foreign = files.filter(
+        file => !own.test(file) && !file.endsWith('/sql/session/errors.js'),
+      )
       expect(foreign).toEqual([])
     },
   )

@@ -197,3 +197,72 @@ it('prints a revoked subject without control characters', async () => {
     'subject a?b of',
   )
 })
+
+describe('a JSON array for --key-field', () => {
+  const objects = [{ id: 'Zoë', tags: ['a', ']'] }, { id: 2 }]
+
+  it('gives a record for each object, however it is saved', async () => {
+    const broker = await startBroker()
+    const pretty = `\r\n${JSON.stringify(objects, null, 2).replaceAll('\n', '\r\n')}\r\n`
+    const inputs = [
+      JSON.stringify(objects),
+      pretty,
+      ...marked.map(encoding => savedAs(encoding, pretty)),
+    ]
+    for (const [i, input] of inputs.entries()) {
+      await broker.run(['produce', `array${i}`, '--key-field', 'id'], { input })
+      expect(await records(broker, `array${i}`)).toBe(
+        'Zoë|{"id":"Zoë","tags":["a","]"]}\n2|{"id":2}\n',
+      )
+    }
+  })
+
+  it.each([
+    ['[{"id":1},\n2]', 'line 2 is not a JSON object'],
+    ['[{"id":1},\n{"id":}]', 'line 2 of stdin has {"id":}'],
+    ['[{"id":1},\n', 'before its array does'],
+  ])('is rejected if it is %j', async (input, message) => {
+    const broker = await startBroker()
+    const { code, stderr } = await broker.run(['produce', 't', '--key-field', 'id'], { input })
+    expect([code === 0, stderr]).toEqual([false, expect.stringContaining(message)])
+  })
+})
+
+describe('--input csv', () => {
+  const args = ['--input', ' CSV', '--key-field', 'ID']
+
+  it('gives the same JSON objects for each dialect and encoding', async () => {
+    const broker = await startBroker()
+    const semicolons =
+      'id;name;price;day\r\n007;"Zoë; ""Z""";2,5;31.12.2024\r\n008;;10,25;01.02.2024\r\n'
+    const inputs = [
+      'id,name,price,day\n007,"Zoë; ""Z""",2.5,2024-12-31\n008,,10.25,2024-02-01\n',
+      savedAs('utf16le-bom', semicolons),
+      Buffer.from(semicolons, 'latin1'),
+    ]
+    for (const [i, input] of inputs.entries()) {
+      await broker.run(['produce', `rows${i}`, ...args], { input })
+      expect(await records(broker, `rows${i}`)).toBe(
+        String.raw`007|{"id":"007","name":"Zoë; \"Z\"","price":2.5,"day":"2024-12-31"}` +
+          '\n008|{"id":"008","name":null,"price":10.25,"day":"2024-02-01"}\n',
+      )
+    }
+  })
+
+  it('writes nothing of a file that is ambiguous, malformed or without the key', async () => {
+    const broker = await startBroker()
+    const ambiguous = 'id,day\n1,01/02/2024\n'
+    const cases = [
+      [ambiguous, '--date-order dmy'],
+      ['id,n\n1,2\n3,4,5\n', 'line 3 of stdin has 3 fields'],
+      ['key,n\n1,2\n', 'stdin has no column "ID"'],
+    ] as const
+    for (const [input, message] of cases) {
+      expect((await broker.run(['produce', 't', ...args], { input })).stderr).toContain(message)
+    }
+    const path = join(temporaryDirectory(), 'days.csv')
+    writeFileSync(path, ambiguous)
+    await broker.run(['produce', 't', ...args, '--date-order', 'MDY', '--file', path])
+    expect(await records(broker, 't')).toBe('1|{"id":1,"day":"2024-01-02"}\n')
+  })
+})
