@@ -101,7 +101,7 @@ export async function fetch(
     }
     const result = format.records
       ? read
-      : await context.converter.asNative(topic.id, partition, read, format)
+      : await context.converter.asNative(topic.id, partition, read, from, format)
     const now = context.broker.clock.now()
     // Waiting adds nothing to a point-in-time read, or to one that a limit has ended.
     const isComplete =

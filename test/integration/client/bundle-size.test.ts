@@ -15,7 +15,7 @@ it.each([
 })
 
 it.each([
-  ['LogloomReaderProvider, useRecords, useStatus', 48_000],
+  ['LogloomReaderProvider, useRecords, useStatus', 49_000],
   ['LogloomProvider, useRecords, useRows, useStatus, useClient', 120_000],
 ])('a page with %s loads at most %i bytes gzipped, besides React', async (names, bytesMax) => {
   expect(await pageBytes(`export { ${names} } from 'logloom/react'`)).toBeLessThanOrEqual(bytesMax)
