@@ -2,6 +2,7 @@
 
 import type { SpecProperties } from '../../loglets/durability.ts'
 import { unnotifiedMirrors } from '../../loglets/mirror/primary-chain.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
@@ -21,6 +22,8 @@ import type { Engine } from './engine.ts'
 
 export class LogAdmin {
   private readonly engine: Engine
+  /** One runs at a time, because each reads the whole log into buffers of its own. */
+  private readonly verifications = new SerialQueue()
 
   constructor(engine: Engine) {
     this.engine = engine
@@ -120,7 +123,11 @@ export class LogAdmin {
   }
 
   /** @throws LOG_LOST on a read-only broker whose records were trimmed, and so could not be verified */
-  async verifyLog(): Promise<VerifyResult> {
+  verifyLog(): Promise<VerifyResult> {
+    return this.verifications.run(() => this.verifyWithMirror())
+  }
+
+  private async verifyWithMirror(): Promise<VerifyResult> {
     const { mirrorContext, options, stopping } = this.engine
     const result = await this.verifyWithoutMirror()
     if (options.readOnly !== undefined) return result

@@ -16,8 +16,8 @@ import type { CatchUp } from '../topic-directory.ts'
 import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
-import { countRecords, formatItems, hasCompressedBatch, RecordBudget, readFormat } from './items.ts'
-import { remainingBytes } from './read-size.ts'
+import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
+import { rawBytesOf, remainingBytes, smallReadBytes } from './read-size.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
 
@@ -94,7 +94,7 @@ export async function fetch(
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
-    if (format.records && smallBytes !== undefined && hasCompressedBatch(read)) {
+    if (format.records && smallBytes !== undefined && rawBytesOf(read) > smallReadBytes) {
       mayShrink = false
       caller.output.release(call)
       continue

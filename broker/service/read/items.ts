@@ -116,12 +116,6 @@ export function batchItems(result: ReportedRead, format: ReadFormat): FormattedI
   return { items, next: result.next }
 }
 
-const uncompressed: ReadonlySet<string> = new Set(['none'])
-
-export function hasCompressedBatch({ items }: ReportedRead): boolean {
-  return items.some(item => item.kind !== 'gap' && unacceptedCodec(item.batch, uncompressed))
-}
-
 async function recordItems(
   result: ReportedRead,
   from: number,

@@ -1,6 +1,8 @@
 // Sizes a read while the memory for responses is short. A reader at the tail then reserves only what there is to read,
 // which fits in its allowance, instead of waiting for the size that it allows.
 
+import { declaredRawBytes } from '../../batches/large-body.ts'
+import type { ReadResult } from '../../engine/read/reader.ts'
 import { allowanceBytes } from '../../load/memory-pool.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
@@ -24,4 +26,12 @@ export function remainingBytes(
     if (bytes > smallReadBytes) return undefined
   }
   return bytes
+}
+
+/** The size of the records of a read, once they are decompressed. */
+export function rawBytesOf({ items }: Pick<ReadResult, 'items'>): number {
+  return items.reduce(
+    (sum, item) => sum + (item.kind === 'gap' ? 0 : declaredRawBytes(item.batch)),
+    0,
+  )
 }
