@@ -110,6 +110,7 @@ const fixedParts: TestList = {
   'guard-d1fe4261': { guard: '0.19.0' },
   'guard-227ce4b6': { guard: '0.20.0' },
   'guard-60bbe431': { guard: '0.21.0' },
+  'guard-d1d4cfdc': { guard: '0.22.0' },
   applications: {
     files: longFiles({
       'chaos/acceptance': 'applications',

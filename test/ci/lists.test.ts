@@ -114,6 +114,7 @@ it('runs the guard once for each release that has a list of accepted differences
       '0.20.0',
       '0.21.0',
       '0.22.0',
+      '0.23.0',
     ]),
   )
 })

@@ -55,8 +55,10 @@ it('the upgrade notes name the first version of each feature level', () => {
   expect(rows.at(-1)?.slice(1)).toEqual([String(featureLevel), first])
 })
 
-it('the release notes start with this version, and with what to do before an upgrade', () => {
-  expect(headings?.slice(0, 2)).toEqual([`## [${version}]`, '### Before you upgrade'])
+it('the release notes start with this version or the unreleased changes, and with what to do before an upgrade', () => {
+  const releases = headings?.filter(heading => /^## (?!\[Unreleased\])/.test(heading))
+  expect(releases?.[0]).toBe(`## [${version}]`)
+  expect(headings?.[1]).toBe('### Before you upgrade')
 })
 
 function countFormatConstants(): Formats['constants'] {

@@ -23,6 +23,7 @@ it.each([
   '0.19.0',
   '0.20.0',
   '0.21.0',
+  '0.22.0',
 ] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,

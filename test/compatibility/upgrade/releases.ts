@@ -35,11 +35,12 @@ const commits = {
   '0.20.0': '227ce4b6a6d13a25609894aa67380eb26c5d0b6f',
   '0.21.0': '60bbe43123957d1f40d1f72d31511381ea561524',
   '0.22.0': 'd1d4cfdcfd29233da6d2b292b28e70216ba64194',
+  '0.23.0': 'dbcf8eb73215783981bbb6929d2499908c7eca76',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.22.0'
+export const lastRelease = '0.23.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]

@@ -58,6 +58,7 @@ export async function checkRollingUpgrade(
     | '0.19.0'
     | '0.20.0'
     | '0.21.0'
+    | '0.22.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -98,6 +99,7 @@ export async function checkRollingUpgrade(
           '0.19.0': working,
           '0.20.0': [...working, keyIndex, jobSchedules],
           '0.21.0': working,
+          '0.22.0': working,
           [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)

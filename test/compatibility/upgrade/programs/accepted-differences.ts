@@ -36,4 +36,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.20.0': [mockedModule],
   '0.21.0': [mockedModule, privateSymbol],
   '0.22.0': [mockedModule, privateSymbol],
+  '0.23.0': [mockedModule, privateSymbol],
 }
