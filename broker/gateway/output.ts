@@ -10,7 +10,7 @@ import { wireLimits } from '../../wire/limits.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
-import { sendBufferBytesMax } from '../load/kernel-send-queues.ts'
+import { type QueueSample, sendBufferBytesMax } from '../load/kernel-send-queues.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import { ResponseMemory, type SendBuffer } from '../load/response-memory.ts'
 import type { ServiceContext } from '../service/context.ts'
@@ -49,7 +49,8 @@ export class Output implements SendBuffer {
   private progressAt = 0
   /** True once the client has been seen to read a backlog. */
   private hasProgressed = false
-  private kernelBytes: number | undefined
+  /** The first sample of this backlog that had the current size. */
+  private kernelSample: QueueSample | undefined
   /** An upper bound on the buffered bytes of oversized frames. */
   private oversizedBytes = 0
   private readonly clock: Clock
@@ -166,9 +167,9 @@ export class Output implements SendBuffer {
   }
 
   /** Call when the client reports that it is reading. The socket shows that only once a whole write has completed. */
-  onProgress(): void {
-    this.progressAt = this.clock.now()
-    this.hasProgressed ||= this.progressAt - (this.backlogSince ?? this.progressAt) >= settleMs
+  onProgress(at = this.clock.now()): void {
+    this.progressAt = Math.max(this.progressAt, at)
+    this.hasProgressed ||= at - (this.backlogSince ?? at) >= settleMs
   }
 
   /**
@@ -178,22 +179,28 @@ export class Output implements SendBuffer {
   check(now: number): string | undefined {
     this.recount()
     if (this.countedBytes === 0) return undefined
-    const { stream } = this.socket
-    const kernelBytes = stream && this.load.sendQueues.bytesOf(stream)
     if (this.backlogSince === undefined) {
       this.backlogSince = now
       this.progressAt = now
-      // The sample may be from an earlier backlog.
-      this.kernelBytes = undefined
-      return undefined
+      this.kernelSample = undefined
     }
-    if (kernelBytes !== undefined && kernelBytes !== (this.kernelBytes ?? kernelBytes))
-      this.onProgress()
-    this.kernelBytes = kernelBytes ?? this.kernelBytes
-    const stalledMs = this.stalledMs(now)
+    const stalledMs = this.observeKernel(this.backlogSince) ?? this.stalledMs(now)
     const msMax = this.settings.slowConsumerMs * (this.hasProgressed ? 1 : firstProgressShare)
     if (stalledMs < msMax || !this.load.budget.responses.isUnderPressure) return undefined
     return `it read nothing for ${Math.round(stalledMs)} ms`
+  }
+
+  /** @returns for how long the kernel's send queue is known to have stalled; undefined if it cannot be seen */
+  private observeKernel(backlogSince: number): number | undefined {
+    const { stream } = this.socket
+    const sample = stream && this.load.sendQueues.sample(stream)
+    if (sample === undefined) return undefined
+    if (sample.at < backlogSince) return 0
+    if (sample.bytes !== this.kernelSample?.bytes) {
+      if (this.kernelSample !== undefined) this.onProgress(sample.at)
+      this.kernelSample = sample
+    }
+    return sample.at - Math.max(this.progressAt, this.kernelSample.at)
   }
 
   /** For how long output has been waiting without progress. */

@@ -6,7 +6,6 @@
 import { fstatSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
-import { mapSliced } from '../../wire/async/time-slice.ts'
 
 /** The default limit of a TCP send buffer on Linux. */
 export const sendBufferBytesMax = 4 << 20
@@ -19,30 +18,40 @@ const unavailableCodes: ReadonlySet<unknown> = new Set([
   'EPERM',
   'ERR_ACCESS_DENIED',
 ])
-/** Reading takes longer with more sockets, and may use this fraction of the time. */
-const dutyCycle = 1 / 10
+/** The columns of a socket whose queue is not empty: tx_queue, and after rx_queue and four more, its inode. */
+const backlogLine = /^ *\d+: \S+ \S+ \S+ (?!0{8})(\w{8}):\S+ \S+ \S+ +\d+ +\d+ (\d+)/gm
+/** Reading takes longer with more sockets, so a pause follows it. */
+const pauseFactor = 4
+const pauseMsMax = 1000
+
+export interface QueueSample {
+  /** When the reading began. A busy broker's samples can be seconds old. */
+  readonly at: number
+  readonly bytes: number
+}
 
 export class KernelSendQueues {
   private readonly now: () => number
   private readonly onError: (error: unknown) => void
   /** By the socket's inode. Empty queues are left out. */
   private queues = new Map<number, number>()
-  private readonly inodes = new WeakMap<Socket, number>()
+  private readAt = Number.NEGATIVE_INFINITY
   private nextReadAt = Number.NEGATIVE_INFINITY
+  private readonly inodes = new WeakMap<Socket, number>()
 
   constructor(now: () => number, onError: (error: unknown) => void) {
     this.now = now
     this.onError = onError
   }
 
-  /** The latest sample, if there is one. Each call starts the next, unless that is too early. */
-  bytesOf(socket: Socket): number | undefined {
+  /** The latest sample; undefined on other systems. Each call starts the next, unless that is too early. */
+  sample(socket: Socket): QueueSample | undefined {
     const { fd = -1 } = (socket as { _handle?: { fd?: number } | null })._handle ?? {}
     if (fd < 0 || process.platform !== 'linux') return undefined
     if (this.now() >= this.nextReadAt) void this.read()
     const inode = this.inodes.get(socket) ?? fstatSync(fd).ino
     this.inodes.set(socket, inode)
-    return this.queues.get(inode)
+    return { at: this.readAt, bytes: this.queues.get(inode) ?? 0 }
   }
 
   private async read(): Promise<void> {
@@ -51,18 +60,14 @@ export class KernelSendQueues {
     const queues = new Map<number, number>()
     for (const path of tables) {
       try {
-        const [, ...lines] = (await readFile(path, 'latin1')).split('\n')
-        await mapSliced(lines, line => {
-          // sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode
-          const [, , , , sizes = '', , , , , inode] = line.trim().split(/ +/, 10)
-          const bytes = Number.parseInt(sizes, 16)
-          if (bytes > 0) queues.set(Number(inode), bytes)
-        })
+        for (const [, bytes = '', inode] of (await readFile(path, 'latin1')).matchAll(backlogLine))
+          queues.set(Number(inode), Number.parseInt(bytes, 16))
       } catch (error) {
         if (!unavailableCodes.has((error as NodeJS.ErrnoException).code)) this.onError(error)
       }
     }
     this.queues = queues
-    this.nextReadAt = start + (this.now() - start) / dutyCycle
+    this.readAt = start
+    this.nextReadAt = this.now() + Math.min(pauseMsMax, pauseFactor * (this.now() - start))
   }
 }
