@@ -143,11 +143,12 @@ async function* chunksOf(codec: KafkaCodec, bytes: Uint8Array): AsyncGenerator<U
       const steps = decompressSteps[codec](bytes, outputBytes, chunk =>
         full.push(new Uint8Array(chunk)),
       )
-      for (;;) {
+      for (let isDone = false; !isDone; ) {
         await yieldIfNeeded()
         const step = steps.next()
+        if (step.done === true) full.push(step.value)
+        isDone = step.done === true
         yield* full.splice(0)
-        if (step.done === true) return yield step.value
       }
     }
   } catch (error) {

@@ -1,6 +1,7 @@
 // Encodes the uncompressed records of a Kafka batch; see wire/kafka/kafka-records.ts for the layout.
 
 import type { BatchRecord } from '../../wire/batches/batch.ts'
+import { noBytes } from '../../wire/batches/body-scan.ts'
 
 /** Appends records to a growing buffer. */
 export class RecordWriter {
@@ -15,7 +16,7 @@ export class RecordWriter {
   add(record: BatchRecord, timestampDelta: number): void {
     const { key, value, headers, offsetDelta } = record
     const encodedHeaders = headers.map(
-      ([name, headerValue]) => [Buffer.from(name), headerValue] as const,
+      ([name, headerValue]) => [name === '' ? noBytes : Buffer.from(name), headerValue] as const,
     )
     let length = 1 + varintBytes(timestampDelta) + varintBytes(offsetDelta)
     length += fieldBytes(key) + fieldBytes(value) + varintBytes(encodedHeaders.length)

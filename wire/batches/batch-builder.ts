@@ -65,7 +65,10 @@ const noProducer: BatchProducer = { producerId: 0, producerEpoch: 0, baseSequenc
 
 /** A batch being filled. Call `tryAppend` until it returns false, then `build` once. */
 export class BatchBuilder {
-  private readonly options: BatchBuilderOptions
+  private readonly bytesMax: number
+  private readonly elementsMax: number
+  private readonly now: number
+  private readonly fixedBaseTimestamp: number | undefined
   private buffer: Uint8Array<ArrayBuffer>
   private at = bodyStart
   private records = 0
@@ -77,7 +80,10 @@ export class BatchBuilder {
   private lastDelta = 0
 
   constructor(options: BatchBuilderOptions) {
-    this.options = options
+    this.bytesMax = options.bytesMax
+    this.elementsMax = options.elementsMax ?? wireLimits.batchElementsMax
+    this.now = options.now
+    this.fixedBaseTimestamp = options.baseTimestamp
     this.buffer = options.memory ?? new Uint8Array(Math.min(options.bytesMax, 4096) + bodyStart)
   }
 
@@ -96,7 +102,7 @@ export class BatchBuilder {
    * @throws MESSAGE_TOO_LARGE if the record alone exceeds a limit; INVALID_REQUEST, NUMBER_OUT_OF_RANGE
    */
   tryAppend(record: RecordInput, offsetDelta?: number): boolean {
-    const { bytesMax, elementsMax = wireLimits.batchElementsMax, now } = this.options
+    const { bytesMax, elementsMax, now } = this
     const timestamp = record.timestamp ?? now
     if (!Number.isSafeInteger(timestamp) || timestamp < 0)
       outOfRange('timestamp', timestamp, Number.MAX_SAFE_INTEGER)
@@ -140,7 +146,7 @@ export class BatchBuilder {
 
   private begin(timestamp: number, isExplicit: boolean, offsetDelta: number | undefined): void {
     const slackMs = isExplicit ? timestampSlackMs : 0
-    this.baseTimestamp = this.options.baseTimestamp ?? Math.max(0, timestamp - slackMs)
+    this.baseTimestamp = this.fixedBaseTimestamp ?? Math.max(0, timestamp - slackMs)
     this.sparse = offsetDelta !== undefined
   }
 
@@ -176,7 +182,7 @@ export class BatchBuilder {
   /** Grows the buffer to fit the worst-case encoding of this record. */
   private reserve(record: RecordInput, headers: HeaderPairs): void {
     let need = recordOverheadMax + sizeMax(record.key) + sizeMax(record.value)
-    for (const [name, value] of headers) need += headerSizeMax(name, value)
+    if (headers.length > 0) for (const [name, value] of headers) need += headerSizeMax(name, value)
     if (this.at + need <= this.buffer.length) return
     const grown = new Uint8Array(Math.max(this.buffer.length * 2, this.at + need))
     grown.set(this.buffer.subarray(0, this.at))

@@ -66,7 +66,7 @@ export class BatchConverter {
       item.kind === 'batch' &&
       (needsConversion(item) || (!isStored && this.mayBeOversized(topicId, partition, item)))
     if (!result.items.some(needsWork)) return result
-    const converted: (ReadItem | Promise<ReadItem>)[] = []
+    const converted: Promise<ReadItem>[] = []
     let rawBytes = 0
     for (const item of result.items) {
       if (needsWork(item)) {
@@ -74,7 +74,7 @@ export class BatchConverter {
         if (rawBytes > readRawBytesMax && converted.length > 0) break
       }
       const own = item.kind === 'gap' ? item : { ...item, batch: new Uint8Array(item.batch) }
-      if (!needsWork(own)) converted.push(own)
+      if (!needsWork(own)) converted.push(Promise.resolve(own))
       else
         converted.push(
           this.nativeItem(keyOf(topicId, partition, own), own, from, needsConversion(own)),

@@ -10,6 +10,7 @@ import { produce } from '../../../wire/kafka/messages/records.ts'
 import { zstdCompress } from '../../support/broker/batches/encoders.ts'
 import { withSide } from '../../support/broker/kafka/side-of.ts'
 import { connected } from '../../support/broker/snapshot/dump.ts'
+import type { Side } from '../../support/kafka/side.ts'
 
 export type Format = 'native none' | 'native gzip' | `Kafka ${KafkaCodec}`
 
@@ -28,7 +29,8 @@ const none = Buffer.alloc(0)
 const keys = ['a', 'b', 'c'].map(key => Buffer.from(key))
 
 function repeatedHeaders(count: number, name = '', value = none): BatchRecord['headers'] {
-  return new Array(count).fill([name, value])
+  const header = [name, value] as const
+  return Array.from({ length: count }, () => header)
 }
 
 function recordsOf(count: number, fields: (i: number) => Partial<BatchRecord>): BatchRecord[] {
@@ -97,6 +99,11 @@ const compressors: Readonly<Record<KafkaCodec, (bytes: Buffer) => Uint8Array>> =
   zstd: zstdCompress,
 }
 
+/** Runs `work` with a raw Kafka client that waits for the conversion of a large batch. */
+export function withKafka<T>(url: string, work: (side: Side) => Promise<T>): Promise<T> {
+  return withSide(url, side => work(Object.assign(side, { silentAfterMs: 600_000 })))
+}
+
 /** Writes the records as one batch. @throws the broker's error */
 export async function writeBatch(
   url: string,
@@ -121,7 +128,7 @@ export async function writeBatch(
   })
   const topics = [{ name: topic, partitions: [{ index: 0, records: batch }] }]
   const request = { transactionalId: null, acks: -1, timeoutMs: 60_000, topics }
-  const response = await withSide(url, side => side.prepare(produce, request, 9))
+  const response = await withKafka(url, side => side.prepare(produce, request, 9))
   const { errorCode, errorMessage } = response.topics[0]?.partitions[0] ?? {}
   if (errorCode !== 0) throw new Error(`error ${errorCode}: ${errorMessage}`)
 }

@@ -9,10 +9,10 @@ import {
   partitionsOf,
   RawShareConsumer,
 } from '../../support/broker/kafka/share/raw-share-consumer.ts'
-import { withSide } from '../../support/broker/kafka/side-of.ts'
 import { connected } from '../../support/broker/snapshot/dump.ts'
 import { runCli } from '../../support/broker-process.ts'
 import { setGroupConfig } from '../../support/kafka/share-steps.ts'
+import { withKafka } from './batches.ts'
 
 export interface Read {
   readonly url: string
@@ -135,7 +135,7 @@ async function addKafkaLines(lines: string[], records: unknown): Promise<number>
 }
 
 function readKafka({ end, topic, url }: Read): Promise<string[]> {
-  return withSide(url, async side => {
+  return withKafka(url, async side => {
     const lines: string[] = []
     for (let fetchOffset = 0; fetchOffset < end; ) {
       const topics = [
@@ -157,7 +157,7 @@ function readKafka({ end, topic, url }: Read): Promise<string[]> {
 }
 
 function readKafkaShare({ topic, url }: Read): Promise<string[]> {
-  return withSide(url, async side => {
+  return withKafka(url, async side => {
     const consumer = new RawShareConsumer(side, `share-${topic}`)
     await setGroupConfig(side, consumer.groupId, { 'share.auto.offset.reset': 'earliest' })
     await consumer.heartbeat([{ name: topic }])

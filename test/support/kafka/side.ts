@@ -65,6 +65,8 @@ export class Side {
   readonly steps: Step[]
   private readonly address: string
   readonly api: AnyApi
+  /** How long a request waits for its response; set it before the first one. Default: that of `RawClient`. */
+  silentAfterMs: number | undefined
   private client: RawClient | undefined
   private readonly others: Side[] = []
 
@@ -128,7 +130,7 @@ export class Side {
 
   /** The raw connection, for malformed requests. */
   async raw(): Promise<RawClient> {
-    this.client ??= await RawClient.open(this.address)
+    this.client ??= await RawClient.open(this.address, this.silentAfterMs)
     return this.client
   }
 

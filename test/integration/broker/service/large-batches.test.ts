@@ -6,12 +6,14 @@ import { type Client, connect } from '../../../../client/index.ts'
 import { encodeBatch } from '../../../../wire/index.ts'
 import { connected } from '../../../support/broker/snapshot/dump.ts'
 import { httpUrl } from '../../../support/metrics-page.ts'
+import { suiteDirectory } from '../../../support/test-directory.ts'
 
+const data = suiteDirectory()
 let broker: RunningBroker
 let client: Client
 
 beforeAll(async () => {
-  broker = await startBroker({ loglet: 'memory', port: 0 })
+  broker = await startBroker({ data, port: 0 })
   client = await connect(broker.url)
 })
 
@@ -23,7 +25,7 @@ afterAll(async () => {
 type Headers = [string, string][]
 
 const config = { 'max.message.bytes': '10MiB' }
-const headersOf = (count: number): Headers => new Array<[string, string]>(count).fill(['a', ''])
+const headersOf = (count: number): Headers => Array.from({ length: count }, () => ['a', ''])
 
 const writers: Record<string, (topic: string, records: readonly Headers[]) => Promise<unknown>> = {
   async batchSize(topic, records) {

@@ -618,7 +618,7 @@ describe('a reader rejects', () => {
 
 describe('a builder', () => {
   const withHeaders = (count: number) => ({
-    headers: new Array<[string, string]>(count).fill(['', '']),
+    headers: Array.from({ length: count }, () => ['', ''] as const),
   })
   const newBuilder = () => new BatchBuilder({ bytesMax: 15 << 20, now: 0 })
 
