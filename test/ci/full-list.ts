@@ -181,6 +181,7 @@ const fixedParts: TestList = {
   },
   clients: {
     files: longFiles({
+      'compatibility/large-batches': 'large-batches',
       'compatibility/pairwise': 'compatibility verifiable',
       'integration/browser': `console-admin console-format console-jobs console-log console-mirror console-proxy
         console-records console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in

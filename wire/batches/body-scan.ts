@@ -54,6 +54,8 @@ export interface RecordWalk {
    * fails the walk with BATCH_CORRUPT.
    */
   readonly visitWithoutHeaders?: (record: BatchRecord, headerCount: number) => boolean
+  /** May be called before the headers of a record are scanned. It can throw to save that work. */
+  readonly checkHeaderCount?: (headerCount: number) => void
 }
 
 /** The default of {@link RecordWalk.headersMax}. */
@@ -181,6 +183,7 @@ export class BodyScan {
         this.headerItems = token === 0xc0 ? 0 : arrayOf(token, value)
         if (this.headerItems % 2 !== 0) corrupt(`record ${this.record}: headers do not form pairs`)
         this.headerCount = this.headerItems / 2
+        this.visitor?.checkHeaderCount?.(this.headerCount)
         this.next = this.headerItems > 0 ? states.headerName : states.timestamp
         return
       case states.headerName:

@@ -119,8 +119,7 @@ export class WritePolicy {
     const { key = null, timestamp } = record
     this.authorize(record)
     const { headers = noHeaders } = record
-    const headerCount = (Array.isArray(headers) ? headers : Object.keys(headers)).length
-    if (headerCount > headersMax) throw tooManyHeaders(headerCount)
+    checkHeaderCount((Array.isArray(headers) ? headers : Object.keys(headers)).length)
     if (key === null && cleanupPolicy(this.topic).compact) this.reject(index, 'key', keyMissing)
     const error = timestamp === undefined ? undefined : timestampError(timestamp, this.timestamps)
     if (error !== undefined) this.reject(index, 'timestamp', error)
@@ -150,12 +149,13 @@ export class WritePolicy {
    * @throws AUTHORIZATION_FAILED, INVALID_RECORD, MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC
    */
   checkBody(batch: Uint8Array, header: BatchHeader): Promise<void> | undefined {
-    if (this.endUserRules !== undefined || header.keyed || !this.needsKeys)
-      return this.decodeIfNeeded(batch, header)
-    return findKeyless(batch, header).then(index => {
+    const decoded = this.decodeIfNeeded(batch, header)
+    if (this.endUserRules !== undefined || header.keyed || !this.needsKeys) return decoded
+    const checkKeys = async (): Promise<void> => {
+      const index = await findKeyless(batch, header)
       if (index >= 0) this.reject(index, 'key', keyMissing)
-      return this.decodeIfNeeded(batch, header)
-    })
+    }
+    return decoded?.then(checkKeys) ?? checkKeys()
   }
 
   /** Whether a batch of either format needs {@link checkRecords}. */
@@ -196,7 +196,7 @@ export class WritePolicy {
     let [max, headerTotal] = [0, 0]
     const check = (record: BatchRecord, headerCount: number): boolean => {
       const { key, offsetDelta, timestamp } = record
-      if (headerCount > headersMax) throw tooManyHeaders(headerCount)
+      checkHeaderCount(headerCount)
       headerTotal += headerCount
       if (limitsWholeBatch) checkWholeBatch(header, headerTotal)
       this.authorize(record)
@@ -213,6 +213,7 @@ export class WritePolicy {
       headersMax: this.endUserRules === undefined ? 0 : headersMax,
       visit: (record: BatchRecord) => check(record, record.headers.length),
       visitWithoutHeaders: check,
+      checkHeaderCount,
     }
     await walkStored(batch, walk, rawLimit)
     // A Kafka batch that a browser cannot decompress is converted for it.
@@ -280,4 +281,9 @@ export class WritePolicy {
       'which keeps the last record of each key'
     throw new LogloomError('INVALID_RECORD', message, { topic, index })
   }
+}
+
+/** @throws MESSAGE_TOO_LARGE */
+function checkHeaderCount(count: number): void {
+  if (count > headersMax) throw tooManyHeaders(count)
 }
