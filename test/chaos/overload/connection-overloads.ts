@@ -64,6 +64,10 @@ export async function neverFinished(context: Context): Promise<void> {
       await startUploads(context, step, size, clamp((1.3 * totalBytes) / size, 50, 800))
       await step.awaitBystander(10)
     })
+    // The broker then reads what the kernel has buffered for these connections.
+    await trial.step(`after the clients with ${size} bytes disconnect`, step =>
+      step.awaitBystander(10),
+    )
   }
   await trial.step(`${idleConnections} requests of which only the start arrives`, async step => {
     const start = protocol.upload(1000, targetOf(context, step)).subarray(0, 20)

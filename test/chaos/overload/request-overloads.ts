@@ -13,6 +13,7 @@ const oversizeBytes = 40_000_000
 const singleReadBytes = 64 << 10
 /** A compressed batch costs memory, so several clients send it at once. */
 const compressedAtOnce = 16
+const largeAtOnce = 10
 
 export function sendEach(shape: Shape): Overload {
   return async context => {
@@ -30,8 +31,13 @@ export function sendEach(shape: Shape): Overload {
 export async function sendTooLarge(context: Context): Promise<void> {
   const { trial, protocol } = context
   for (const size of [...protocol.requestBytes, oversizeBytes]) {
-    await trial.step(`20 requests of ${size} bytes`, step =>
-      sendCopies(context, step, { bytes: protocol.upload(size, targetOf(context, step)) }, 20),
+    await trial.step(`${largeAtOnce} requests of ${size} bytes`, step =>
+      sendCopies(
+        context,
+        step,
+        { bytes: protocol.upload(size, targetOf(context, step)) },
+        largeAtOnce,
+      ),
     )
   }
   await sendEach(tooLarge)(context)

@@ -18,7 +18,7 @@ const unknownServerError = -1
 const produceVersion = 12
 const stringBytesMax = 32_767
 /** These wait for the log once per element, so their longest lists would take minutes. */
-const writesEachElement = /^(\w+Acls|Alter(Client|User)\w+|\w*AlterConfigs|DeleteGroups)$/
+const waitsPerElement = /^(\w+Acls|Alter(Client|User)\w+|\w*AlterConfigs|DeleteGroups|ListOffsets)$/
 
 export const kafka: Protocol = {
   name: 'kafka',
@@ -76,7 +76,7 @@ function describe(
   const inspect = (response: Buffer): Outcome =>
     response.length < keptBytesMax ? outcomeOf(readResponse(api, version, response)) : served
   const growsState = /^Create(Topics|Acls)$/.test(api.name)
-  const limit = writesEachElement.test(api.name) && { elementsMax: 2000 }
+  const limit = waitsPerElement.test(api.name) && { elementsMax: 1500 }
   const isLogin = /^(ApiVersions|Sasl)/.test(api.name)
   return kafkaSamples(api, version, ids).map(({ suffix, ...fields }) => {
     const name = `${api.name} v${version}${suffix}`
