@@ -2,6 +2,7 @@
 
 import type { LoadControl } from '../load/load-control.ts'
 import { heldKinds } from '../load/memory-budget.ts'
+import { labelCap } from '../load/metric-registry.ts'
 import {
   byteBuckets,
   type GatewayStats,
@@ -10,6 +11,9 @@ import {
   type TopicTraffic,
 } from '../load/stats.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
+
+/** A client can choose any close code from 3000 to 4999. */
+const privateCloseCodesMax = 50
 
 export function trafficMetrics(families: Families, { broker, gateway }: MetricSources): void {
   const traffic = (name: string, help: string, pick: keyof TopicTraffic): void =>
@@ -117,6 +121,17 @@ export function trafficMetrics(families: Families, { broker, gateway }: MetricSo
     'Size of the row changes not yet committed to the state store; writes are throttled at 64 MiB',
     () => broker.unstoredRowBytes,
   )
+  families.gauge(
+    'logloom_state_heap_bytes',
+    'Estimated heap that topics, groups, producers and other state take',
+    ['kind'],
+    () => Object.entries(broker.heapGate.usage).map(([kind, bytes]) => [{ kind }, bytes]),
+  )
+  families.scalarGauge(
+    'logloom_state_heap_limit_bytes',
+    'Size of the state at which new topics and groups are rejected; the lowest among the brokers of a cluster',
+    () => broker.heapGate.limit.bytes,
+  )
 }
 
 /** Metrics for client memory, admission control and throttling. */
@@ -221,7 +236,10 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
     'logloom_ws_closed_total',
     'Connections closed, by close code; 1006 is a broken socket',
     'code',
-    () => gateway.closed,
+    () => {
+      const label = labelCap(privateCloseCodesMax)
+      return [...gateway.closed].map(([code, n]) => [code < 3000 ? code : label(String(code)), n])
+    },
   )
   families.counterBy(
     'logloom_ws_rejected_total',

@@ -14,7 +14,8 @@ interface Entry {
   children: string[] | undefined
 }
 
-const bytesMax = 64 << 20
+/** Its size without a memory limit. */
+export const nodeCacheBytes = 64 << 20
 /** Estimates of heap bytes. */
 const entryBytes = 400
 const nameBytes = 48
@@ -23,7 +24,12 @@ const childrenMax = 100_000
 
 export class NodeCache {
   private readonly entries = new Map<string, Entry>()
+  private readonly bytesMax: number
   private bytes = 0
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax
+  }
 
   get(path: string): Node | undefined {
     return this.entries.get(path)?.node
@@ -88,7 +94,7 @@ export class NodeCache {
 
   private reserve(bytes: number): void {
     this.bytes += bytes
-    if (this.bytes > bytesMax) this.clear()
+    if (this.bytes > this.bytesMax) this.clear()
   }
 }
 
