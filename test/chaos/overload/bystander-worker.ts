@@ -24,7 +24,7 @@ const clockTickMs = 10
 const { target, pid } = workerData as BystanderOptions
 
 function post(event: BystanderEvent): void {
-  parentPort?.postMessage(event)
+  parentPort?.postMessage(event, [])
 }
 
 /** Empty once the process has ended, which the main thread reports. */

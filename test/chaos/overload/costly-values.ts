@@ -54,7 +54,10 @@ function bombs(encode: (count: number, value: Buffer) => Uint8Array): NamedValue
 }
 
 function gzippedSdkBatch(count: number, value: Buffer): Uint8Array {
-  const batch = encodeBatch(Array(count).fill({ value }), { now: Date.now() })
+  const batch = encodeBatch(
+    Array.from({ length: count }, () => ({ value })),
+    { now: Date.now() },
+  )
   return withBody(batch, gzipSync(batch.subarray(batchHeaderBytes)), 'gzip')
 }
 

@@ -78,10 +78,8 @@ export class Deployment {
     const [port = 0, zookeeperPort = 0, ...peerPorts] = this.ports
     const peers = cluster.nodes.map((node, i) => `${node}=ws://127.0.0.1:${peerPorts[i]}`).join()
     const isCluster = this.kind === 'cluster'
-    const security = [
-      ...['--authentication', 'required', '--super-users', principal],
-      ...['--admin-token-file', join(this.directory, 'admin.token')],
-    ]
+    const security = ['--authentication', 'required', '--super-users', principal]
+    security.push('--admin-token-file', join(this.directory, 'admin.token'))
     const launchNode = (node: string, index: number): Promise<BrokerProcess> => {
       const args = ['--log-level', 'warn', ...(isSecure ? security : [])]
       args.push('--proof-key-file', join(this.directory, 'proof.key'))

@@ -4,8 +4,8 @@ const anyOf = (...patterns: readonly string[]): RegExp => new RegExp(`^(${patter
 
 export const shortForm = {
   cases: anyOf(
-    '(websocket|cloudevents|http|kafka)/never-finished/unauthenticated',
-    '(websocket|kafka)/never-finished',
+    'websocket/never-finished/unauthenticated',
+    '(kafka|postgres)/never-finished',
     '(websocket|http|kafka)/(hundreds-at-once|never-read|too-deep|too-costly|repeated-names)',
     'http/slow-link',
     'mix',

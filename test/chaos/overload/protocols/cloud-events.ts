@@ -32,7 +32,8 @@ export const cloudEvents: Protocol = {
 }
 
 function upgrade({ topic, from, partition }: Fields, token: string | undefined): Buffer {
-  const path = encodeURI(`/topics/${topic}/events?from=${from}&partition=${partition}`)
+  const query = `from=${String(from)}&partition=${String(partition)}`
+  const path = encodeURI(`/topics/${String(topic)}/events?${query}`)
   const authorization = token === undefined ? [] : [`authorization: Bearer ${token}`]
   const headers = [`sec-websocket-protocol: ${eventSubprotocol}`, ...authorization]
   return Buffer.from(upgradeRequest(path, headers))

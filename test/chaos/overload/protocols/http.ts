@@ -115,7 +115,13 @@ function describe(
     }
     const json = (): Buffer => expandNesting(Buffer.from(JSON.stringify(body) ?? ''), 'json')
     const bytes = body instanceof Uint8Array ? body : json()
-    return httpRequest(method, query.size > 0 ? `${url}?${query}` : url, token, headers, bytes)
+    return httpRequest(
+      method,
+      query.size > 0 ? `${url}?${query.toString()}` : url,
+      token,
+      headers,
+      bytes,
+    )
   }
   return { name, sample, optional, encode }
 }

@@ -101,7 +101,7 @@ function outcomeOf(response: unknown): Outcome {
   const failure = errors.find(({ errorCode }) => errorCode === unknownServerError)
   const error = failure ?? errors[0]
   if (error === undefined) return served
-  const text = `error code ${String(error['errorCode'])}: ${String(error['errorMessage'] ?? '')}`
+  const text = `error code ${String(error['errorCode'])}: ${String(error['errorMessage'])}`
   return { kind: failure === undefined ? 'rejected' : 'failed', text }
 }
 

@@ -12,7 +12,7 @@ import { large } from '../names.ts'
 import type { Fields, Operation, Protocol } from '../protocol.ts'
 
 const version3 = 3 << 16
-const letters = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz']
+const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'.split('')
 const sync = message('S')
 const startupSample = { parameters: [{ name: 'user', value: 'x' }] }
 

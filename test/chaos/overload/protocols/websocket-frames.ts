@@ -66,6 +66,6 @@ function responseOutcome(payload: Buffer): Outcome | undefined {
     return code === undefined ? served : errorOutcome({ code, message: start })
   }
   const frame = unpackFrame(payload, { elementsMax: keptBytesMax })
-  if (frame.op !== undefined && !String(frame.op).startsWith('peer-')) return undefined
+  if (typeof frame.op === 'string' && !frame.op.startsWith('peer-')) return undefined
   return frame.error === undefined ? { ...served, body: payload } : errorOutcome(frame.error)
 }

@@ -34,7 +34,7 @@ export function sampleValues(operation: string, lsn: number): Fields {
   const isShare = /share/i.test(operation)
   const { topic } = names
   return {
-    topic: /Jobs$/.test(operation) ? names.jobs : topic,
+    topic: operation.endsWith('Jobs') ? names.jobs : topic,
     topics: [topic],
     partition: 0,
     group: isShare ? names.queue : names.group,

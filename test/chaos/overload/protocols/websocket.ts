@@ -107,6 +107,10 @@ function findMistyped(parse: SessionOperation['parse'], frame: Fields): Mistyped
     if (!(error instanceof LogloomError)) throw error
     const { field, expected } = error.details
     const value = Object.entries(valuesByType).find(([type]) => String(expected).startsWith(type))
-    return { field: String(field), value: value?.[1], message: `${frame.op}: ${error.message}` }
+    return {
+      field: String(field),
+      value: value?.[1],
+      message: `${String(frame['op'])}: ${error.message}`,
+    }
   }
 }
