@@ -57,11 +57,16 @@ it('lists each program in one stage, or calls it from a test file', () => {
       return module
     }),
   )
-  // The later parts of a numbered series differ from the first only in their seeds. A short form repeats some cases.
+  // The later parts of a numbered series differ from the first only in their seeds. The short
+  // form of the overload test repeats some cases of the whole.
   const listed = namedStages
     .filter(([name]) => !/-[2-9]$/.test(name))
     .flatMap(([, { programs = [] }]) => [
-      ...new Set(programs.filter(args => !args.includes('--short')).map(([module]) => module)),
+      ...new Set(
+        programs
+          .filter(args => args.join(' ') !== 'chaos/overload/main --short')
+          .map(([module]) => module),
+      ),
     ])
   const found = sources
     .filter(

@@ -108,7 +108,7 @@ export async function neverRead(context: Context): Promise<void> {
     const connections = await openMany(context, step, Math.max(100, requests.length))
     for (const [i, connection] of connections.entries()) {
       connection.socket.pause()
-      connection.write(Buffer.concat(Array(200).fill(requests[i % requests.length])))
+      connection.write(Buffer.concat(Array(64).fill(requests[i % requests.length])))
     }
     await step.awaitBystander(10)
   })

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Bystander } from './bystander.ts'
-import type { Connection } from './connection.ts'
+import { type Connection, responseTimeoutMs } from './connection.ts'
 import type { Deployment } from './deployment.ts'
 import type { Protocol, Target } from './protocol.ts'
 import type { SmallBroker } from './small-broker.ts'
@@ -161,7 +161,7 @@ async function awaitBystander({ broker, bystander }: Running, requests: number):
 
 /** @returns the problem, if the memory is not released */
 async function awaitRelease(broker: SmallBroker): Promise<string | undefined> {
-  const deadline = performance.now() + progressMsMax
+  const deadline = performance.now() + responseTimeoutMs
   for (; ; await sleep(200)) {
     const bytes = await broker.heldBytes()
     if (Math.abs(bytes) <= heldBytesMax) return undefined
