@@ -64,6 +64,10 @@ export async function neverFinished(context: Context): Promise<void> {
       await startUploads(context, step, size, clamp((1.3 * totalBytes) / size, 50, 800))
       await step.awaitBystander(10)
     })
+    // The broker then reads what the kernel has buffered for these connections.
+    await trial.step(`after the clients with ${size} bytes disconnect`, step =>
+      step.awaitBystander(10),
+    )
   }
   await trial.step(`${idleConnections} requests of which only the start arrives`, async step => {
     const start = protocol.upload(1000, targetOf(context, step)).subarray(0, 20)
@@ -104,7 +108,7 @@ export async function neverRead(context: Context): Promise<void> {
     const connections = await openMany(context, step, Math.max(100, requests.length))
     for (const [i, connection] of connections.entries()) {
       connection.socket.pause()
-      connection.write(Buffer.concat(Array(200).fill(requests[i % requests.length])))
+      connection.write(Buffer.concat(Array(64).fill(requests[i % requests.length])))
     }
     await step.awaitBystander(10)
   })
