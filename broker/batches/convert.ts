@@ -87,16 +87,12 @@ export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
   return header.codec === 'none' ? batch : compressRecords(batch.subarray(kafkaHeaderBytes), header)
 }
 
-/**
- * The general form of {@link toKafka}, which decodes each record. It omits a record with too many headers to decode,
- * like any lost one, because Kafka's protocol cannot report a gap.
- * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
- */
+/** The general form of {@link toKafka}, which decodes each record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export async function reencode(stored: Uint8Array): Promise<Uint8Array> {
   const header = readStoredHeader(stored)
-  const { baseTimestamp, span } = header
-  let { count } = header
-  const writer = new RecordWriter(stored.length + 4 * count)
+  const { baseTimestamp } = header
+  const writer = new RecordWriter(stored.length + 4 * header.count)
+  let headers: RecordWriter | undefined
   await walkStored(stored, {
     from: 0,
     recordBytesMax: Number.MAX_SAFE_INTEGER,
@@ -104,13 +100,15 @@ export async function reencode(stored: Uint8Array): Promise<Uint8Array> {
       writer.add(record, record.timestamp - baseTimestamp)
       return true
     },
-    visitWithoutHeaders: () => {
-      count--
+    visitHeader: (name, value) => (headers ??= new RecordWriter()).addHeader(name, value),
+    visitWithoutHeaders: (record, count) => {
+      const encoded = (headers as RecordWriter).done()
+      headers = undefined
+      writer.addWithHeaders(record, record.timestamp - baseTimestamp, { count, encoded })
       return true
     },
   })
-  if (count === 0) return fillerBatch(span, baseTimestamp)
-  return compressRecords(writer.done(), { ...header, count })
+  return compressRecords(writer.done(), header)
 }
 
 /** Builds the Kafka batch for the encoded records of a stored one. See {@link gzipLevel} for its codec. */

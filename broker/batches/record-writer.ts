@@ -36,6 +36,29 @@ export class RecordWriter {
     }
   }
 
+  /** Encodes a header on its own, for {@link addWithHeaders} of another writer. */
+  addHeader(name: string, value: Uint8Array): void {
+    const encodedName = name === '' ? noBytes : Buffer.from(name)
+    this.reserve(fieldBytes(encodedName) + fieldBytes(value))
+    this.field(encodedName)
+    this.field(value)
+  }
+
+  /** Adds a record whose `count` headers are already encoded. */
+  addWithHeaders(
+    { key, value, offsetDelta }: BatchRecord,
+    timestampDelta: number,
+    { count, encoded }: { readonly count: number; readonly encoded: Uint8Array },
+  ): void {
+    const rest = new RecordWriter(fieldBytes(key) + fieldBytes(value) + encoded.length + 10)
+    rest.varint(offsetDelta)
+    rest.field(key)
+    rest.field(value)
+    rest.varint(count)
+    rest.bytes.set(encoded, rest.at)
+    this.addEncoded(timestampDelta, rest.bytes.subarray(0, rest.at + encoded.length))
+  }
+
   /** Adds a record of which all that follows the timestamp is already encoded. */
   addEncoded(timestampDelta: number, rest: Uint8Array): void {
     const length = 1 + varintBytes(timestampDelta) + rest.length

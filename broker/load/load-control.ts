@@ -9,6 +9,7 @@ import { Admission, loadTickMs } from './admission.ts'
 import { type ClientQuotaSource, ClientThrottle } from './client-throttle.ts'
 import { ConnectionLimiter } from './connection-limiter.ts'
 import { KernelSendQueues } from './kernel-send-queues.ts'
+import { LargeRecordGate } from './large-record-gate.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { SubscriptionLimiter } from './subscription-limiter.ts'
 
@@ -17,6 +18,7 @@ const loginCheckMs = 100
 
 export class LoadControl {
   readonly budget: MemoryBudget
+  readonly largeRecords: LargeRecordGate
   readonly sendQueues: KernelSendQueues
   readonly subscriptions: SubscriptionLimiter
   readonly admission: Admission
@@ -34,6 +36,7 @@ export class LoadControl {
     onError: (error: unknown) => void,
   ) {
     this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock)
+    this.largeRecords = new LargeRecordGate(this.budget, clock)
     this.sendQueues = new KernelSendQueues(() => clock.now(), onError)
     this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
     this.admission = new Admission({

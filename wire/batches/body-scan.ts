@@ -54,6 +54,8 @@ export interface RecordWalk {
    * fails the walk with BATCH_CORRUPT.
    */
   readonly visitWithoutHeaders?: (record: BatchRecord, headerCount: number) => boolean
+  /** Receives the headers of such a record one by one, before the record. Only for Logloom's format. */
+  readonly visitHeader?: (name: string, value: Uint8Array) => void
   /** May be called before the headers of a record are scanned. It can throw to save that work. */
   readonly checkHeaderCount?: (headerCount: number) => void
 }
@@ -188,6 +190,7 @@ export class BodyScan {
         return
       case states.headerName:
         if (!isString(token)) this.unexpected(token)
+        this.passHeader()
         this.headerName = this.beginHeaderField(value)
         this.next = states.headerValue
         return
@@ -198,6 +201,7 @@ export class BodyScan {
         this.next = this.headerItems > 0 ? states.headerName : states.timestamp
         return
       case states.timestamp:
+        this.passHeader()
         this.checkUint(token, value)
         if (!Number.isSafeInteger(this.shape.baseTimestamp + value))
           corrupt(`record ${this.record}: timestamp beyond 2^53 - 1`)
@@ -259,9 +263,18 @@ export class BodyScan {
     if (token < 0xc4 || token > 0xc6) this.unexpected(token)
   }
 
+  private get hasTooManyHeaders(): boolean {
+    return this.headerCount > (this.visitor?.headersMax ?? decodedHeadersMax)
+  }
+
+  /** Call once the previous header's value is complete. */
+  private passHeader(): void {
+    const header = this.hasTooManyHeaders ? this.headers?.pop() : undefined
+    if (header !== undefined) this.visitor?.visitHeader?.(...header)
+  }
+
   private beginHeaderField(length: number): Uint8Array | null {
-    const headersMax = this.visitor?.headersMax ?? decodedHeadersMax
-    if (this.headerCount > headersMax) {
+    if (this.hasTooManyHeaders && this.visitor?.visitHeader === undefined) {
       this.skip = length
       this.copy = null
       return null

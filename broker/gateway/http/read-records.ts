@@ -27,6 +27,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     parseUintParam('partition', query['partition']) ?? (await onlyPartition(http, topic))
   const budget = new RecordBudget({
     elementsMax: pageElementsMax,
+    largeRecords: http.context.load.largeRecords,
     recordsMax: max,
     convert: record => recordItem(http, record, partition, asJson),
   })

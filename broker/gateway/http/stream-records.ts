@@ -207,6 +207,7 @@ class EventStream {
     const cursor = this.cursorOf(partition)
     const budget = new RecordBudget({
       elementsMax: pageElementsMax,
+      largeRecords: http.context.load.largeRecords,
       convert: record => recordItem(http, record, partition, this.asJson),
     })
     const fields = { partition, from, filter, maxWaitMs: 0, maxBytes, format: 'records' } as const

@@ -19,6 +19,7 @@ import {
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
 import type { GapItem, ReadItem, ReadResult } from '../../engine/read/reader.ts'
+import type { LargeRecordGate } from '../../load/large-record-gate.ts'
 import type { FormatOptions } from '../requests.ts'
 
 /** A gap as clients get it. Only decoding finds a `corrupt` one, and only a filter causes a `filtered` one. */
@@ -121,6 +122,7 @@ async function recordItems(
   from: number,
   format: ReadFormat,
   budget?: RecordBudget,
+  singleBytesMax = singleRecordBytesMax,
 ): Promise<FormattedItems> {
   const frame = new RecordFrame(budget)
   const { items } = frame
@@ -142,7 +144,7 @@ async function recordItems(
         frame.addGap({ gap: 'compacted', offset: next, next: offset })
       next = offset + 1
     }
-    const limit = Math.max(singleRecordBytesMax, format.messageBytesMax ?? 0, item.batch.length)
+    const limit = Math.max(singleBytesMax, format.messageBytesMax ?? 0, item.batch.length)
     try {
       await walkStored(item.batch, {
         from: from - item.offset,
@@ -168,6 +170,10 @@ async function recordItems(
         next: item.offset + item.span,
       })
     }
+    const gate = budget?.largeRecords
+    // Only the first record fails, so the budget is still unused.
+    if (frame.error !== undefined && gate !== undefined && gate.bytesMax > limit)
+      return gate.run(() => recordItems(result, from, format, budget, gate.bytesMax))
     if (frame.error !== undefined) throw frame.error
     if (frame.stoppedAt !== undefined) return { items, next: frame.stoppedAt }
   }
@@ -182,6 +188,8 @@ export interface RecordBudgetOptions {
   readonly recordsMax?: number
   /** Converts a record; default: copies it. */
   readonly convert?: (record: DecodedRecord) => Frame
+  /** Admits a record above `singleRecordBytesMax`, for a protocol that has no `batches` format to read it with. */
+  readonly largeRecords?: LargeRecordGate
 }
 
 function copyOf({ headers, key, offset, timestamp, value }: DecodedRecord): Frame {
@@ -209,15 +217,18 @@ export class RecordBudget {
   isFull = false
 
   readonly convert: (record: DecodedRecord) => Frame
+  readonly largeRecords: LargeRecordGate | undefined
 
   constructor({
     elementsMax = recordElementsMax,
     convert = copyOf,
     recordsMax = Number.POSITIVE_INFINITY,
+    largeRecords,
   }: RecordBudgetOptions = {}) {
     this.elementsMax = elementsMax
     this.recordsMax = recordsMax
     this.convert = convert
+    this.largeRecords = largeRecords
   }
 
   /** Upper limit for the number of records that still fit. */

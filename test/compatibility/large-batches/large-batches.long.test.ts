@@ -53,7 +53,7 @@ afterAll(async () => {
 describe.each(cases)('$shape.name as $format', ({ format, shape, topic }) => {
   async function expectRecords(reader: Reader, name = topic): Promise<void> {
     const records = shape.records()
-    const unreadable = reader.isKafka && format.startsWith('Kafka') ? -1 : shape.unreadable
+    const unreadable = reader.isKafka ? -1 : shape.unreadable
     const expected = records
       .filter(({ offsetDelta }) => offsetDelta !== unreadable)
       .filter(({ key }) => reader.key === undefined || String(key) === reader.key)

@@ -30,7 +30,7 @@ export interface Reader {
   readonly limit?: number
   /** Its lines have only offsets. */
   readonly hasOnlyOffsets?: true
-  /** It gets the bytes of a stored Kafka batch, even for a record that the broker cannot decode. */
+  /** It also gets a record that has too many headers for the broker to decode. */
   readonly isKafka?: true
 }
 

@@ -16,8 +16,6 @@ export interface Contract {
   readonly searchesByTime?: true
   /** How it reports each type of gap. It skips the other types silently. */
   readonly reports: Partial<Record<Gap['type'], 'gap' | 'warning' | 'error'>>
-  /** A record with a larger value is a gap `too-large`. */
-  readonly valueBytesMax?: number
   /** Only Kafka's format has null headers and negative timestamps; other readers get empty ones and 0. */
   readonly isKafka?: true
   /** A key or value that is not UTF-8 is null, with a warning. A repeated header has its last value. */
@@ -181,11 +179,7 @@ export class Model {
   }
 
   /** Why the reader gets no record for the entry; undefined if it does. */
-  private gapAt(
-    { valueBytesMax = Infinity, view }: Contract,
-    partition: number,
-    entry: Entry,
-  ): Gap['type'] | undefined {
+  private gapAt({ view }: Contract, partition: number, entry: Entry): Gap['type'] | undefined {
     if (partition === 0 && entry.offset < this.start) return 'trimmed'
     if (entry.record === undefined) return 'lost'
     const isRemoved = this.partitions[partition]?.find(
@@ -194,7 +188,7 @@ export class Model {
     if (isRemoved)
       return partition === 0 && entry.offset < this.compactedTo ? 'compacted' : 'aborted'
     if (entry.state !== 'committed' && view !== 'uncommitted') return 'aborted'
-    return (entry.record.value?.length ?? 0) > valueBytesMax ? 'too-large' : undefined
+    return undefined
   }
 }
 

@@ -10,7 +10,7 @@ export interface SeenRecord extends TestRecord {
 }
 
 export interface Gap extends Pick<ReadGap, 'partition' | 'offset' | 'next'> {
-  readonly type: ReadGap['type'] | 'too-large'
+  readonly type: ReadGap['type']
 }
 
 export class Outcome {

@@ -17,11 +17,6 @@ interface Page {
   readonly error?: WireError
 }
 
-const gapsByCode: Readonly<Record<string, Gap['type']>> = {
-  OFFSET_TRIMMED: 'trimmed',
-  MESSAGE_TOO_LARGE: 'too-large',
-}
-
 const urlOf = ({ broker, topic }: Read): string =>
   `http://${broker.address}/topics/${topic}/records`
 
@@ -30,13 +25,10 @@ async function readPages(read: Read, partition: number, from: number): Promise<v
   const response = await fetch(`${urlOf(read)}?partition=${partition}&from=${from}`)
   const page = (await response.json()) as Page
   if (page.error !== undefined) {
-    // These two errors say where to continue.
     const error = LogloomError.fromWire(page.error)
-    const type = gapsByCode[error.code]
-    if (type === undefined) throw error
-    const next =
-      type === 'trimmed' ? Number(error.details['start']) : Number(error.details['offset']) + 1
-    gaps.push({ partition, type, offset: from, next })
+    if (error.code !== 'OFFSET_TRIMMED') throw error
+    const next = Number(error.details['start'])
+    gaps.push({ partition, type: 'trimmed', offset: from, next })
     return readPages(read, partition, next)
   }
   records.push(...page.records.map(fromJson))
@@ -68,7 +60,7 @@ async function readEvents(read: Read): Promise<void> {
   }
 }
 
-const http = { valueBytesMax: 4 << 20, reports: { ...allGaps, 'too-large': 'gap' } } as const
+const http = { reports: allGaps } as const
 
 export const httpReaders: readonly Reader[] = [
   {

@@ -178,3 +178,21 @@ it('rejects them elsewhere, and names the limit', async () => {
   for (const { closed } of [beforeHello, notAWrite])
     expect(await closed).toMatchObject({ code: 1009 })
 })
+
+it('serves a record that fits only when compressed over HTTP, up to an eighth of the memory budget', async () => {
+  const [broker, client] = await start({ memoryBudgetBytes: 64 * mib })
+  const producer = client.producer({ compressionType: 'gzip' })
+  for (const size of [7 * mib, 9 * mib])
+    await producer.send('t', { value: 'x'.repeat(size) }, { partition: 0 })
+  const get = (from: number): Promise<Response> =>
+    fetch(`${broker.url.replace('ws', 'http')}/topics/t/records?partition=0&from=${from}`)
+
+  const sizes = Array.from({ length: 20 }, async () => {
+    const page = (await (await get(0)).json()) as { records: { value: string }[] }
+    return page.records.map(record => record.value.length)
+  })
+  expect(await Promise.all(sizes)).toEqual(Array(20).fill([7 * mib]))
+  expect(await (await get(1)).json()).toMatchObject({
+    error: { code: 'MESSAGE_TOO_LARGE', offset: 1, limit: 8 * mib },
+  })
+})
