@@ -1,7 +1,7 @@
 // Reserves the memory for a response before its handler builds it.
 //
 // Most responses have a row for each element of the request. The APIs in `estimates` respond with a part of the state
-// for each name instead, so a small request can ask for a huge response. Repeated names are dropped from such a request.
+// for each name instead, so a small request can ask for a huge response. Its repeated names are dropped.
 
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -137,7 +137,7 @@ function requestedRows(topics: readonly { readonly partitions: readonly unknown[
 }
 
 /**
- * Resolves once the response may be built. Writes, commits and heartbeats never wait, and fetches reserve for themselves.
+ * Resolves once the response may be built. Writes, commits and heartbeats never wait; fetches reserve on their own.
  * @returns the request, without repetitions if they would make the response large
  * @throws LIMIT_EXCEEDED, TIMEOUT, CONNECTION_CLOSED
  */
@@ -158,7 +158,9 @@ export async function reserveResponse<Q>(
   const { hardBytes } = context.load.budget
   const limit = Math.max(rowsMin, Math.floor((2 * hardBytes) / rowBytes))
   if (rows > limit) {
-    const problem = `a ${api.name} response would have ${Math.ceil(rows)} rows, the limit is ${limit} (memoryBudgetBytes)`
+    const problem =
+      `a ${api.name} response would have ${Math.ceil(rows)} rows, ` +
+      `the limit is ${limit} (memoryBudgetBytes)`
     context.onProtocolViolation(caller.address, caller.name, problem)
     throw new LogloomError('LIMIT_EXCEEDED', problem, { limit }, { hint: 'send smaller requests' })
   }

@@ -36,7 +36,7 @@ const slowTests = testFiles({
     'append-window checkpoint fair-shares persister read-plan tail-cache time-search',
   'unit/broker/kafka':
     'codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients',
-  'unit/broker/load': 'accounts',
+  'unit/broker/load': 'accounts memory-pool',
   'unit/broker/maintenance': `cleaner/aborted-batches cleaner/compaction cleaner/relocation merging/block-merger
     retention-steps tiering/tier-plan tiering/tiering`,
   'unit/broker/security': 'authorizer producer-limits state',

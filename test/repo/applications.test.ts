@@ -10,7 +10,8 @@ import { codeOf, importsOf, rootDirectory, sourceFiles } from './sources.ts'
 
 const api = 'broker/application-api.ts'
 const connection = `gateway/client-connection gateway/connection gateway/output gateway/protocol-detection load/account
-  load/count security/grant security/principal service/context service/request-pipeline loglets/ports/timers`
+  load/count load/input-memory load/response-memory security/grant security/principal service/context
+  service/request-pipeline loglets/ports/timers`
 
 /** What each application imports besides the API and `wire/`, by reason. */
 const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -26,9 +27,10 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
     'its rows are derived from stored batches': 'batches/decompress-stored batches/stored-batch',
     'repair and expiry read the batch index and the chain': 'core/api',
     'watches push to a connection, with its flow control and quota': `gateway/operations gateway/push-scheduler
-      gateway/session load/read-quota load/request-scheduler service/context service/request-pipeline state/set-map`,
+      gateway/session load/read-quota load/request-scheduler load/response-memory service/context
+      service/request-pipeline state/set-map`,
     'its routes run transactions, and have the formats of the routes of topics': `gateway/http/http-error
-      gateway/http/read-records gateway/http/request gateway/http/routes gateway/transaction`,
+      gateway/http/read-records gateway/http/request gateway/http/request-body gateway/http/routes gateway/transaction`,
     'tokens can name rows': 'security/grant security/record-key',
     'tables are created and listed like topics': 'service/requests service/validation',
   },
@@ -40,10 +42,10 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
       'gateway/operations security/secret-file service/context',
   },
   sql: {
-    "it serves PostgreSQL's protocol": `${connection} gateway/inbound`,
-    'a statement makes requests for its caller, and streams its result': `gateway/http/http-caller
-      gateway/http/http-error gateway/http/request gateway/http/routes gateway/operations gateway/session
-      security/origin service/write/lanes`,
+    "it serves PostgreSQL's protocol": `${connection} gateway/inbound gateway/stream-output load/memory-budget
+      load/memory-pool`,
+    'a statement makes requests for its caller, and streams its result': `gateway/http/http-error
+      gateway/http/request gateway/http/routes gateway/operations gateway/session security/origin service/write/lanes`,
     'its engine process and the CLI decode batches without loading the broker':
       'batches/decode-blocking batches/json-record batches/stored-batch host/file-limit host/package-version',
     'its engine process must find its packages with Yarn': 'host/plug-n-play',

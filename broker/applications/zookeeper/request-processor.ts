@@ -280,7 +280,7 @@ export class RequestProcessor implements Reader {
     if (lostWatches || !stats.requests.has(type)) this.channel.close(closeCode.policy)
   }
 
-  /** A large response is dropped if there is no memory for it. Its read has no effect but a watch, so it is repeated. */
+  /** Without memory for a large response, its read is repeated later: it has no effect but a watch. */
   private mustWaitForMemory(bytes: number): boolean {
     const { memory } = this.channel
     const isReserved = this.reservation.reservedBytes > 0

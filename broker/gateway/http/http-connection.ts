@@ -5,11 +5,11 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { InputMemory } from '../../load/input-memory.ts'
 import { sendBufferBytesMax } from '../../load/kernel-send-queues.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { Output } from '../output.ts'
 import { StreamOutput } from '../stream-output.ts'
-import type { RequestBody } from './request-body.ts'
 
 /** In-flight requests per connection. A connection that exceeds this is closed. */
 export const pipelinedRequestsMax = 16
@@ -45,7 +45,7 @@ export class HttpConnections {
     return (this.inFlight.get(socket) ?? 0) === 0
   }
 
-  /** Call once a request is authenticated. From then on, its connection is not closed to admit a new one, unless it is idle. */
+  /** Call once a request is authenticated. Its connection is then closed to admit a new one only while idle. */
   activate(socket: Socket): HttpConnection {
     const connection = this.connections.get(socket) ?? this.create(socket)
     if (socket.destroyed) connection.end()
@@ -81,7 +81,8 @@ export class HttpConnections {
 export class HttpConnection {
   /** Only for its accounting: Node writes the responses. */
   readonly output: Output
-  readonly bodies = new Set<RequestBody>()
+  /** The request bodies that are being received. */
+  readonly bodies = new Set<{ readonly memory: InputMemory; end(): void }>()
   /** The streaming responses that wait for the client to read. */
   blockedWriters = 0
   /** True once the client has completed a large upload. */

@@ -133,7 +133,7 @@ async function poll(
     if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
       // The next poll gets what this one leaves, or all of it while this one waits for its connection.
       waiter.leave()
-      // While memory is short, a small job must not wait for the size of the largest response.
+      // While memory is short, a small record must not wait for the size of the largest response.
       const isShort = maxBytes > smallReadBytes && !caller.output.hasCapacity(maxBytes)
       const reservedBytes = isShort ? smallReadBytes : Math.max(maxBytes, 1)
       const reservation = caller.output.reserve(call, reservedBytes)

@@ -6,7 +6,9 @@ import {
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
+import { PoolClient } from '../../../../broker/load/memory-pool.ts'
 import { type Frame, RawClient } from '../../../support/broker/gateway/raw-client.ts'
+import { fillWithWrites, withBudget } from '../../../support/broker/memory-use.ts'
 import { metric } from '../../../support/metrics-page.ts'
 
 const kib = 1024
@@ -36,13 +38,12 @@ async function hold(broker: RunningBroker, bytes: number): Promise<RawClient> {
 
 const small: StartBrokerOptions = { memoryBudgetBytes: 1024 * kib, fetchBytesMax: 64 * kib }
 
-describe('above three quarters of the budget', () => {
+describe('when writes hold three quarters of the budget', () => {
   it('writes are rejected without side effects and other requests succeed, until memory is freed', async () => {
-    const broker = await start(small)
+    const [broker, budget] = await withBudget(() => start(small))
     const client = await RawClient.connect(broker.url)
-    await client.call('createTopic', { topic: 'quiet' })
     await client.call('publish', { records: [{ topic: 't', value: 'before' }] })
-    const holder = await hold(broker, 900 * kib)
+    const release = fillWithWrites(budget)
     expect(
       await client.errorOf('publish', { records: [{ topic: 't', value: 'refused' }] }),
     ).toMatchObject({
@@ -60,10 +61,8 @@ describe('above three quarters of the budget', () => {
     const { items } = await client.call('fetch', { topic: 't', partition: 0, from: 0 })
     expect(items).toHaveLength(1)
     expect(await metric(broker, 'logloom_shed_total{reason="memory"}')).toBe(1)
-    await holder.close()
-    await expect
-      .poll(() => client.call('publish', { records: [{ topic: 't', value: 'after' }] }))
-      .toBeDefined()
+    release()
+    await client.call('publish', { records: [{ topic: 't', value: 'after' }] })
     const read = await client.call('fetch', { topic: 't', partition: 0, from: 0 })
     expect(read['next']).toBe(2)
     expect(await metric(broker, 'logloom_held_bytes{kind="partial"}')).toBe(0)
@@ -71,13 +70,34 @@ describe('above three quarters of the budget', () => {
   })
 })
 
-describe('above the whole budget', () => {
-  it('reads and pushes wait until memory is freed', async () => {
+describe('when long polls hold more than their share', () => {
+  it('a further large one is rejected, while writes and small reads succeed', async () => {
     const broker = await start(small)
     const client = await RawClient.connect(broker.url)
     await client.call('createTopic', { topic: 'quiet' })
+    const holder = await hold(broker, 300 * kib)
+    const large = { topic: 'quiet', partition: 0, from: 0, padding: Buffer.alloc(200 * kib) }
+    expect(await client.errorOf('fetch', large)).toMatchObject({
+      code: 'THROTTLED',
+      message: expect.stringContaining('memoryBudgetBytes'),
+    })
     await client.call('publish', { records: [{ topic: 't', value: 'v' }] })
-    const holders = [await hold(broker, 700 * kib), await hold(broker, 700 * kib)]
+    expect(await client.call('fetch', { topic: 't', partition: 0, from: 0 })).toMatchObject({
+      next: 1,
+    })
+    await holder.close()
+    await expect.poll(() => client.call('fetch', { ...large, maxWaitMs: 0 })).toBeDefined()
+    await client.close()
+  })
+})
+
+describe('when responses hold their whole share', () => {
+  it('reads and pushes wait until memory is freed, while writes succeed', async () => {
+    const [broker, budget] = await withBudget(() => start(small))
+    const client = await RawClient.connect(broker.url)
+    const holders = Array.from({ length: 4 }, () => new PoolClient())
+    for (const holder of holders) budget.responses.add(holder, budget.responses.bytesMax / 4)
+    await client.call('publish', { records: [{ topic: 't', value: 'v' }] })
     const order: string[] = []
     const fetched = client
       .call('fetch', { topic: 't', partition: 0, from: 0 })
@@ -86,7 +106,7 @@ describe('above the whole budget', () => {
     await client.call('ping').then(() => order.push('ping'))
     expect(client.pushes).toEqual([])
     expect(order).toEqual(['ping'])
-    await Promise.all(holders.map(holder => holder.close()))
+    for (const holder of holders) budget.responses.add(holder, -holder.bytes)
     await fetched
     expect(order).toEqual(['ping', 'fetch'])
     expect(await client.untilPushed(all => all.length > 0)).toMatchObject([{ next: 1 }])

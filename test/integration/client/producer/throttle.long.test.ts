@@ -11,7 +11,7 @@ import { RetryBudget } from '../../../../client/connection/retry-budget.ts'
 import { type ClientStatus, connect } from '../../../../client/index.ts'
 import { retryAfterOf } from '../../../../wire/failure-kind.ts'
 import { LogloomError } from '../../../../wire/index.ts'
-import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
+import { fillWithWrites, withBudget } from '../../../support/broker/memory-use.ts'
 import { metric } from '../../../support/metrics-page.ts'
 
 const started: RunningBroker[] = []
@@ -97,24 +97,17 @@ describe('an exceeded quota', () => {
 
 describe('a broker that sheds writes', () => {
   it('receives each once and in order when it recovers', async () => {
-    const broker = await start({ memoryBudgetBytes: 1 << 20, fetchBytesMax: 64 << 10 })
+    const [broker, budget] = await withBudget(start)
     const client = await connect(broker.url)
     const producer = client.producer({ lingerMs: 0, batchSize: 1 })
     await producer.send('t', { value: 'first' }, { partition: 0 })
-    const holder = await RawClient.connect(broker.url)
-    const padding = Buffer.alloc(900 << 10)
-    holder
-      .request('fetch', { topic: 't', partition: 0, from: 1, maxWaitMs: 60_000, padding })
-      .catch(() => {})
-    await expect
-      .poll(() => metric(broker, 'logloom_held_bytes{kind="requests"}'))
-      .toBeGreaterThan(900_000)
+    const release = fillWithWrites(budget)
     const sent = Array.from({ length: 20 }, (_, i) => `v${i}`)
     const acks = Promise.all(sent.map(value => producer.send('t', { value }, { partition: 0 })))
     await expect
       .poll(() => metric(broker, 'logloom_shed_total{reason="memory"}'))
       .toBeGreaterThan(1)
-    await holder.close()
+    release()
     await acks
     expect(await valuesIn(broker.url, 't')).toEqual(['first', ...sent])
     await client.close()
