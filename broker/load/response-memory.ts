@@ -131,7 +131,7 @@ export class ResponseMemory implements ResponseBudget {
   }
 
   private resolveFirst(): void {
-    const { holder, bytes, resolve } = this.waiters?.shift() as Waiter
+    const { holder, bytes, resolve } = (this.waiters as Waiter[]).shift() as Waiter
     if (this.waiters?.length === 0) this.waiters = undefined
     this.assign(holder, bytes)
     resolve()

@@ -3,6 +3,7 @@
 
 import { type CancelTimer, runAfter } from '../../../loglets/ports/timers.ts'
 import { linkSignals, onFirstAbort } from '../../../wire/async/abortable.ts'
+import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Clock, MetricRegistry, Settings } from '../../application-api.ts'
 import { count } from '../../load/count.ts'
@@ -19,6 +20,8 @@ type PoolSettings = Pick<Settings, 'sqlTimeoutMs' | 'sqlMemoryBytes'>
 export class EnginePool {
   private readonly settings: PoolSettings
   private readonly clock: Clock
+  private readonly frameBytes: () => number
+  private frameMemory: WeightedSemaphore | undefined
   private readonly busy = new Set<EngineProcess>()
   /** The least recently used first. */
   private readonly idle = new Map<EngineProcess, { principal: string; cancelTimer: CancelTimer }>()
@@ -26,7 +29,9 @@ export class EnginePool {
   private readonly queue = new Set<() => void>()
   private readonly results = new Map(['ok', 'error', 'timeout', 'rejected'].map(key => [key, 0]))
 
-  constructor(settings: PoolSettings, clock: Clock) {
+  /** `frameBytes` is the memory for the large rows that are being received from all engines. */
+  constructor(settings: PoolSettings, clock: Clock, frameBytes = () => Number.POSITIVE_INFINITY) {
+    this.frameBytes = frameBytes
     this.clock = clock
     this.settings = settings
   }
@@ -118,9 +123,13 @@ export class EnginePool {
   }
 
   private take(principal: string): EngineProcess {
+    this.frameMemory ??= new WeightedSemaphore(this.frameBytes())
     const engine =
       [...this.idle].findLast(([, idle]) => idle.principal === principal)?.[0] ??
-      new EngineProcess({ isConfined: true, memoryBytes: this.settings.sqlMemoryBytes })
+      new EngineProcess(
+        { isConfined: true, memoryBytes: this.settings.sqlMemoryBytes },
+        this.frameMemory,
+      )
     this.removeIdle(engine)
     this.busy.add(engine)
     const [oldest] = this.idle.keys()

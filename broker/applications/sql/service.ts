@@ -27,7 +27,11 @@ export class SqlService {
 
   constructor(context: ServiceContext) {
     this.context = context
-    this.pool = new EnginePool(context.settings, context.broker.clock)
+    this.pool = new EnginePool(
+      context.settings,
+      context.broker.clock,
+      () => context.load.budget.responses.bytesMax,
+    )
   }
 
   /**

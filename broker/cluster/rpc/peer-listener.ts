@@ -68,7 +68,7 @@ export class PeerListener {
       })
       response.end('this port is for the nodes of the cluster\n')
     })
-    this.http.prependListener('connection', socket => this.onAccept(socket as Socket))
+    this.http.prependListener('connection', socket => this.onAccept(socket))
     this.sockets = createSocketServer({
       frameBytesMax: peerFrameBytesMax,
       messageChunksMax,

@@ -2,6 +2,7 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import {
@@ -20,6 +21,7 @@ import { findDuplicates } from '../find-duplicates.ts'
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 type CreatedTopic = ResponseOf<typeof createTopicsApi>['topics'][number]
+type Configs = ReturnType<typeof describeTopicConfigs>
 
 /** Like Kafka, rejects names that occur more than once in a request. */
 function checkUnique(duplicates: ReadonlySet<string>, name: string): void {
@@ -31,10 +33,12 @@ export const createTopics = defineHandler({
   versions: [2, 7],
   async handle(ctx, { topics, validateOnly }) {
     const duplicates = findDuplicates(topics.map(({ name }) => name))
+    // Most of the topics in a large request have the same settings.
+    const shared = new Map<string, Configs>()
     const create = async (topic: NewTopic): Promise<CreatedTopic> => {
       try {
         checkUnique(duplicates, topic.name)
-        return await createTopic(ctx, topic, validateOnly)
+        return await createTopic(ctx, topic, validateOnly, shared)
       } catch (error) {
         return { name: topic.name, ...errorFields(ctx, error) }
       }
@@ -50,6 +54,7 @@ async function createTopic(
   ctx: RequestContext,
   topic: NewTopic,
   dryRun: boolean,
+  shared: Map<string, Configs>,
 ): Promise<CreatedTopic> {
   const { assignments, configs, name, numPartitions, replicationFactor } = topic
   const { broker } = ctx.context
@@ -78,13 +83,16 @@ async function createTopic(
   })
   const state = broker.topicByName(name)
   const replication = ctx.metadata.replication(ctx.localEndpoint)
+  const stored = state?.config ?? config
   return {
     name,
     topicId: state === undefined ? zeroUuid : ctx.metadata.topicId(state),
     errorCode: 0,
     numPartitions: Number(result['partitions']),
     replicationFactor: replication.replicationFactor,
-    configs: describeTopicConfigs(ctx.context, state?.config ?? config, replication),
+    configs: getOrInsert(shared, JSON.stringify(stored), () =>
+      describeTopicConfigs(ctx.context, stored, replication),
+    ),
   }
 }
 

@@ -29,7 +29,10 @@ export class PostgresSocket {
     stream.setNoDelay(true)
     stream.setKeepAlive(true, 60_000)
     stream.on('data', this.onData)
-    stream.on('close', () => this.wake?.())
+    stream.on('close', () => {
+      this.dropBuffer()
+      this.wake?.()
+    })
     stream.on('end', () => stream.destroySoon())
   }
 
@@ -77,6 +80,7 @@ export class PostgresSocket {
   /** Input is discarded from now on. Unread input would reset the connection, and the client would miss the error. */
   close(): void {
     this.stream.off('data', this.onData).resume().end()
+    this.dropBuffer()
   }
 
   private async take(length: number): Promise<Buffer> {
@@ -84,11 +88,13 @@ export class PostgresSocket {
     this.start += length
     this.expectedBytes = 0
     // Otherwise an idle connection would keep the buffer of its largest message.
-    if (this.unreadBytes === 0 && this.buffer.length > readAheadBytes) {
-      this.buffer = Buffer.alloc(0)
-      this.start = this.end = 0
-    }
+    if (this.unreadBytes === 0 && this.buffer.length > readAheadBytes) this.dropBuffer()
     return bytes
+  }
+
+  private dropBuffer(): void {
+    this.buffer = Buffer.alloc(0)
+    this.start = this.end = 0
   }
 
   private async peek(length: number): Promise<Buffer> {

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { onAbort } from '../../../../wire/async/on-abort.ts'
+import type { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { packageRoot } from '../../../host/package-version.ts'
 import { loaderFlags } from '../../../host/plug-n-play.ts'
@@ -48,9 +49,12 @@ interface Running {
   readonly child: ChildProcess
   readonly pipe: Duplex
   readonly messages: AsyncGenerator<EngineMessage, never>
+  /** Set while a large message is being received or consumed. */
+  releaseFrame?: (() => void) | undefined
 }
 
 const stderrLengthMax = 1000
+const largeFrameBytes = 4 << 20
 /** Batches count as external memory, which would trigger frequent major GCs of a small heap. */
 const nodeFlags = ['--initial-old-space-size=128', '--no-parallel-scavenge']
 /**
@@ -62,10 +66,13 @@ const stackFlags = process.platform === 'win32' ? [] : ['--stack-size=4000']
 /** Runs one execution at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
 export class EngineProcess implements Engine {
   private readonly options: EngineOptions
+  private readonly frameMemory: WeightedSemaphore | undefined
   private running: Running | undefined
 
-  constructor(options: EngineOptions) {
+  /** A large message holds its size of `frameMemory` until it has been consumed. */
+  constructor(options: EngineOptions, frameMemory?: WeightedSemaphore) {
     this.options = options
+    this.frameMemory = frameMemory
   }
 
   async *run(
@@ -97,6 +104,7 @@ export class EngineProcess implements Engine {
       keepAlive(running.child, true)
       send(execution)
       for (;;) {
+        releaseFrame(running)
         const { value: message } = await abortable(running.messages.next(), signal)
         isIdle = message.type === 'done' || message.type === 'failed'
         if (conflict !== undefined) throw conflict
@@ -119,6 +127,7 @@ export class EngineProcess implements Engine {
       }
     } finally {
       signal?.removeEventListener('abort', stop)
+      releaseFrame(running)
       if (isIdle) keepAlive(running.child, false)
       else stop()
     }
@@ -150,7 +159,15 @@ export class EngineProcess implements Engine {
       : // In its own process group, so that a terminal's Ctrl-C reaches only the parent.
         spawn(process.execPath, args, { stdio, detached: true, env })
     const pipe = child.stdio[engineFd] as Duplex
-    const running = { child, pipe, messages: messagesOf(child, pipe, this.options) }
+    const reserve = async (bytes: number): Promise<void> => {
+      running.releaseFrame ??= await this.frameMemory?.acquire(bytes)
+      if (pipe.destroyed) releaseFrame(running)
+    }
+    const running: Running = {
+      child,
+      pipe,
+      messages: messagesOf(child, pipe, this.options, reserve),
+    }
     child.on('close', () => this.stop(running))
     this.running = running
     return running
@@ -159,8 +176,14 @@ export class EngineProcess implements Engine {
   private stop(running: Running): void {
     running.child.kill('SIGKILL')
     running.pipe.destroy()
+    releaseFrame(running)
     if (this.running === running) this.running = undefined
   }
+}
+
+function releaseFrame(running: Running): void {
+  running.releaseFrame?.()
+  running.releaseFrame = undefined
 }
 
 function keepAlive(child: ChildProcess, isKept: boolean): void {
@@ -174,6 +197,7 @@ function messagesOf(
   child: ChildProcess,
   pipe: Duplex,
   { isConfined, memoryBytes }: EngineOptions,
+  reserve: (bytes: number) => Promise<void>,
 ): AsyncGenerator<EngineMessage, never> {
   let stderr = ''
   child.stderr?.on('data', (chunk: Buffer) => {
@@ -201,12 +225,16 @@ function messagesOf(
           needed = 4 + bytes.readUInt32BE()
           chunks = [bytes]
           if (buffered < needed) break
+          // A view would keep the whole of a large message in memory.
+          chunks = [
+            needed > largeFrameBytes ? Buffer.from(bytes.subarray(needed)) : bytes.subarray(needed),
+          ]
           yield messageOf(bytes.subarray(4, needed)) as EngineMessage
-          chunks = [bytes.subarray(needed)]
           buffered -= needed
           needed = 4
         }
         if (needed > bytesMax) break
+        if (needed > largeFrameBytes) await reserve(needed)
       }
     } catch {
       child.kill('SIGKILL')

@@ -189,9 +189,9 @@ it('serves a record that fits only when compressed over HTTP, up to an eighth of
 
   const sizes = Array.from({ length: 20 }, async () => {
     const page = (await (await get(0)).json()) as { records: { value: string }[] }
-    return page.records.map(record => record.value.length)
+    return page.records.map(record => record.value.length).join()
   })
-  expect(await Promise.all(sizes)).toEqual(Array(20).fill([7 * mib]))
+  expect(await Promise.all(sizes)).toEqual(Array(20).fill(`${7 * mib}`))
   expect(await (await get(1)).json()).toMatchObject({
     error: { code: 'MESSAGE_TOO_LARGE', offset: 1, limit: 8 * mib },
   })

@@ -1,5 +1,5 @@
 import { setImmediate as tick } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type Input, InputMemory } from '../../../../broker/load/input-memory.ts'
 import { MemoryBudget } from '../../../../broker/load/memory-budget.ts'
