@@ -15,6 +15,10 @@ const headroomBytesMax = 128 << 20
 const percentMin = 60
 /** The growth of a heap that V8 considers far from its limit, where V8 would allow up to 300%. */
 const limitedPercent = { min: 10, max: 30 }
+/** Above this part of the memory limit, buffers leave no space for V8's usual amount of garbage. */
+const tightFraction = 0.5
+
+const usedBytes = (): number => getHeapStatistics().used_heap_size
 
 /** Affects the whole process, so call it only in a dedicated broker process. */
 export function tuneHeapGrowth(): void {
@@ -23,7 +27,10 @@ export function tuneHeapGrowth(): void {
   const isOversized = getHeapStatistics().heap_size_limit > 0.75 * memoryLimitBytes()
   const limitBytes = isOversized ? heapLimitBytes() : undefined
   const adapt = (): void => {
-    const percent = growthPercent(getHeapStatistics().used_heap_size, headroomBytes, limitBytes)
+    const isTight = process.memoryUsage.rss() > tightFraction * memoryLimitBytes()
+    const percent = isTight
+      ? Math.min(limitedPercent.max, growthPercent(usedBytes(), headroomBytes, heapLimitBytes()))
+      : growthPercent(usedBytes(), headroomBytes, limitBytes)
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   }
   adapt()

@@ -14,7 +14,7 @@ import {
 } from '../../../wire/batches/batch.ts'
 import { corrupt, noHeaders } from '../../../wire/batches/batch-body.ts'
 import { type RecordInput, tooManyHeaders } from '../../../wire/batches/batch-builder.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { OutputLimit } from '../../../wire/kafka/decompress.ts'
 import {
   declaredTimestamps,
@@ -160,15 +160,24 @@ export class WritePolicy {
 
   /** Whether a batch of either format needs {@link checkRecords}. */
   mustDecode(batch: Uint8Array, header: StoredHeader): boolean {
+    return this.mayBreakRules(batch, header) || this.mayHaveTooManyHeaders(batch, header)
+  }
+
+  /** An application limits the batches of its own topics. */
+  private mayHaveTooManyHeaders(batch: Uint8Array, { codec, kafka }: StoredHeader): boolean {
+    const isDecodable = kafka !== undefined || supportedCodecs.includes(codec as Codec)
+    return (
+      this.hooks === undefined && isDecodable && declaredRawBytes(batch) > uncountedBodyBytesMax
+    )
+  }
+
+  private mayBreakRules(batch: Uint8Array, header: StoredHeader): boolean {
     const { min, max } = this.timestamps
     const isCompressed = header.codec !== 'none'
     const countMax = isCompressed ? wireLimits.batchElementsMax : batch.length / recordBytesMin
     if (this.endUserRules !== undefined || header.count > countMax || header.maxTimestamp > max)
       return true
     if (this.isDecodedByApplication) return true
-    const isDecodable =
-      header.kafka !== undefined || supportedCodecs.includes(header.codec as Codec)
-    if (isDecodable && declaredRawBytes(batch) > uncountedBodyBytesMax) return true
     if (header.kafka === undefined) return header.baseTimestamp < min
     // Kafka's header has neither a flag for keys nor a lower bound for timestamps.
     if (this.needsKeys || min > 0) return true
@@ -233,7 +242,13 @@ export class WritePolicy {
   private decodeIfNeeded(batch: Uint8Array, header: BatchHeader): Promise<void> | undefined {
     if (!this.mustDecode(batch, header)) return undefined
     const checked = this.checkRecords(batch, header, this.reject.bind(this))
-    return checked.then(max => this.checkMaxTimestamp(header, max))
+    return checked.then(
+      max => this.checkMaxTimestamp(header, max),
+      (error: unknown) => {
+        // Whatever its size, the malformed body of a trusted writer is reported to its readers.
+        if (!hasCode(error, ['BATCH_CORRUPT']) || this.mayBreakRules(batch, header)) throw error
+      },
+    )
   }
 
   private get isDecodedByApplication(): boolean {
