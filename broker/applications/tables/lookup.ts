@@ -30,7 +30,7 @@ export type LookupResponse = {
   readonly hasLease?: true
 }
 
-const { pageBytesMax, pageRowsMax, rowKeyBytesMax, rowValueBytesMax } = tableLimits
+const { pageBytesMax, pageRowsMax } = tableLimits
 
 export const lookupOperation: ApplicationOperation<LookupRequest> = {
   api: 'fetch',
@@ -54,13 +54,11 @@ export async function lookup(
   else checkKey(key)
   if (broker.clockGuard.status.kind === 'jumped') await broker.clockGuard.check()
   await broker.fresh()
-  const bytesMax = key === undefined ? pageBytesMax : rowKeyBytesMax + rowValueBytesMax
   const machine = broker.machineOf(tableState)
-  // While memory is short, a small row must not wait for the size of the largest.
-  const rowBytes = (key: Uint8Array): number =>
-    key.length + (machine.get(tableNamed(context, request.table).id, key)?.value.length ?? 0)
-  const isShort = key !== undefined && !caller.output.hasCapacity(bytesMax)
-  const reservation = caller.output.reserve(call, isShort ? rowBytes(key) : bytesMax)
+  // A small row must not wait for the memory of the largest.
+  const row = key && machine.get(tableNamed(context, request.table, request.topicId).id, key)
+  const bytes = key === undefined ? pageBytesMax : key.length + (row?.value.length ?? 0)
+  const reservation = caller.output.reserve(call, bytes)
   if (reservation !== undefined) {
     await reservation
     if (caller.access !== undefined) mayLookup(caller.access, request)
@@ -74,11 +72,12 @@ export async function lookup(
         ? machine.range(topic.id, keys, {
             reverse,
             limit,
-            bytesMax: withinQuota(call.quota, bytesMax),
+            bytesMax: withinQuota(call.quota, pageBytesMax),
           })
         : pageOf(machine.get(topic.id, key)),
     )
-  let found = read(range)
+  const isCurrent = key !== undefined && reservation === undefined
+  let found = isCurrent ? unexpired.filter(topic.id, pageOf(row)) : read(range)
   for (let rest = range; found === undefined; found = read(rest)) {
     rest = await unexpired.advance(topic.id, key === undefined ? rest : rangeOfKey(key), reverse)
     // The table may have been deleted, or the permission revoked.

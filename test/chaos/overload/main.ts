@@ -40,6 +40,8 @@ const cases = listCases(name => operations.test(name) && selection.operations.te
 )
 if (cases.length === 0) throw new Error(`no case matches ${match}`)
 
+const sharedRssMbMax = 300
+
 function log(line: string): void {
   if (options.verbose) print(`    ${line}`)
 }
@@ -57,7 +59,8 @@ async function runCases(deployment: Deployment, list: readonly Case[]): Promise<
       if (result.steps === 0) continue
       results.push(result)
       print(formatResult(each.name, result, performance.now() - start))
-      if (each.growsState) await trial.reset()
+      // The allocator keeps freed memory, which would count toward the peak of the next case.
+      if (each.growsState || result.peakRssMb > sharedRssMbMax) await trial.reset()
     }
   } finally {
     await trial.reset()

@@ -51,15 +51,16 @@ export const isBindError = (error: unknown): boolean =>
 export function toSqlError(error: unknown, execution: Execution): LogloomError {
   if (error instanceof LogloomError) return error
   const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
+  const known = states.find(([pattern]) => pattern.test(text))?.[1]
   // DuckDB's own message suggests a SET, which is not available.
   if (tooDeep.test(text)) {
     return sqlError(
-      'statementTooComplex',
+      known ?? 'statementTooComplex',
       'the statement is nested too deeply, the limit is 1000 levels (max_expression_depth)',
       'each operator in a chain such as a + b + c is a level: group the terms in parentheses, or split the statement',
     )
   }
-  const state = states.find(([pattern]) => pattern.test(text))?.[1] ?? 'internalError'
+  const state = known ?? 'internalError'
   // The excerpt after the message may be of our own SQL.
   const [, message = text, excerpt = '', line = ''] =
     /^(?:[\w ]+ Error: )?(.*?)(\n+LINE \d+: (?:\.\.\.)?([^\n]*?)(?:\.\.\.)?\n *\^+)?\s*$/s.exec(
