@@ -57,7 +57,9 @@ export class CsvDetector {
     const keyDelimiter = this.#keyDelimiter
     const hasNames = first.every(field => columnName.test(field ?? ''))
     if (keyDelimiter === undefined) {
-      return hasNames || first.length > 2 ? ', but each line is stored as text' : undefined
+      // In a log message, a space follows the comma.
+      const hasFields = first.length > 2 && !lines[0]?.includes(`${delimiter} `)
+      return hasNames || hasFields ? ', but each line is stored as text' : undefined
     }
     if (delimiter === keyDelimiter) {
       const hasHeader = hasNames && second.some(field => number.test(field ?? ''))

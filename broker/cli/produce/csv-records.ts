@@ -59,6 +59,8 @@ async function* rowsOf(
   const file = withoutLines(await openTextFile(path, context, name), options.skipLines ?? [])
   const source = await CsvSource.open(file, options)
   const table = await source.convert(undefined, () => undefined, [])
+  if (/^\s*(\[\s*$|\[?\s*\{)/.test(table.names[0] ?? ''))
+    throw fileError(`${name} looks like JSON`, 'omit --input csv')
   for (const { message, hint, isCertain } of [...table.suspicions, ...unusualHeader(table)]) {
     if (isCertain) throw fileError(message, hint)
     context.warn(`${message}; ${hint}`)
@@ -71,8 +73,15 @@ async function* rowsOf(
     const hint = `pass one of its columns to --key-field: ${names.join(', ').slice(0, 500)}`
     throw fileError(`${name} has no column ${JSON.stringify(keyField)}`, hint)
   }
+  let row = 0
+  let hasWarned = keyAt < 0
   for await (const rows of table.rows()) {
     for (const values of rows) {
+      row++
+      if (!hasWarned && values[keyAt] === undefined) {
+        hasWarned = true
+        context.warn(`data row ${row} of ${name} has no ${names[keyAt]}, so its key is null`)
+      }
       const members = table.types.map((type, i) => `${names[i]}:${jsonOf(values[i], type)}`)
       yield { key: values[keyAt] ?? null, value: Buffer.from(`{${members.join()}}`) }
     }

@@ -141,13 +141,17 @@ export function parseObject(
 }
 
 function notAnObject(text: string, number: number, option: string, cause: unknown): LogloomError {
+  const isCsv =
+    number === 1 && option === '--key-field' && /^\s*[^\s{[][^\r]*[,;\t]/.test(text.slice(0, 1000))
   const hint = text.includes('\0')
     ? 'it looks like UTF-16 without a byte order mark: iconv -f UTF-16LE -t UTF-8 FILE'
     : text.trimEnd().includes('\r')
       ? crLineEndingsHint
-      : text.startsWith('[')
-        ? `${option} expects one JSON object per line; split an array with jq -c '.[]' FILE`
-        : `${cause === undefined ? '' : describeSyntaxError(text)}${option} expects one JSON object per line`
+      : isCsv
+        ? 'if it is CSV, add --input csv'
+        : text.startsWith('[')
+          ? `${option} expects one JSON object per line; split an array with jq -c '.[]' FILE`
+          : `${cause === undefined ? '' : describeSyntaxError(text)}${option} expects one JSON object per line`
   return invalidRequest(`line ${number} is not a JSON object`, { cause, hint })
 }
 

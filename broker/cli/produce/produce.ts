@@ -293,12 +293,12 @@ async function readLines(
   // Ignore an incomplete line after a signal.
   if (!stdin.readableEnded) return
   if (text !== undefined) await sendLineBatch(lines.split(asBuffer(text.end())))
-  const [last] = lines.end()
-  if (last === undefined) return
-  const at = last.indexOf(carriageReturn)
-  if (stats.lines === 0 && at >= 0 && at < last.length - 1)
-    printWarning?.(`stdin is a single line that contains carriage returns; ${crLineEndingsHint}`)
-  await sendLineBatch([last])
+  for (const last of lines.end()) {
+    const at = last.indexOf(carriageReturn)
+    if (stats.lines === 0 && at >= 0 && at < last.length - 1)
+      printWarning?.(`stdin is a single line that contains carriage returns; ${crLineEndingsHint}`)
+    await sendLineBatch([last])
+  }
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {

@@ -221,6 +221,8 @@ describe('a JSON array for --key-field', () => {
     ['[{"id":1},\n2]', 'line 2 is not a JSON object'],
     ['[{"id":1},\n{"id":}]', 'line 2 of stdin has {"id":}'],
     ['[{"id":1},\n', 'before its array does'],
+    ['[{"id":1},{"id":2}', 'before its array does'],
+    ['id,n\n1,a\n', 'add --input csv'],
   ])('is rejected if it is %j', async (input, message) => {
     const broker = await startBroker()
     const { code, stderr } = await broker.run(['produce', 't', '--key-field', 'id'], { input })

@@ -23,6 +23,7 @@ it.each([
 
 it.each([
   ['hello, world', undefined],
+  ['12:00:00,123 INFO hi, there\n12:00:01,456 INFO bye, then', undefined],
   ['12:00:00,123 INFO started\n12:00:01,456 INFO ready', undefined],
   ['{"a":1,"b":2,"c":3}\n{"a":4,"b":5,"c":6}', undefined],
   ['ann,login\nbo,logout', ','],
