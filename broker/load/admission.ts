@@ -189,7 +189,7 @@ export class Admission {
     const { budget } = this.options
     // Large writes of many clients must not take the last capacity from one that writes little.
     const isSmall = account.admittedBytes + bytes <= shareBytesMin
-    if (!budget.hasWriteCapacity(isSmall)) return 'memory'
+    if (!budget.hasWriteCapacity(bytes, isSmall)) return 'memory'
     const after = this.admittedBytes + bytes
     if (after <= this.window || this.admittedBytes === 0) return undefined
     // Otherwise, any steady load would starve a write that is too large for the limit below.

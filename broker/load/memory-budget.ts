@@ -108,10 +108,13 @@ export class MemoryBudget {
   }
 
   /** Whether a write that is already counted may be admitted. A sixteenth of the budget is kept for small ones. */
-  hasWriteCapacity(isSmall: boolean): boolean {
+  hasWriteCapacity(bytes: number, isSmall: boolean): boolean {
     const { writeBytes } = this
     if (isSmall) return writeBytes <= this.softBytes
-    return writeBytes <= this.shareBytes || this.heldBytes <= this.softBytes - this.shareBytes / 4
+    if (writeBytes <= this.shareBytes) return true
+    // A write above the share must not wait for the uploads that wait for its memory.
+    const isAlone = writeBytes - bytes <= this.shareBytes / 4
+    return (isAlone ? writeBytes : this.heldBytes) <= this.softBytes - this.shareBytes / 4
   }
 
   /**

@@ -246,6 +246,13 @@ describe('a rejection', () => {
     expect(account.admittedBytes).toBe(0)
   })
 
+  it('does not occur for a single write above its share, which would wait for the uploads behind it', () => {
+    const { admission, budget } = new World()
+    budget.add('partial', 512 * mib)
+    budget.addRequest('produce', 500 * mib)
+    expect(admission.admit(new Account('large'), 500 * mib)).toBeUndefined()
+  })
+
   it('is not caused by reads, uploads or other requests while the writes are within their share', () => {
     const { admission, budget } = new World()
     for (const kind of ['output', 'reserved', 'partial'] as const) budget.add(kind, 1024 * mib)
