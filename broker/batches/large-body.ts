@@ -34,16 +34,14 @@ const outputBytes = 16 << 20
 const lengthBytesMax = 10
 /** The best ratio of DEFLATE: 258 bytes in two bits. */
 const deflateRatioMax = 1032
+/** The start of a gzip member: ID1, ID2 and CM (RFC 1952). */
+const gzipMagic = Uint8Array.of(0x1f, 0x8b, 8)
 /** See protocol.md 4.1. */
 const nativeRawLengthAt = 24
 
 const bytesMaxOf: Readonly<Record<KafkaCodec, (body: Uint8Array) => number>> = {
   none: body => body.length,
-  // A gzip member ends with its size (RFC 1952, ISIZE).
-  gzip: body =>
-    body.length < 4
-      ? 0
-      : Math.min(deflateRatioMax * body.length, viewOf(body).getUint32(body.length - 4, true)),
+  gzip: gzipBytesMax,
   snappy: snappyBytesMax,
   lz4: lz4BytesMax,
   zstd: zstdBytesMax,
@@ -61,6 +59,29 @@ export function declaredRawBytes(batch: Uint8Array): number {
     if (error instanceof LogloomError && error.code === 'BATCH_CORRUPT') return 0
     throw error
   }
+}
+
+/** A gzip member ends with its size (RFC 1952, ISIZE), but a body may have several members, or padding after them. */
+function gzipBytesMax(body: Uint8Array): number {
+  if (body.length < 4) return 0
+  const bytesMax = deflateRatioMax * body.length
+  const lastBytes = viewOf(body).getUint32(body.length - 4, true)
+  if (
+    bytesMax > uncountedBodyBytesMax &&
+    (lastBytes < body.length / 2 || mayHaveSecondMember(body))
+  ) {
+    return bytesMax
+  }
+  return Math.min(bytesMax, lastBytes)
+}
+
+function mayHaveSecondMember(body: Uint8Array): boolean {
+  const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
+  for (let at = bytes.indexOf(gzipMagic, 1); at >= 0; at = bytes.indexOf(gzipMagic, at + 1)) {
+    // The three high bits of FLG are reserved.
+    if ((bytes[at + gzipMagic.length] ?? 0) < 32) return true
+  }
+  return false
 }
 
 /** A walk may hold a record of `batchRawBytesMax`, so they run one at a time. */

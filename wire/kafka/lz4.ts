@@ -19,6 +19,8 @@ const flag = { contentChecksum: 4, contentSize: 8, blockChecksum: 16, dictionary
 const uncompressed = 0x8000_0000
 /** Each further byte of a match length adds 255 bytes. */
 const ratioMax = 255
+/** Frames with blocks of 4 MiB mostly hold far less, so their first blocks are measured if they could exceed this. */
+const impreciseBytes = 512 << 10
 /** Match lengths are unbounded, so matches longer than this are copied in steps. */
 const longMatchBytes = 32 << 10
 
@@ -38,11 +40,31 @@ export function* lz4Steps(
   return out.bytes()
 }
 
-/** The largest output that the headers allow. @throws BATCH_CORRUPT */
+/** An upper bound for the output. @throws BATCH_CORRUPT */
 export function lz4BytesMax(bytes: Uint8Array): number {
   let total = 0
   for (const { block, blockBytesMax, isCompressed } of blocksIn(bytes)) {
-    total += isCompressed ? Math.min(blockBytesMax, ratioMax * block.length) : block.length
+    const bytesMax = isCompressed ? Math.min(blockBytesMax, ratioMax * block.length) : block.length
+    const isImprecise = isCompressed && bytesMax > impreciseBytes && total < impreciseBytes * 16
+    total += isImprecise ? measureBlock(block) : bytesMax
+  }
+  return total
+}
+
+/** The output size of a block, from its lengths alone. */
+function measureBlock(block: Uint8Array): number {
+  let [at, total] = [0, 0]
+  const lengthFrom = (bits: number): number => {
+    let length = bits
+    for (let more = bits === 15 ? 255 : 0; more === 255; length += more) more = block[at++] ?? 0
+    return length
+  }
+  while (at < block.length) {
+    const token = block[at++] as number
+    const literals = lengthFrom(token >>> 4)
+    total += literals
+    at += literals + 2
+    if (at <= block.length) total += lengthFrom(token & 15) + 4
   }
   return total
 }
