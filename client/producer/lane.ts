@@ -332,7 +332,9 @@ export class Lane {
     const isOverLimit = error.code === 'LIMIT_EXCEEDED' && this.#window.some(other => other.inDoubt)
     const isSelfFenced = error.code === 'PRODUCER_FENCED' && this.#ids?.isSuperseded(this.#id)
     const kind = isSelfFenced ? 'unknownProducer' : classifyFailure(error, entry.inDoubt)
-    switch (isOverLimit ? 'retry' : kind) {
+    // The broker learns the epoch of a reused ID from its first batch, and knows none of the later ones until then.
+    const isEarly = error.code === 'UNKNOWN_PRODUCER' && entry !== this.#head()
+    switch (isOverLimit || isEarly ? 'retry' : kind) {
       case 'decided':
         this.#decidedBelow = link.channel.seen
         this.#fail(entry, error)

@@ -75,6 +75,19 @@ describe('a producer', () => {
     },
   )
 
+  it('resends a batch that reaches the broker before the first batch of its epoch', async () => {
+    broker.log.create('t')
+    const previous = client.producer()
+    await previous.send('t', { value: '0' })
+    await previous.close()
+    const throttled = new LogloomError('THROTTLED', 'busy')
+    const faults: Fault[] = [throttled, 'dropBefore', throttled]
+    broker.plan = op => (op === 'produce' && faults.shift()) || 'serve'
+    const producer = client.producer({ batchSize: 1 })
+    await Promise.all(['a', 'b'].map(value => producer.send('t', { value })))
+    expect(stored('t')).toEqual(['0', 'a', 'b'])
+  })
+
   it('supports infinite timeouts', async () => {
     broker.log.create('t')
     const producer = client.producer({
