@@ -174,13 +174,22 @@ export function isJsonContainer(text: string): boolean {
   }
 }
 
-/** Valid JSON on one line. Like DuckDB's JSON, the input may have trailing commas, `NaN` and `Infinity`. */
-export function strictJson(text: string): string {
+/**
+ * Valid JSON on one line. Like DuckDB's JSON, the input may have trailing commas, `NaN` and `Infinity`. Those numbers
+ * become strings, or else stay invalid.
+ */
+export function strictJson(text: string, quotesNonFinite = true): string {
   if (!/[\n\r]|,\s*[\]}]|nan|inf/i.test(text)) return text
   return text.replace(
     /"[^"\\]*(?:\\.[^"\\]*)*"|(-?(?:nan|inf(?:inity)?))|[\n\r]\s*|,(?=\s*[\]}])/gi,
     (match, number?: string) =>
-      match.startsWith('"') ? match : number === undefined ? '' : `"${number}"`,
+      match.startsWith('"')
+        ? match
+        : number === undefined
+          ? ''
+          : quotesNonFinite
+            ? `"${number}"`
+            : number,
   )
 }
 

@@ -11,7 +11,7 @@ export class ArraySplitter implements Splitter {
   /** In an array, the line on which the last item started. */
   line: number | undefined
   readonly #lines: Splitter
-  readonly #items = new JsonSplitter('stdin')
+  readonly #items = new JsonSplitter('stdin', { quotesNonFinite: false })
   readonly #decoder = new TextDecoder('utf-8', { fatal: true })
   /** Undefined while the input has only whitespace. */
   #isArray: boolean | undefined

@@ -13,10 +13,13 @@ export class JsonSplitter {
   /** The line at which the text that is not split yet starts. */
   line = 1
   private readonly path: string
+  private readonly quotesNonFinite: boolean
   private text = ''
 
-  constructor(path: string) {
+  /** With `quotesNonFinite`, `NaN` and `Infinity` become strings. Otherwise they are rejected. */
+  constructor(path: string, { quotesNonFinite = true } = {}) {
     this.path = path
+    this.quotesNonFinite = quotesNonFinite
   }
 
   /** Yields each as valid JSON without line breaks. */
@@ -52,7 +55,7 @@ export class JsonSplitter {
   }
 
   private validated(source: string): string {
-    const json = strictJson(source)
+    const json = strictJson(source, this.quotesNonFinite)
     try {
       JSON.parse(json)
       return json

@@ -221,6 +221,7 @@ describe('a JSON array for --key-field', () => {
     ['[{"id":1},\n2]', 'line 2 is not a JSON object'],
     ['[{"id":1},\n{"id":}]', 'line 2 of stdin has {"id":}'],
     ['[{"id":1},\n', 'before its array does'],
+    ['[{"id":1},{"id":2,"a":NaN}]', 'which is not JSON'],
     ['[{"id":1},{"id":2}', 'before its array does'],
     ['id,n\n1,a\n', 'add --input csv'],
   ])('is rejected if it is %j', async (input, message) => {
