@@ -28,7 +28,7 @@ export class InFlightMemory {
    */
   add(api: Api, bytes: number, elements: number): LogloomError | undefined {
     const { budget } = this
-    const heldBytes = api === 'produce' ? 0 : budget.requestBytes(api)
+    const heldBytes = api === 'produce' ? 0 : budget.inFlightBytes[api]
     this.count(api, bytes, elements, 1)
     if (heldBytes <= budget.shareBytes) return undefined
     const isAllowed = this.bytes[api] <= allowanceBytes / 2 && heldBytes <= 2 * budget.shareBytes
@@ -46,7 +46,10 @@ export class InFlightMemory {
   }
 
   private count(api: Api, bytes: number, elements: number, sign: 1 | -1): void {
-    this.budget.addRequest(api, sign * elements * elementBytes)
-    this.bytes[api] += sign * (bytes + requestOverheadBytes + elements * elementBytes)
+    const decodedBytes = sign * elements * elementBytes
+    const totalBytes = decodedBytes + sign * (bytes + requestOverheadBytes)
+    this.budget.addRequest(api, decodedBytes)
+    this.budget.inFlightBytes[api] += totalBytes
+    this.bytes[api] += totalBytes
   }
 }

@@ -30,8 +30,8 @@ const outputShareMin = 1 / 16
 export const heldKinds = ['requests', 'partial', 'output', 'reserved', 'ahead'] as const
 export type HeldKind = (typeof heldKinds)[number]
 
-/** An API other than `produce`, `parsed` for the elements of Kafka's requests, or `prepared` for SQL statements. */
-export type RequestClass = 'fetch' | 'group' | 'admin' | 'parsed' | 'prepared'
+/** An API other than `produce`, the elements of Kafka's requests, ZooKeeper's queued requests, or SQL statements. */
+export type RequestClass = 'fetch' | 'group' | 'admin' | 'parsed' | 'queued' | 'prepared'
 
 export class MemoryBudget {
   readonly softBytes: number
@@ -43,6 +43,8 @@ export class MemoryBudget {
   readonly uploads: MemoryPool
   /** The input that connections hold without a reservation. */
   unreservedInputBytes = 0
+  /** The in-flight requests of WebSockets (in-flight-memory.ts). Those of other protocols count as their input. */
+  readonly inFlightBytes = { produce: 0, fetch: 0, group: 0, admin: 0 }
   /** Size of the broker's pending proposals. */
   backlog: () => number = () => 0
   private readonly held: Record<HeldKind, number> = {
@@ -52,14 +54,9 @@ export class MemoryBudget {
     reserved: 0,
     ahead: 0,
   }
-  private readonly requests: Record<RequestClass, number> = {
-    fetch: 0,
-    group: 0,
-    admin: 0,
-    parsed: 0,
-    prepared: 0,
-  }
-  /** The total of `requests`. */
+  /** The classes with a limit for the whole broker. */
+  private readonly requests = { parsed: 0, prepared: 0 }
+  /** The in-flight requests other than writes. */
   private otherRequestBytes = 0
 
   /** If `bytes` is 0, the budget is a quarter of the memory available to the process. */
@@ -79,16 +76,15 @@ export class MemoryBudget {
   /** Like {@link add}, for an in-flight request. */
   addRequest(kind: RequestClass | 'produce', bytes: number): void {
     this.held.requests += bytes
-    if (kind === 'produce') return
-    this.requests[kind] += bytes
-    this.otherRequestBytes += bytes
+    if (kind !== 'produce') this.otherRequestBytes += bytes
+    if (kind === 'parsed' || kind === 'prepared') this.requests[kind] += bytes
   }
 
   heldOf(kind: HeldKind): number {
     return this.held[kind]
   }
 
-  requestBytes(kind: RequestClass): number {
+  requestBytes(kind: 'parsed' | 'prepared'): number {
     return this.requests[kind]
   }
 

@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import { PoolClient } from './memory-pool.ts'
+import { allowanceBytes, PoolClient } from './memory-pool.ts'
 import { withoutStack } from './without-stack.ts'
 
 /** The memory reserved for a response. */
@@ -55,6 +55,11 @@ export class ResponseMemory implements ResponseBudget {
   constructor(budget: MemoryBudget, buffer = noSendBuffer) {
     this.budget = budget
     this.buffer = buffer
+  }
+
+  /** True if others are waiting for memory, and this client has reserved more than its allowance. */
+  get isBlocking(): boolean {
+    return this.reservedBytes > allowanceBytes && this.budget.responses.waiting > 0
   }
 
   /** Counts memory that is already in use. `bytes` is negative when it is released. */

@@ -343,7 +343,7 @@ export class RequestProcessor implements Reader {
     const cost = sign * (bytes.length + requestOverheadBytes)
     this.queuedBytes += cost
     stats.outstanding += sign
-    context.load.budget.addRequest('parsed', cost)
+    context.load.budget.addRequest('queued', cost)
   }
 }
 

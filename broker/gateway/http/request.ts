@@ -19,6 +19,7 @@ import { type BodyLimit, RequestBody } from './request-body.ts'
 
 /** Maximum delay of a throttled response. The client is informed of any remaining throttle time. */
 const throttleMsMax = 5000
+const throttleStepMs = 100
 /** The reconnect delay sent to an EventSource. */
 const retryMs = 1000
 /** A longer text is sent as bytes: a socket would keep both the string and its own copy. */
@@ -96,10 +97,19 @@ export class HttpRequest {
         })
       }),
     )
-    const waitMs = Math.min(throttleMs, throttleMsMax)
-    if (waitMs > 0) await new Promise<void>(resolve => this.context.timers.after(waitMs, resolve))
+    if (throttleMs > 0) await this.delayResponse(Math.min(throttleMs, throttleMsMax))
     if (error !== undefined) throw error
     return reply ?? {}
+  }
+
+  /** Ends early if other clients need the response's memory. The quota's debt then delays later responses. */
+  private async delayResponse(delayMs: number): Promise<void> {
+    const { broker, timers } = this.context
+    const deadline = broker.clock.now() + delayMs
+    for (let ms = delayMs; ms > 0; ms = deadline - broker.clock.now()) {
+      await new Promise<void>(resolve => timers.after(Math.min(ms, throttleStepMs), resolve))
+      if (this.connection.output.memory.isBlocking) return
+    }
   }
 
   /** The body, for a route that reads it in chunks. */

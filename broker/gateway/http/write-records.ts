@@ -207,7 +207,10 @@ class PartWriter {
     const line = Buffer.concat(this.partialLine.splice(0))
     this.partialBytes = 0
     this.lineDeadline = undefined
-    this.http.input.memory.onRequest(line.length)
+    const { input } = this.http
+    input.partialBytes = 0
+    input.pendingBytes = this.bytes + line.length
+    input.memory.onRequest(line.length)
     await this.addLine(line)
     if (line.length > this.http.context.settings.frameBytesMax) await this.flush()
   }

@@ -17,7 +17,7 @@ import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
 import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
-import { rawBytesOf, remainingBytes, smallReadBytes } from './read-size.ts'
+import { rawBytesOf, remainingBytes, responseBytesOf, smallReadBytes } from './read-size.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
 
@@ -110,7 +110,7 @@ export async function fetch(
       result.bytes >= minBytes ||
       (result.items.length > 0 && result.bytes === 0)
     if (isComplete || now >= deadline || caller.isClosing) {
-      if (!format.records) caller.output.release(call, result.bytes)
+      caller.output.release(call, responseBytesOf(result, format))
       const { items, next } = await formatItems(result, from, format, budget)
       context.stats.fetched(source.name, countRecords(result), result.bytes)
       call.readBytes = result.bytes

@@ -2,13 +2,15 @@
 // which fits in its allowance, instead of waiting for the size that it allows.
 
 import { declaredRawBytes } from '../../batches/large-body.ts'
-import type { ReadResult } from '../../engine/read/reader.ts'
 import { allowanceBytes } from '../../load/memory-pool.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
+import { countRecords, type ReadFormat, type ReportedRead } from './items.ts'
 
 /** A read of this size fits in an allowance, also as JSON text. */
 export const smallReadBytes = allowanceBytes / 4
+/** A record's position and timestamp, which a batch stores as small differences. */
+const recordOverheadBytes = 32
 
 /** The stored size of the batches in `[from, to)`, or undefined if it exceeds {@link smallReadBytes}. */
 export function remainingBytes(
@@ -28,8 +30,13 @@ export function remainingBytes(
   return bytes
 }
 
+/** What the response to a read needs of its reservation. */
+export function responseBytesOf(read: ReportedRead, { records }: ReadFormat): number {
+  return records ? rawBytesOf(read) + countRecords(read) * recordOverheadBytes : read.bytes
+}
+
 /** The size of the records of a read, once they are decompressed. */
-export function rawBytesOf({ items }: Pick<ReadResult, 'items'>): number {
+export function rawBytesOf({ items }: ReportedRead): number {
   return items.reduce(
     (sum, item) => sum + (item.kind === 'gap' ? 0 : declaredRawBytes(item.batch)),
     0,

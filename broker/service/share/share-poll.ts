@@ -8,7 +8,12 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { visibleEnd } from '../../engine/read/read-plan.ts'
 import { shareLimitsLevel } from '../../state/feature-level.ts'
 import type { AcquiredRun, AcquireRecordsResult } from '../../state/share/acquire-records.ts'
-import type { Isolation, KafkaAcquireOptions, ProposerTime } from '../../state/share/commands.ts'
+import type {
+  Isolation,
+  KafkaAcquireOptions,
+  OffsetRun,
+  ProposerTime,
+} from '../../state/share/commands.ts'
 import { findAllowance } from '../../state/share/delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
 import {
@@ -133,8 +138,12 @@ async function poll(
     if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
       // The next poll gets what this one leaves, or all of it while this one waits for its connection.
       waiter.leave()
-      // While memory is short, a small record must not wait for the size of the largest response.
-      const isShort = maxBytes > smallReadBytes && !caller.output.hasCapacity(maxBytes)
+      // While memory is short, a small record must not wait for the size of the largest response. A large one waits
+      // before it is locked, since a lock that expires costs a delivery attempt.
+      const isShort =
+        maxBytes > smallReadBytes &&
+        !caller.output.hasCapacity(maxBytes) &&
+        isSmall(context, candidateRuns(context, group, lease, chosen))
       const reservedBytes = isShort ? smallReadBytes : Math.max(maxBytes, 1)
       const reservation = caller.output.reserve(call, reservedBytes)
       if (reservation !== undefined) await reservation
@@ -242,10 +251,26 @@ async function acquire(
   return { ...rest, acquired, skipped: skippedBy(acquired) }
 }
 
-/** Whether the batches of the acquired records fit in a small read. */
-function isSmall(context: ServiceContext, acquired: readonly AcquiredRun[]): boolean {
+/** The offsets that an acquisition could return now. */
+function candidateRuns(
+  { broker }: ServiceContext,
+  group: ShareGroup,
+  { maxRecords }: Lease,
+  states: readonly PartitionState[],
+): readonly OffsetRun[] {
+  return states.map(({ topicId, partition, start }) => {
+    const share = group.partitions.get(topicPartitionKey(topicId, partition))
+    const end = Math.max(start, share?.end ?? start)
+    const mayRedeliver = share && (share.records.size > share.held || share.due <= broker.now)
+    const from = mayRedeliver ? Math.max(start, share.start) : end
+    return [topicId, partition, from, end + maxRecords - from]
+  })
+}
+
+/** Whether the batches of the records fit in a small read. */
+function isSmall(context: ServiceContext, runs: readonly (OffsetRun | AcquiredRun)[]): boolean {
   let bytes = 0
-  for (const [topicId, partition, from, count] of acquired) {
+  for (const [topicId, partition, from, count] of runs) {
     const state = context.broker.topicById(topicId)?.partitions[partition]
     if (state !== undefined) bytes += remainingBytes(context, state, from, from + count) ?? Infinity
     if (bytes > smallReadBytes) return false

@@ -205,7 +205,12 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
 
   checkMemory(now: number): string | undefined {
     if (this.isAuthenticated) this.input.update()
-    return this.output.check(now) ?? this.input.check(now)
+    const idleMs = this.socket.isWaiting && this.partialBytes === 0 ? now - this.waitingSince : 0
+    return (
+      this.output.check(now) ??
+      this.input.check(now) ??
+      this.queries?.memory.check(idleMs, this.context.settings.slowConsumerMs)
+    )
   }
 
   checkOutput(now: number): void {

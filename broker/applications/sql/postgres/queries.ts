@@ -4,10 +4,9 @@
 // Flush, so the next message can be read first. That saves most describe executions, since a result describes itself,
 // and lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
-import { LogloomError } from '../../../../wire/errors.ts'
+import type { LogloomError } from '../../../../wire/errors.ts'
 import type { Clock } from '../../../application-api.ts'
 import type { MemoryBudget } from '../../../load/memory-budget.ts'
-import { allowanceBytes } from '../../../load/memory-pool.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'
@@ -23,7 +22,8 @@ import {
   warningNotice,
 } from './messages.ts'
 import { decodeParameter, parameterCountOf } from './parameters.ts'
-import { Portal, type Statement, sessionBytesMax } from './portal.ts'
+import { Portal, type Statement } from './portal.ts'
+import { connectionLimitError, PreparedMemory } from './prepared-memory.ts'
 import { binaryFlags, checkColumns, rowDescription, rowEncoder } from './results.ts'
 
 export interface Channel {
@@ -46,6 +46,7 @@ const statusCodes = { idle: 'I', open: 'T', failed: 'E' } as const
 export class Queries {
   /** True from ReadyForQuery until the next message. */
   isReady = false
+  readonly memory: PreparedMemory
   private readonly channel: Channel
   private readonly state: ClientState
   private readonly executor: Executor
@@ -57,11 +58,10 @@ export class Queries {
   private next: MessageReader | undefined
   /** True if the Execute in `next` responds to a Describe as well. */
   private isDescribeDeferred = false
-  /** What the memory budget counts for this connection. */
-  private countedBytes = 0
 
   constructor(channel: Channel, state: Omit<ClientState, 'statements' | 'closeCursors'>) {
     this.channel = channel
+    this.memory = new PreparedMemory(channel.budget, () => this.heldBytes())
     const closeCursors = (): Promise<void> => this.closePortals(this.current)
     this.state = { ...state, statements: this.statements, closeCursors }
     this.executor = new Executor(this.state, channel.clock, text =>
@@ -92,18 +92,16 @@ export class Queries {
         // Ignores Flush, since output is never held back, and like PostgreSQL the messages of a rejected COPY.
         if ('Hdcf'.includes(type)) continue
         this.isReady = false
-        if ('PDE'.includes(type)) {
-          this.count(request.bytes.length)
-          // Its bytes would be held for as long as the client likes.
-          if (request.bytes.length > this.sharedBytesMax()) throw this.noMemory()
+        // The client decides when the next message arrives, so without memory this one is handled at once.
+        if ('PDE'.includes(type) && this.memory.tryHold(request.bytes.length)) {
           this.next = await this.channel.receive()
         }
         isSkipping = !(await this.tryHandle(request)) && !'QSF'.includes(type)
-        this.count(0)
+        this.memory.update()
         if ('QSF'.includes(type)) this.sendReady()
       }
     } finally {
-      this.channel.budget.addRequest('prepared', -this.countedBytes)
+      this.memory.end()
       await this.closePortals()
     }
   }
@@ -177,7 +175,8 @@ export class Queries {
       declared[i] === 705 ? 0 : (declared[i] ?? 0),
     )
     const statement = { text, declaredTypes, bytes: request.bytes.length + 16 * length }
-    this.checkLimits('statementsMax', this.statements.size, statementsMax, statement.bytes)
+    checkCount('statementsMax', this.statements.size, statementsMax)
+    this.memory.require(name, statement.bytes)
     // Otherwise the messages that follow report the statement's errors.
     if (this.next?.type === 'S') await this.describeStatement(statement)
     this.statements.set(name, statement)
@@ -200,7 +199,8 @@ export class Queries {
     if (name === '') await this.closePortal(name)
     if (this.portals.has(name))
       throw sqlError('duplicateCursor', `portal "${name}" already exists`, 'close it')
-    this.checkLimits('portalsMax', this.portals.size, portalsMax, request.bytes.length)
+    checkCount('portalsMax', this.portals.size, portalsMax)
+    this.memory.require(name, request.bytes.length)
     const isBinary = binaryFlags(parameterFormats, values.length)
     const needsType = (value: Buffer | null, i: number): boolean =>
       declaredTypes[i] === 0 && isBinary[i] === true && value !== null
@@ -252,7 +252,7 @@ export class Queries {
       if (isWrite && known !== undefined)
         checkColumns(known, (await this.describeStatement(statement, parameters)) ?? [])
       await this.start(portal, this.next?.type !== 'S' || (isWrite && rowsMax > 0), known)
-      if (isWrite && rowsMax > 0) await portal.finish(this.bytesLeft())
+      if (isWrite && rowsMax > 0) await portal.finish(this.memory.bytesLeft())
       if (!isWrite && known !== undefined) checkColumns(known, portal.columns ?? [])
       if (known !== undefined) portal.columns = known
     }
@@ -335,7 +335,7 @@ export class Queries {
   /** The session runs one statement at a time, so a suspended portal first buffers its remaining rows. */
   private async releaseSession(): Promise<void> {
     for (const portal of this.portals.values())
-      if (portal.isRunning) await portal.finish(this.bytesLeft())
+      if (portal.isRunning) await portal.finish(this.memory.bytesLeft())
   }
 
   private async closePortal(name: string): Promise<void> {
@@ -367,48 +367,10 @@ export class Queries {
     for (const { bytes = 0 } of this.portals.values()) total += bytes
     return total
   }
+}
 
-  /** Updates the memory budget. `messageBytes` is for a message that waits for the next one. */
-  private count(messageBytes: number): void {
-    const bytes = this.heldBytes() + messageBytes
-    this.channel.budget.addRequest('prepared', bytes - this.countedBytes)
-    this.countedBytes = bytes
-  }
-
-  /** All connections share half of the memory budget, beyond an allowance for each. */
-  private sharedBytesMax(): number {
-    const { budget } = this.channel
-    const othersBytes = budget.requestBytes('prepared') - this.countedBytes
-    return Math.max(allowanceBytes, budget.hardBytes / 2 - othersBytes)
-  }
-
-  private bytesLeft(): number {
-    return Math.min(sessionBytesMax, this.sharedBytesMax()) - this.heldBytes()
-  }
-
-  private noMemory(): LogloomError {
-    const { budget } = this.channel
-    return new LogloomError(
-      'LIMIT_EXCEEDED',
-      `the prepared statements and portals of all connections have ${budget.requestBytes('prepared')} bytes, ` +
-        `the limit is ${budget.hardBytes / 2} (half of memoryBudgetBytes)`,
-      {},
-      { hint: 'close those that are no longer needed, or raise memoryBudgetBytes' },
-    )
-  }
-
-  private checkLimits(name: string, count: number, countMax: number, bytes: number): void {
-    if (count < countMax && bytes <= this.bytesLeft()) return
-    if (count < countMax && this.heldBytes() + bytes <= sessionBytesMax) throw this.noMemory()
-    const limit =
-      count < countMax ? `${sessionBytesMax} bytes (sessionBytesMax)` : `${count} (${name})`
-    throw new LogloomError(
-      'LIMIT_EXCEEDED',
-      `the prepared statements and portals of this connection have reached the limit of ${limit}`,
-      {},
-      { hint: 'close those that are no longer needed' },
-    )
-  }
+function checkCount(name: string, count: number, countMax: number): void {
+  if (count >= countMax) throw connectionLimitError(`${countMax} (${name})`)
 }
 
 /** The fields of Describe and Close. */

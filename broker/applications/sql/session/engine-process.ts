@@ -55,6 +55,11 @@ interface Running {
 
 const stderrLengthMax = 1000
 const largeFrameBytes = 4 << 20
+/**
+ * How long a large message keeps its reservation once the consumer has it. Its copies are garbage by then, or count as
+ * a response. The rows themselves stay while the client pauses, but only one message for each engine.
+ */
+const frameHoldMs = 1000
 /** Batches count as external memory, which would trigger frequent major GCs of a small heap. */
 const nodeFlags = ['--initial-old-space-size=128', '--no-parallel-scavenge']
 /**
@@ -69,7 +74,7 @@ export class EngineProcess implements Engine {
   private readonly frameMemory: WeightedSemaphore | undefined
   private running: Running | undefined
 
-  /** A large message holds its size of `frameMemory` until it has been consumed. */
+  /** A large message holds its size of `frameMemory` until it has been consumed, or for `frameHoldMs`. */
   constructor(options: EngineOptions, frameMemory?: WeightedSemaphore) {
     this.options = options
     this.frameMemory = frameMemory
@@ -122,7 +127,10 @@ export class EngineProcess implements Engine {
         } else {
           // The engine computes one chunk ahead.
           send(undefined)
+          const timer =
+            running.releaseFrame && setTimeout(releaseFrame, frameHoldMs, running).unref()
           yield message
+          clearTimeout(timer)
         }
       }
     } finally {

@@ -20,6 +20,7 @@ import {
   startOffset,
 } from '../fetch.ts'
 import { countRecords, formatItems, type RecordBudget, readFormat } from '../items.ts'
+import { responseBytesOf } from '../read-size.ts'
 import type { FilterCursor } from './filter-cursor.ts'
 import type { RecordFilter } from './record-filter.ts'
 
@@ -102,7 +103,7 @@ export async function readCursor(
     })
   const partitions = topic.partitions.length
   const read = await cursor.read({ maxBytes: Math.max(maxBytes, 1), scanBytesMax }, format)
-  caller.output.release(call, read.bytes)
+  caller.output.release(call, responseBytesOf(read, format))
   call.readBytes += Math.max(read.bytes, read.scannedBytes)
   const { items, next } = await formatItems(read, cursor.next, format, budget)
   context.stats.fetched(topic.name, countRecords(read), read.bytes)
