@@ -1,5 +1,6 @@
 // `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
 
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type {
   ApplicationContext,
@@ -54,6 +55,8 @@ export async function lookup(
   else checkKey(key)
   if (broker.clockGuard.status.kind === 'jumped') await broker.clockGuard.check()
   await broker.fresh()
+  // All waiting lookups resume together, and a page takes milliseconds.
+  if (key === undefined) await yieldIfNeeded()
   const machine = broker.machineOf(tableState)
   // A small row must not wait for the memory of the largest.
   const row = key && machine.get(tableNamed(context, request.table, request.topicId).id, key)
