@@ -6,6 +6,7 @@
 
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { heapLimitBytes, memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import { defaultBudgetBytes } from './memory-budget.ts'
 
@@ -17,6 +18,9 @@ const percentMin = 60
 const limitedPercent = { min: 10, max: 30 }
 /** Above this part of the memory limit, buffers leave no space for V8's usual amount of garbage. */
 const tightFraction = 0.5
+/** Parts of the memory limit: if buffers exceed the first, and have grown by the second, a major GC starts. */
+const buffersFraction = 5 / 16
+const garbageFraction = 1 / 32
 
 const usedBytes = (): number => getHeapStatistics().used_heap_size
 
@@ -34,9 +38,37 @@ export function tuneHeapGrowth(): void {
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   }
   adapt()
+  const containerBytes = memoryLimitBytes()
+  let liveBufferBytes = 0
   new PerformanceObserver(list => {
-    if (list.getEntries().some(isMajorGc)) adapt()
+    const bufferBytes = getHeapStatistics().external_memory
+    if (list.getEntries().some(isMajorGc)) {
+      liveBufferBytes = bufferBytes
+      adapt()
+      return
+    }
+    // V8 frees the buffers on another thread, so the first reading can be too high.
+    liveBufferBytes = Math.min(liveBufferBytes, bufferBytes)
+    if (mustFreeBuffers(bufferBytes, liveBufferBytes, containerBytes)) collectGarbage()
   }).observe({ entryTypes: ['gc'] })
+}
+
+/**
+ * V8 lets 64 MiB of buffers accumulate between major GCs, and the allocator keeps their memory afterwards. That is too
+ * much while buffers fill a small container.
+ */
+export function mustFreeBuffers(bytes: number, liveBytes: number, limitBytes: number): boolean {
+  return bytes > limitBytes * buffersFraction && bytes - liveBytes > limitBytes * garbageFraction
+}
+
+let gc: (() => void) | undefined
+
+function collectGarbage(): void {
+  if (gc === undefined) {
+    setFlagsFromString('--expose-gc')
+    gc = runInNewContext('gc') as () => void
+  }
+  gc()
 }
 
 function isMajorGc(entry: object): boolean {
