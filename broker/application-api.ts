@@ -3,8 +3,10 @@
 
 // The contract of an application.
 
-export { invalidConfig } from './config/setting-value.ts'
-export type { Settings } from './config/settings.ts'
+export { invalidConfig } from './core/config/setting-value.ts'
+export type { Settings } from './core/config/settings.ts'
+export type { Task } from './core/host/background-tasks.ts'
+export * from './core/state/application.ts'
 export type {
   AnyOperation,
   Application,
@@ -14,18 +16,16 @@ export type {
   ApplicationService,
 } from './gateway/application.ts'
 export type { PreparedPart, TransactionPart, TransactionRequest } from './gateway/transaction.ts'
-export type { Task } from './host/background-tasks.ts'
 export type { ApplicationBroker, ApplicationContext } from './service/application-context.ts'
 export type { OwnedBatch, ServiceRules, TopicServiceHooks } from './service/topic-hooks.ts'
-export * from './state/application.ts'
 
 // Deterministic code. Only these, and state/application.ts, may be used inside apply.
 
 export { Knob } from '../loglets/knob.ts'
-export { checkWholeBatch, headerMemoryBytes } from './batches/batch-part.ts'
-export { latin1Bytes, latin1Of } from './batches/latin1.ts'
-export { walkStored } from './batches/stored-batch.ts'
-export type { Command, PartitionBatch, PartitionOffset } from './state/commands.ts'
+export { checkWholeBatch, headerMemoryBytes } from './core/batches/batch-part.ts'
+export { latin1Bytes, latin1Of } from './core/batches/latin1.ts'
+export { walkStored } from './core/batches/stored-batch.ts'
+export type { Command, PartitionBatch, PartitionOffset } from './core/state/commands.ts'
 export {
   type ApplyContext,
   done,
@@ -35,23 +35,23 @@ export {
   rejected,
   rejectedUnstored,
   unknownTopic,
-} from './state/decisions.ts'
-export { applicationsLevel, clockJumpsLevel, longRunLevel } from './state/feature-level.ts'
-export { minterOwnerIn } from './state/producers/subject-owner.ts'
-export { topicRestoring } from './state/restore/restore-machine.ts'
-export type { DeliveryLimit } from './state/share/delivery-limit.ts'
-export { topicPartitionKey } from './state/share/share-group.ts'
-export type { SharePartition } from './state/share/share-partition.ts'
-export { lowerBound, SortedMap } from './state/sorted-map.ts'
-export { type ClockWait, deletionWaitMs, unverifiedMs } from './state/time/clock-wait.ts'
+} from './core/state/decisions.ts'
+export { applicationsLevel, clockJumpsLevel, longRunLevel } from './core/state/feature-level.ts'
+export { minterOwnerIn } from './core/state/producers/subject-owner.ts'
+export { topicRestoring } from './core/state/restore/restore-machine.ts'
+export type { DeliveryLimit } from './core/state/share/delivery-limit.ts'
+export { topicPartitionKey } from './core/state/share/share-group.ts'
+export type { SharePartition } from './core/state/share/share-partition.ts'
+export { lowerBound, SortedMap } from './core/state/sorted-map.ts'
+export { type ClockWait, deletionWaitMs, unverifiedMs } from './core/state/time/clock-wait.ts'
 export {
   clockLeadMsMax,
   hasMovedTimes,
   isStep,
   type TimeCorrection,
-} from './state/time/corrections.ts'
-export { beginningOf, type ManagedTopicIndex } from './state/topics/managed-topics.ts'
-export { cleanupPolicy, numberOf } from './state/topics/topic-policy.ts'
+} from './core/state/time/corrections.ts'
+export { beginningOf, type ManagedTopicIndex } from './core/state/topics/managed-topics.ts'
+export { cleanupPolicy, numberOf } from './core/state/topics/topic-policy.ts'
 export {
   isHidden,
   lastStableOffset,
@@ -60,16 +60,16 @@ export {
   partitionsMax,
   type TopicState,
   type TopicStatus,
-} from './state/topics/topics.ts'
-export { unpackTrusted } from './state/trusted-frame.ts'
+} from './core/state/topics/topics.ts'
+export { unpackTrusted } from './core/state/trusted-frame.ts'
 
 // Reads and writes.
 
-export { GroupWatch } from './engine/group-watch.ts'
-export type { ProposalResult } from './engine/proposal.ts'
-export { readPage, readRange } from './engine/read/read-range.ts'
-export { afterCorrection } from './engine/time/after-correction.ts'
-export { skewMsMax } from './engine/time/clock-guard.ts'
+export { GroupWatch } from './core/engine/group-watch.ts'
+export type { ProposalResult } from './core/engine/proposal.ts'
+export { readPage, readRange } from './core/engine/read/read-range.ts'
+export { afterCorrection } from './core/engine/time/after-correction.ts'
+export { skewMsMax } from './core/engine/time/clock-guard.ts'
 export { acceptedOrThrow, proposeOrThrow, rejectionError } from './service/propose.ts'
 export { appendOrTimeout, existingTopic } from './service/read/fetch.ts'
 export { RecordBudget } from './service/read/items.ts'
@@ -81,6 +81,10 @@ export { WritePolicy } from './service/write/write-policy.ts'
 
 // Requests, permissions and quotas.
 
+export type { Access } from './core/security/authorizer.ts'
+export { mechanisms, type Principal } from './core/security/principal.ts'
+export { requireWrite } from './core/security/record-key.ts'
+export { hashOf } from './core/security/secrets.ts'
 export { invalid as badRequest, sendError } from './gateway/http/http-error.ts'
 export { forwardedPrefixOf, respond } from './gateway/http/request.ts'
 export {
@@ -92,10 +96,6 @@ export {
   topicPartitionOf,
 } from './gateway/parse/fields.ts'
 export { parseBoolParam, parseQuery, parseUintParam, percentDecode } from './gateway/query.ts'
-export type { Access } from './security/authorizer.ts'
-export { mechanisms, type Principal } from './security/principal.ts'
-export { requireWrite } from './security/record-key.ts'
-export { hashOf } from './security/secrets.ts'
 export { checkTopicQuota, ownership } from './service/admin/topic-quota.ts'
 export type { Call, Caller } from './service/caller.ts'
 export { anyPrincipal, type Rule, topic as topicRule } from './service/permissions.ts'
@@ -104,14 +104,14 @@ export { chargeQuota } from './service/request-pipeline.ts'
 // Time, health, logs and metrics.
 
 export type { Clock } from '../loglets/ports/ports.ts'
-export { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
-export { type Finding, finding } from './host/health.ts'
-export type { BrokerLogger } from './host/logger.ts'
-export { cappedSeries, type MetricRegistry } from './load/metric-registry.ts'
-export { Histogram, latencyBuckets } from './load/stats.ts'
-export { withoutStack } from './load/without-stack.ts'
+export { logUnexpected, unavailableCodes } from './core/host/background-proposals.ts'
+export { type Finding, finding } from './core/host/health.ts'
+export type { BrokerLogger } from './core/host/logger.ts'
+export { cappedSeries, type MetricRegistry } from './core/load/metric-registry.ts'
+export { Histogram, latencyBuckets } from './core/load/stats.ts'
+export { withoutStack } from './core/load/without-stack.ts'
+export { heapWeights } from './core/state/heap-size.ts'
+export { formatTimelineToken, parseTimelineToken } from './core/state/history/timeline-token.ts'
+export { topicBytes } from './core/state/topics/topic-registry.ts'
 export { smallReadBytes } from './service/read/read-size.ts'
 export { allTopicRows, sumRows } from './service/response-rows.ts'
-export { heapWeights } from './state/heap-size.ts'
-export { formatTimelineToken, parseTimelineToken } from './state/history/timeline-token.ts'
-export { topicBytes } from './state/topics/topic-registry.ts'

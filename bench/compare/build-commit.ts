@@ -32,7 +32,10 @@ export function buildCommit(revision: string): BuiltCommit {
     cwd: folder,
     stdio: 'inherit',
   })
-  const bundler = join(folder, 'broker/bundle.mjs')
-  if (existsSync(bundler)) run(process.execPath, [bundler], { stdio: 'inherit' })
+  // Up to 0.23.0, the script was in broker/, and early commits have none.
+  const bundler = ['scripts', 'broker']
+    .map(each => join(folder, each, 'bundle.mjs'))
+    .find(existsSync)
+  if (bundler !== undefined) run(process.execPath, [bundler], { stdio: 'inherit' })
   return { folder, remove }
 }

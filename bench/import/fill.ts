@@ -1,8 +1,8 @@
 // Fills a Kafka topic quickly, with the batches that Kafka's Java producer sends by default: 16 KiB, and idempotent.
 
 import { randomBytes } from 'node:crypto'
-import { kafkaBatch } from '../../broker/batches/convert.ts'
-import { RecordWriter } from '../../broker/batches/record-writer.ts'
+import { kafkaBatch } from '../../broker/core/batches/convert.ts'
+import { RecordWriter } from '../../broker/core/batches/record-writer.ts'
 import { KafkaCluster } from '../../loglets/kafka/cluster.ts'
 import { connectKafka } from '../../loglets/kafka/connection.ts'
 import { checked } from '../../loglets/kafka/errors.ts'

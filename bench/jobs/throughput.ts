@@ -1,7 +1,7 @@
 // Compares adding and working on jobs with BullMQ on Redis.
 
 import { readFileSync } from 'node:fs'
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { type LoadGenerator, startGenerator } from '../load/generator.ts'

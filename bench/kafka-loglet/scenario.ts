@@ -1,6 +1,6 @@
 // Compares producing to a Kafka cluster with producing to a Logloom broker whose log is on that cluster.
 
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import {

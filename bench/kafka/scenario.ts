@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import {

@@ -1,7 +1,7 @@
 // Three Logloom nodes beside three Kafka nodes, under the same Java client. Each cluster starts once, so that it stays
 // warm: Kafka has a topic for each side, and Logloom's log is switched.
 
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { connect } from '../../client/index.ts'
 import { startCluster } from '../brokers.ts'
 import { resolveBaseline } from '../compare/baseline.ts'

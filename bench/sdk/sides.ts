@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
 import { jarsOf, kafkaVersionOf, requireKafkaHome, startKafka } from '../kafka/kafka-server.ts'

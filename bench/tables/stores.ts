@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { installedProgram } from '../backends/installed.ts'
 import { startBroker, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'

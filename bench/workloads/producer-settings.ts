@@ -2,7 +2,7 @@
 // its `buffer.memory` for each batch, so with many partitions it can block while its batches are still small. This is
 // a scenario of its own, so that it can be measured without the other workloads.
 
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { baselineText, resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext, trackMachine } from '../context.ts'
 import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'

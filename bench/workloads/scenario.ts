@@ -1,7 +1,7 @@
 // Compares Logloom with Kafka under the loads that Kafka's Java client creates with its default settings: small keyed
 // batches over many partitions. The brokers start once, and each workload is warmed up before its rounds.
 
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'

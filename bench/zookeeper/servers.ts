@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { packageVersion } from '../../broker/host/package-version.ts'
+import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { installedZooKeeper, startEnsemble } from '../backends/zookeeper.ts'
 import { startBroker, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'

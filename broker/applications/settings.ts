@@ -1,13 +1,13 @@
 // All broker settings: those of the core, and those that the applications declare. This list is apart from index.ts, so
 // that `--help` loads no application.
 
-import { resolveSettingsIn, type SettingSources, type Settings } from '../config/settings.ts'
+import { resolveSettingsIn, type SettingSources, type Settings } from '../core/config/settings.ts'
 import {
   coreSettings,
   coreSettingsByCategory,
   type DeclaredSettings,
   type Setting,
-} from '../config/settings-table.ts'
+} from '../core/config/settings-table.ts'
 import { jobSettings } from './jobs/settings.ts'
 import { sqlSettings } from './sql/settings.ts'
 import { tableSettings } from './tables/settings.ts'
@@ -22,7 +22,7 @@ type ApplicationSettings = {
   readonly [K in keyof typeof declared]: Widened<(typeof declared)[K]['type']>
 }
 
-declare module '../config/settings-table.ts' {
+declare module '../core/config/settings-table.ts' {
   interface DeclaredSettings extends ApplicationSettings {}
 }
 

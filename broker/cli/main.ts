@@ -4,7 +4,7 @@
 // is closed, the command exits silently with 0.
 
 import { CommanderError } from 'commander'
-import { packageVersion } from '../host/package-version.ts'
+import { packageVersion } from '../core/host/package-version.ts'
 import { exitCodeOf, exitCodes, UsageError } from './base/exit-codes.ts'
 import { formatFailure } from './base/failure.ts'
 import { BrokenPipe, type Format, printStderr } from './base/output.ts'

@@ -6,8 +6,8 @@ import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluste
 import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import { LogThrottle } from '../host/log-throttle.ts'
+import { invalidConfig } from '../core/config/setting-value.ts'
+import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { Membership } from './membership.ts'
 
 const pollMs = 20

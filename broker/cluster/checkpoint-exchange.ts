@@ -17,16 +17,16 @@ import type { AdaptiveTimeouts } from '../../loglets/adaptive-timeouts.ts'
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Progress } from '../engine/checkpoints/replay-cost.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import { receiveCheckpoint } from '../state/checkpoint.ts'
-import { writeDataFile } from '../state/checkpoints/data-file.ts'
+import type { Progress } from '../core/engine/checkpoints/replay-cost.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { receiveCheckpoint } from '../core/state/checkpoint.ts'
+import { writeDataFile } from '../core/state/checkpoints/data-file.ts'
 import {
   checkpointName,
   checkpointsIn,
   isDataFileName,
   readFile,
-} from '../state/checkpoints/files.ts'
+} from '../core/state/checkpoints/files.ts'
 import { isCallError } from './repair/inventories.ts'
 
 const verbs = {

@@ -4,7 +4,7 @@
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { majority } from '../../loglets/majority.ts'
 import { nativePlacements } from '../../loglets/native/placement.ts'
-import { bySpace, type LogSpace, type SpaceSource, spaceOf } from '../host/log-space.ts'
+import { bySpace, type LogSpace, type SpaceSource, spaceOf } from '../core/host/log-space.ts'
 import type { NodeDescription } from './roster.ts'
 
 /** `members` lists this node first. Each estimate also tells its directories whether the log needs their headroom. */

@@ -5,7 +5,7 @@ import { readReplicaDirs } from '../../loglets/native/replica-metadata.ts'
 import { type Net, type NodeId, RemoteError } from '../../loglets/ports/net.ts'
 import { segmentIdOf } from '../../loglets/registry.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { LogDirManager } from '../host/log-dir-manager.ts'
+import type { LogDirManager } from '../core/host/log-dir-manager.ts'
 import type { CordonedLogDir } from '../service/context.ts'
 
 const cordonVerb = 'dirs.cordon'

@@ -14,7 +14,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { hasCode, LogloomError } from '../../wire/errors.ts'
-import type { WriteFence } from '../backends/backend.ts'
+import type { WriteFence } from '../core/backends/backend.ts'
 
 export interface FenceOptions {
   readonly self: Pick<Registration, 'node' | 'incarnation'>

@@ -12,9 +12,9 @@ import {
 } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
-import { awaitBackend, isOutage } from '../backends/await-backend.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
+import { invalidConfig } from '../core/config/setting-value.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 import type { Discovery } from './discovery.ts'
 import { rejectCopy } from './storage-copy.ts'
 

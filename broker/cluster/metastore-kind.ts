@@ -19,9 +19,9 @@ import type { Net } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import { notOwner } from '../engine/not-owner.ts'
-import { ephemeralDisk } from '../host/ephemeral-disk.ts'
+import { invalidConfig } from '../core/config/setting-value.ts'
+import { notOwner } from '../core/engine/not-owner.ts'
+import { ephemeralDisk } from '../core/host/ephemeral-disk.ts'
 import { peersFile } from './rpc/peer-list.ts'
 
 export interface MetaStorePorts {

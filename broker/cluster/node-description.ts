@@ -8,7 +8,7 @@ import {
   nodeIdPattern,
 } from '../../loglets/ports/net.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
-import { parseLogDirs } from '../host/log-dir-status.ts'
+import { parseLogDirs } from '../core/host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
 
 export interface NodeDescription extends NodeTopology {

@@ -3,7 +3,7 @@
 import type { Net } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
-import { currentBootId } from '../host/process-liveness.ts'
+import { currentBootId } from '../core/host/process-liveness.ts'
 import { probeBroker } from './probe-broker.ts'
 import { PeerNet, type PeerNetOptions } from './rpc/peer-net.ts'
 

@@ -9,9 +9,9 @@ import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import type { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
-import { openSegmentFiles } from '../host/file-limit.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
+import { openSegmentFiles } from '../core/host/file-limit.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 import type { NodePorts } from './node-ports.ts'
 
 export interface ReplicaDirsOptions {

@@ -3,7 +3,7 @@
 
 import type { Message, NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import type { ClockReading, PeerClock } from '../engine/time/peer-clock.ts'
+import type { ClockReading, PeerClock } from '../core/engine/time/peer-clock.ts'
 
 interface Sample extends PeerClock {
   readonly incarnation: string

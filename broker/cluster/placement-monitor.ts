@@ -14,7 +14,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 import { unhealthyNode } from './links/unhealthy-node.ts'
 import {
   addedPenalizedServers,

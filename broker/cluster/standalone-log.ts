@@ -12,8 +12,8 @@ import { leafKindOf } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
-import { scaleOutLevel } from '../state/feature-level.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
+import { scaleOutLevel } from '../core/state/feature-level.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 
 export interface StandaloneLog {

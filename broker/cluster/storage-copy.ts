@@ -8,8 +8,8 @@ import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore
 import { contentOf } from '../../loglets/metastore/handover.ts'
 import { isCopied, locationsOutside, relocateChain } from '../../loglets/relocate-chain.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { invalidConfig } from '../core/config/setting-value.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 /** Does nothing if another broker was first. @throws like {@link requireSelfContained} */
 export async function detachCopy(metaStore: BackendMetaStore, logger: BrokerLogger): Promise<void> {

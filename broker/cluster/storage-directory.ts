@@ -3,8 +3,8 @@
 
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
-import type { Settings } from '../config/settings.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
+import type { Settings } from '../core/config/settings.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
 
 /** Records the bucket in the directory, and makes a copy usable like its original. */
 export async function claimAsCache(

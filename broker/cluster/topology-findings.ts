@@ -8,7 +8,7 @@ import { chooseAcrossRacks, findCriticalRack, rackExcess } from '../../loglets/n
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { type Finding, finding } from '../host/health.ts'
+import { type Finding, finding } from '../core/host/health.ts'
 import { type PlacementView, unevenRacks, unlabeledNodes } from './placement-rules.ts'
 import { type Leaf, nativeLeaves } from './repair/leaves.ts'
 

@@ -1,15 +1,15 @@
 // What the layers above see of the core. A module takes the narrowest of these interfaces that serves it.
 
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
-import type { ReadBarrier } from '../engine/read-barrier.ts'
-import type { HeapGate } from '../engine/space/heap-gate.ts'
-import type { Task } from '../host/background-tasks.ts'
-import type { BrokerHealth } from '../host/health.ts'
-import type { CleaningStats } from '../maintenance/cleaner/cleaner.ts'
-import type { TieringState } from '../maintenance/tiering/tiering.ts'
+import type { ReadBarrier } from './engine/read-barrier.ts'
+import type { HeapGate } from './engine/space/heap-gate.ts'
 import type { Engine } from './engine.ts'
+import type { Task } from './host/background-tasks.ts'
+import type { BrokerHealth } from './host/health.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { LogAdmin } from './log-admin.ts'
+import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
+import type { TieringState } from './maintenance/tiering/tiering.ts'
 import type { StateView } from './state-view.ts'
 
 export type { StateView }

@@ -6,12 +6,12 @@ import {
   stallFindings,
   storeFindings,
   transactionFindings,
-} from '../engine/health-findings.ts'
-import { chainLimitFindings, stateLimitFindings } from '../engine/limit-findings.ts'
-import { clockFindings } from '../engine/time/clock-findings.ts'
-import { type Finding, finding } from '../host/health.ts'
-import { longRunLevel } from '../state/feature-level.ts'
+} from './engine/health-findings.ts'
+import { chainLimitFindings, stateLimitFindings } from './engine/limit-findings.ts'
+import { clockFindings } from './engine/time/clock-findings.ts'
 import type { Engine } from './engine.ts'
+import { type Finding, finding } from './host/health.ts'
+import { longRunLevel } from './state/feature-level.ts'
 
 export function findingsOf(engine: Engine): readonly Finding[] {
   const { options, failure, clockGuard, levels, machine } = engine

@@ -2,16 +2,16 @@
 // the same request pipeline as the built-in ones, so they are authorized, admitted, audited and measured alike.
 
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { PortSetting, Settings } from '../config/settings.ts'
-import { type TopicSettings, withTopicSettings } from '../config/topic-settings.ts'
-import type { Task } from '../host/background-tasks.ts'
-import type { Finding } from '../host/health.ts'
-import type { MetricRegistry } from '../load/metric-registry.ts'
+import type { PortSetting, Settings } from '../core/config/settings.ts'
+import { type TopicSettings, withTopicSettings } from '../core/config/topic-settings.ts'
+import type { Task } from '../core/host/background-tasks.ts'
+import type { Finding } from '../core/host/health.ts'
+import type { MetricRegistry } from '../core/load/metric-registry.ts'
+import type { StateApplication } from '../core/state/application.ts'
 import type { ApplicationContext } from '../service/application-context.ts'
 import type { Caller } from '../service/caller.ts'
 import type { Restorer, ServiceContext } from '../service/context.ts'
 import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
-import type { StateApplication } from '../state/application.ts'
 import type { HttpRequest } from './http/request.ts'
 import type { Route } from './http/routes.ts'
 import {

@@ -1,7 +1,7 @@
 // The reads of a subscription with a filter, and the search for its start (protocol.md 6.8).
 
 import { LogloomError } from '../../wire/errors.ts'
-import { withinQuota } from '../load/read-quota.ts'
+import { withinQuota } from '../core/load/read-quota.ts'
 import type { Caller } from '../service/caller.ts'
 import type { FilterCursor } from '../service/read/filter/filter-cursor.ts'
 import type { LastMatches } from '../service/read/filter/last-matches.ts'

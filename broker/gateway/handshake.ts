@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
-import { anonymous, type Principal } from '../security/principal.ts'
+import { anonymous, type Principal } from '../core/security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
 import { HistoryTracker } from './history-tracker.ts'

@@ -2,7 +2,7 @@
 // other side's pings are queued behind its own data, in buffers that it cannot see.
 
 import { wireLimits } from '../../wire/limits.ts'
-import type { Settings } from '../config/settings.ts'
+import type { Settings } from '../core/config/settings.ts'
 
 /** Less input per check is a pong, credit or a heartbeat. */
 const uploadBytesMin = 256

@@ -7,8 +7,8 @@ import { optArray, optMap, optStr, str, uint } from '../../wire/frames/fields.ts
 import type { Frame } from '../../wire/frames/frame.ts'
 import { type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
-import { writeFrameBytesMax } from '../config/settings.ts'
-import type { Principal } from '../security/principal.ts'
+import { writeFrameBytesMax } from '../core/config/settings.ts'
+import type { Principal } from '../core/security/principal.ts'
 import type { BalanceRequest } from '../service/balance/balanced-client.ts'
 import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 

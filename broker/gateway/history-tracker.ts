@@ -7,12 +7,12 @@ import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { optUint, str } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { BrokerCore } from '../core/api.ts'
-import type { Timeline } from '../state/history/history.ts'
+import type { Timeline } from '../core/state/history/history.ts'
 import {
   formatTimelineToken,
   parseTimelineToken,
   type TimelineToken,
-} from '../state/history/timeline-token.ts'
+} from '../core/state/history/timeline-token.ts'
 
 type Broker = Pick<BrokerCore, 'applied' | 'findDivergence' | 'history' | 'visiblePosition'>
 

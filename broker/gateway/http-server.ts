@@ -2,7 +2,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
-import type { Certificate } from '../security/certificate.ts'
+import type { Certificate } from '../core/security/certificate.ts'
 import { withTls } from './listen-on.ts'
 import type { SocketProtocol } from './protocol-detection.ts'
 import { WebSocketOnlyRequest } from './websocket-upgrade.ts'

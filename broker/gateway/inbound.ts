@@ -5,15 +5,15 @@
 // messages are deferred, its input waits for memory, or authentication is pending.
 
 import type { ServerSocket } from '../../wire/transport/server.ts'
-import type { Account } from '../load/account.ts'
-import { freeInputBytes, type Input, InputMemory } from '../load/input-memory.ts'
+import type { Account } from '../core/load/account.ts'
+import { freeInputBytes, type Input, InputMemory } from '../core/load/input-memory.ts'
 import {
   currentSlice,
   deferRequest,
   enqueueBurst,
   isSliceOver,
   mustYield,
-} from '../load/request-scheduler.ts'
+} from '../core/load/request-scheduler.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { isJoinRequest } from './join-priority.ts'
 

@@ -2,9 +2,9 @@
 // first client, or when this broker coordinates a group whose sessions must be timed out.
 
 import type { Server, Socket } from 'node:net'
-import { count } from '../load/count.ts'
-import { deferRequest } from '../load/request-scheduler.ts'
-import { type Certificate } from '../security/certificate.ts'
+import { count } from '../core/load/count.ts'
+import { deferRequest } from '../core/load/request-scheduler.ts'
+import { type Certificate } from '../core/security/certificate.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'

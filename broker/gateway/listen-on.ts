@@ -8,9 +8,9 @@ import {
   type Server as TlsServer,
 } from 'node:tls'
 import { LogloomError } from '../../wire/errors.ts'
-import { flagName, type PortSetting, type Settings } from '../config/settings.ts'
-import type { ConnectionLimiter } from '../load/connection-limiter.ts'
-import { type Certificate, minVersion } from '../security/certificate.ts'
+import { flagName, type PortSetting, type Settings } from '../core/config/settings.ts'
+import type { ConnectionLimiter } from '../core/load/connection-limiter.ts'
+import { type Certificate, minVersion } from '../core/security/certificate.ts'
 
 export const tlsHandshakeMsMax = 5000
 /** With Node's default of 511, a burst of connections makes the kernel drop those of other clients too. */

@@ -2,8 +2,14 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { packField } from '../../wire/frames/frame.ts'
-import { asUnavailable } from '../engine/unavailable.ts'
-import { readDenial, requireRead } from '../security/record-key.ts'
+import { asUnavailable } from '../core/engine/unavailable.ts'
+import { readDenial, requireRead } from '../core/security/record-key.ts'
+import {
+  endOf,
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../core/state/topics/topics.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { FilterCursor } from '../service/read/filter/filter-cursor.ts'
@@ -14,12 +20,6 @@ import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
 import type { PackedRead, ReadParams } from '../service/read/shared-reads.ts'
 import { managerOf } from '../service/topic-hooks.ts'
 import { forTopic } from '../service/write/record-limits.ts'
-import {
-  endOf,
-  lastStableOffset,
-  type PartitionState,
-  type TopicState,
-} from '../state/topics/topics.ts'
 import { readFiltered } from './filtered-stream.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 

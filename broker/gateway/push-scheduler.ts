@@ -3,9 +3,9 @@
 // those that catch up.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Account } from '../load/account.ts'
-import { type ReadQuota, withinQuota } from '../load/read-quota.ts'
-import type { ResponseMemory } from '../load/response-memory.ts'
+import type { Account } from '../core/load/account.ts'
+import { type ReadQuota, withinQuota } from '../core/load/read-quota.ts'
+import type { ResponseMemory } from '../core/load/response-memory.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { Pushable } from '../service/read/push-loop.ts'
 import { smallReadBytes } from '../service/read/read-size.ts'

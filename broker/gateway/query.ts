@@ -1,7 +1,7 @@
 // Parses the query string of a read: `partition=N&from=…`, with the same syntax as `logloom consume`.
 
 import { parseTime, timeFormatsHelp } from '../../wire/text/iso-time.ts'
-import type { OffsetSpec } from '../engine/read/reader.ts'
+import type { OffsetSpec } from '../core/engine/read/reader.ts'
 import { invalid } from './http/http-error.ts'
 
 const quotedLengthMax = 60

@@ -4,9 +4,9 @@ import { LogloomError } from '../../wire/errors.ts'
 import { map, optBool, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { BrokerCore, StateView } from '../core/api.ts'
+import { findFork, type TimelineToken } from '../core/state/history/timeline-token.ts'
+import type { PartitionState, TopicState } from '../core/state/topics/topics.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
-import { findFork, type TimelineToken } from '../state/history/timeline-token.ts'
-import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import { timelineField } from './history-tracker.ts'
 
 export interface ResumedStart {

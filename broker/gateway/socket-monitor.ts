@@ -4,7 +4,7 @@
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
-import { isSliceOver } from '../load/request-scheduler.ts'
+import { isSliceOver } from '../core/load/request-scheduler.ts'
 import type { ServiceContext } from '../service/context.ts'
 
 /** Pings and pongs that a client may send per half-second check interval. */

@@ -1,6 +1,6 @@
 // The status page at `/`. It has no scripts and no external styles.
 
-import type { BrokerHealth } from '../host/health.ts'
+import type { BrokerHealth } from '../core/host/health.ts'
 
 export const statusPageHeaders = {
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",

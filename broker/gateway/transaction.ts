@@ -2,7 +2,7 @@
 // (protocol.md 14.3, 17.2). It becomes one command, which has the conditions of one part and the action of one part.
 
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { Access } from '../security/authorizer.ts'
+import type { Access } from '../core/security/authorizer.ts'
 import type { ApplicationContext } from '../service/application-context.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'

@@ -1,15 +1,15 @@
 // Converts between Kafka ACLs and Logloom's. Kafka's operation `All` is stored as one binding per operation, and a
 // complete set is reported as `All` again. Bindings that were created one by one are marked, and reported that way.
 
-import { type AclBinding, anyHost, completeSets, operationsOn } from '../security/acl.ts'
-import { readAnyBinding } from '../security/check-binding.ts'
+import { type AclBinding, anyHost, completeSets, operationsOn } from '../core/security/acl.ts'
+import { readAnyBinding } from '../core/security/check-binding.ts'
 import {
   type AclOperation,
   allOperations,
   allResourceTypes,
   clusterName,
   covers,
-} from '../security/grant.ts'
+} from '../core/security/grant.ts'
 import { invalidRequest } from './errors.ts'
 
 /** An ACL binding with Kafka's numeric codes. */

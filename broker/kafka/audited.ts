@@ -1,7 +1,7 @@
 // Audit logging for admin changes that only Kafka's protocol offers, and that therefore have no service operation.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { identityOf } from '../security/principal.ts'
+import { identityOf } from '../core/security/principal.ts'
 import { auditLine, type Subject } from '../service/audit.ts'
 import type { RequestContext } from './api-handler.ts'
 import { ApiError, kafkaError } from './errors.ts'

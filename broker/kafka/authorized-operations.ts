@@ -1,7 +1,7 @@
 // The `authorizedOperations` bit field of Kafka responses (KIP-430): bit n stands for the ACL operation with code n.
 
-import type { Access } from '../security/authorizer.ts'
-import { aclOperations, clusterName } from '../security/grant.ts'
+import type { Access } from '../core/security/authorizer.ts'
+import { aclOperations, clusterName } from '../core/security/grant.ts'
 import { operationCode } from './acls.ts'
 
 /** The operations that Kafka reports for each resource type. */

@@ -2,7 +2,7 @@
 
 import { allSliced } from '../../wire/async/time-slice.ts'
 import type { StateView } from '../core/api.ts'
-import type { TopicIdPartition, TopicState } from '../state/topics/topics.ts'
+import type { TopicIdPartition, TopicState } from '../core/state/topics/topics.ts'
 
 /** Groups partitions by topic, omitting deleted topics. */
 export function byTopic(

@@ -2,8 +2,8 @@
 // docs/reference/kafka.md lists which can be changed.
 
 import { configSources } from '../../wire/kafka/messages/configs.ts'
-import type { Settings } from '../config/settings.ts'
-import { describeTopicSettings } from '../config/topic-settings.ts'
+import type { Settings } from '../core/config/settings.ts'
+import { describeTopicSettings } from '../core/config/topic-settings.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { ReplicationDefaults } from './cluster-metadata.ts'
 import { formatValue } from './config-values.ts'

@@ -1,6 +1,6 @@
 // Config values as text. Kafka parses a value and prints it again, so tools expect that form when they read it back.
 
-import type { TopicSetting } from '../config/topic-settings.ts'
+import type { TopicSetting } from '../core/config/topic-settings.ts'
 
 /** Kafka's form of a valid stored value. */
 export function formatValue(type: TopicSetting['type'], value: string): string {

@@ -1,7 +1,7 @@
 // The Kafka error codes that this broker uses, and the mapping from Logloom's.
 
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
-import { asUnavailable, isTransient } from '../engine/unavailable.ts'
+import { asUnavailable, isTransient } from '../core/engine/unavailable.ts'
 
 export const kafkaError = {
   unknownServerError: -1,

@@ -11,11 +11,11 @@ import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { evictOldest } from '../../wire/lru.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
-import type { ProposalOutcome } from '../engine/proposal.ts'
+import type { ProposalOutcome } from '../core/engine/proposal.ts'
+import type { Decision } from '../core/state/commands.ts'
+import { isSequenceAfter } from '../core/state/producers/lane.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type ProduceCommand, proposeBatches, proposeRecords } from '../service/write/append.ts'
-import type { Decision } from '../state/commands.ts'
-import { isSequenceAfter } from '../state/producers/lane.ts'
 
 interface Batch {
   readonly topic: string

@@ -11,8 +11,8 @@
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
-import type { MemoryBudget } from '../load/memory-budget.ts'
-import type { Reservation, ResponseBudget } from '../load/response-memory.ts'
+import type { MemoryBudget } from '../core/load/memory-budget.ts'
+import type { Reservation, ResponseBudget } from '../core/load/response-memory.ts'
 
 /** Requests with more elements than this need a permit. */
 const unlimitedElementsMax = 1000

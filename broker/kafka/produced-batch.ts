@@ -14,10 +14,10 @@ import {
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
-import { setMaxTimestamp, wrapInPlace } from '../batches/stored-batch.ts'
-import { withoutStack } from '../load/without-stack.ts'
+import { setMaxTimestamp, wrapInPlace } from '../core/batches/stored-batch.ts'
+import { withoutStack } from '../core/load/without-stack.ts'
+import { copyBelowBytes as entryCopyBelowBytes } from '../core/state/entry/entry-writer.ts'
 import type { WritePolicy } from '../service/write/write-policy.ts'
-import { copyBelowBytes as entryCopyBelowBytes } from '../state/entry/entry-writer.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 /** Smaller batches are copied, because a view would retain the socket's whole read buffer. */

@@ -3,8 +3,8 @@
 // Guarantees: a consumer that cannot use that broker still makes progress. Clients then return without an error, and
 // would be sent back forever. So a partition that keeps returning at the same offset is served here for a while.
 
+import type { PartitionState } from '../core/state/topics/topics.ts'
 import type { ServiceContext } from '../service/context.ts'
-import type { PartitionState } from '../state/topics/topics.ts'
 import type { BrokerNode, ClusterMetadata, Endpoint } from './cluster-metadata.ts'
 import { firstSlot } from './partition-placement.ts'
 

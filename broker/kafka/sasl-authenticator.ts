@@ -9,7 +9,7 @@ import {
   writeResponse,
 } from '../../wire/kafka/codec/api.ts'
 import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
-import type { Principal } from '../security/principal.ts'
+import type { Principal } from '../core/security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { apiVersionsResponse } from './apis.ts'
 import { kafkaError } from './errors.ts'

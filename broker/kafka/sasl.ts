@@ -5,9 +5,14 @@
 //   SCRAM-SHA-*      two steps, RFC 5802  a SCRAM user and its password, or an API key's id and the key
 //   OAUTHBEARER      one step, RFC 7628   a JWT or another token
 
-import type { Authenticator } from '../security/authenticator.ts'
-import type { Principal } from '../security/principal.ts'
-import { mechanismOf, type ScramExchange, type ScramHash, scramHashes } from '../security/scram.ts'
+import type { Authenticator } from '../core/security/authenticator.ts'
+import type { Principal } from '../core/security/principal.ts'
+import {
+  mechanismOf,
+  type ScramExchange,
+  type ScramHash,
+  scramHashes,
+} from '../core/security/scram.ts'
 
 /** A token for the client. `principal` is set on the final one. */
 export interface SaslResponse {

@@ -4,9 +4,9 @@
 // request, however many names are unknown.
 
 import { uuidText } from '../../wire/kafka/codec/writer.ts'
+import type { PartitionState, TopicState } from '../core/state/topics/topics.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { Creator } from '../service/topic-directory.ts'
-import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { ClusterMetadata } from './cluster-metadata.ts'
 import { ApiError, kafkaError } from './errors.ts'
 

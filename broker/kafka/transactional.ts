@@ -1,8 +1,8 @@
 // Helpers shared by the transaction APIs.
 
 import { LogloomError } from '../../wire/errors.ts'
+import type { TransactionalProducer } from '../core/state/transactions/commands.ts'
 import { kafkaTransactionalId, sharedTransactionalId } from '../service/write/producer-owner.ts'
-import type { TransactionalProducer } from '../state/transactions/commands.ts'
 import type { RequestContext } from './api-handler.ts'
 import { ApiError, coordinatorCode, kafkaCodeOf, kafkaError } from './errors.ts'
 

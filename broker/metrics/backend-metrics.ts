@@ -1,7 +1,7 @@
 // Storage backend metrics.
 
 import { S3Stats } from '../../loglets/s3/s3-stats.ts'
-import type { BackendUnresponsiveTime } from '../backends/open-backends.ts'
+import type { BackendUnresponsiveTime } from '../core/backends/open-backends.ts'
 import type { Families } from './families.ts'
 
 export interface BackendSources {

@@ -3,15 +3,15 @@
 // disappear. A bare `yield` lets the scrape pause (scans.ts).
 
 import type { BrokerCore } from '../core/api.ts'
-import { labelCap, overflowLabel, type Series } from '../load/metric-registry.ts'
+import { labelCap, overflowLabel, type Series } from '../core/load/metric-registry.ts'
+import { claimKey } from '../core/state/groups/claim.ts'
+import { memberCount } from '../core/state/groups/classic.ts'
+import type { Group } from '../core/state/groups/group.ts'
+import type { ShareGroup } from '../core/state/share/share-group.ts'
+import type { SharePartition } from '../core/state/share/share-partition.ts'
+import type { Steps } from '../core/state/steps.ts'
 import { type ClassicOwner, classicOwners } from '../service/groups/classic-groups.ts'
 import { expiredRecords } from '../service/share/share-admin.ts'
-import { claimKey } from '../state/groups/claim.ts'
-import { memberCount } from '../state/groups/classic.ts'
-import type { Group } from '../state/groups/group.ts'
-import type { ShareGroup } from '../state/share/share-group.ts'
-import type { SharePartition } from '../state/share/share-partition.ts'
-import type { Steps } from '../state/steps.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import {

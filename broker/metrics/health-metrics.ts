@@ -1,8 +1,8 @@
 // The health findings as a metric. Health is computed from memory, so a scrape never waits for the log or a disk.
 
 import type { BrokerCore } from '../core/api.ts'
-import { findingCodes } from '../host/finding-codes.ts'
-import type { MetricRegistry } from '../load/metric-registry.ts'
+import { findingCodes } from '../core/host/finding-codes.ts'
+import type { MetricRegistry } from '../core/load/metric-registry.ts'
 
 /** Each code always has a series, so that a query can tell a healthy broker from one that reports no codes. */
 export function healthMetrics(registry: MetricRegistry, broker: Pick<BrokerCore, 'health'>): void {

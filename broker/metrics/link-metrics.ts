@@ -3,7 +3,7 @@
 import { type LinkStatus, linkStates, nodeConditions } from '../../wire/responses/links.ts'
 import type { LinkView } from '../cluster/links/link-view.ts'
 import type { PeerStatus } from '../cluster/rpc/peer-net.ts'
-import type { Series } from '../load/metric-registry.ts'
+import type { Series } from '../core/load/metric-registry.ts'
 import type { Families } from './families.ts'
 import type { LogDirSources } from './log-dir-metrics.ts'
 

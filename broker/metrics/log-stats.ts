@@ -2,8 +2,8 @@
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { getOrInsert } from '../../wire/get-or-insert.ts'
-import { count } from '../load/count.ts'
-import { Histogram, latencyBuckets } from '../load/stats.ts'
+import { count } from '../core/load/count.ts'
+import { Histogram, latencyBuckets } from '../core/load/stats.ts'
 
 /** Bucket bounds of the fdatasync histogram, in seconds. */
 export const syncBuckets = [0.0001, 0.00025, ...latencyBuckets] as const

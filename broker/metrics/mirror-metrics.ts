@@ -1,7 +1,7 @@
 // Metrics of the log's mirror. Each broker exports them, and they are absent without a mirror.
 
 import type { BrokerCore } from '../core/api.ts'
-import type { MirrorDescription } from '../engine/mirror/mirror-status.ts'
+import type { MirrorDescription } from '../core/engine/mirror/mirror-status.ts'
 import type { Families } from './families.ts'
 
 const states: readonly MirrorDescription['state'][] = [

@@ -5,7 +5,7 @@
 // exceed Prometheus's timeout. So a slice lasts as long as the other work before it, within limits.
 
 import { sliceClock } from '../../wire/async/time-slice.ts'
-import type { Steps } from '../state/steps.ts'
+import type { Steps } from '../core/state/steps.ts'
 
 const sliceMsMin = 1
 const sliceMsMax = 8

@@ -4,9 +4,9 @@
 // and skip what no longer exists when it is reached. An item is valid until the caller's next pause.
 
 import type { BrokerCore } from '../core/api.ts'
-import { type CommittedOffset, committed, type Group } from '../state/groups/group.ts'
-import type { ShareGroup } from '../state/share/share-group.ts'
-import type { TopicState } from '../state/topics/topics.ts'
+import { type CommittedOffset, committed, type Group } from '../core/state/groups/group.ts'
+import type { ShareGroup } from '../core/state/share/share-group.ts'
+import type { TopicState } from '../core/state/topics/topics.ts'
 import type { MetricSources } from './families.ts'
 
 type Topics = Pick<BrokerCore, 'topicById'>

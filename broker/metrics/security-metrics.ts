@@ -1,7 +1,7 @@
 // Security metrics: authentication failures and certificate expiry.
 
-import type { AuthFailures } from '../security/authenticator.ts'
-import type { Certificate } from '../security/certificate.ts'
+import type { AuthFailures } from '../core/security/authenticator.ts'
+import type { Certificate } from '../core/security/certificate.ts'
 import type { Families } from './families.ts'
 
 export interface SecuritySources {

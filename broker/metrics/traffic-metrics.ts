@@ -1,15 +1,15 @@
 // Traffic metrics: records and bytes by topic, requests by API and result, and the latency of each produce stage.
 
-import type { LoadControl } from '../load/load-control.ts'
-import { heldKinds } from '../load/memory-budget.ts'
-import { labelCap } from '../load/metric-registry.ts'
+import type { LoadControl } from '../core/load/load-control.ts'
+import { heldKinds } from '../core/load/memory-budget.ts'
+import { labelCap } from '../core/load/metric-registry.ts'
 import {
   byteBuckets,
   type GatewayStats,
   latencyBuckets,
   recordBuckets,
   type TopicTraffic,
-} from '../load/stats.ts'
+} from '../core/load/stats.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
 
 /** A client can choose any close code from 3000 to 4999. */

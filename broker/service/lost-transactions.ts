@@ -1,7 +1,7 @@
 // Aborts the open Kafka transactions that may have batches in a sealed range which is lost. The state has applied such
 // a range, so no recovery fences them, and the rest of one could commit.
 
-import type { Transaction } from '../state/transactions/transaction.ts'
+import type { Transaction } from '../core/state/transactions/transaction.ts'
 import type { ServiceContext } from './context.ts'
 
 /** Aborts those that have a batch below the log position `lostEnd`. */

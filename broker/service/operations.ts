@@ -2,8 +2,8 @@
 // requests to these; protocol.md describes them.
 
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { Api } from '../load/stats.ts'
-import type { AclOperation } from '../security/grant.ts'
+import type { Api } from '../core/load/stats.ts'
+import type { AclOperation } from '../core/security/grant.ts'
 import {
   closeConnection,
   connectionsListedMax,

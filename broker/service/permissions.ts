@@ -5,10 +5,10 @@
 // listing.
 
 import { sourceTopicName } from '../../wire/topic-name.ts'
-import type { Access } from '../security/authorizer.ts'
-import type { AclOperation } from '../security/grant.ts'
-import { literalPrefix } from '../security/literal-prefix.ts'
-import { type AllowedKeys, requireRead, requireWrite } from '../security/record-key.ts'
+import type { Access } from '../core/security/authorizer.ts'
+import type { AclOperation } from '../core/security/grant.ts'
+import { literalPrefix } from '../core/security/literal-prefix.ts'
+import { type AllowedKeys, requireRead, requireWrite } from '../core/security/record-key.ts'
 import type {
   AcknowledgeRequest,
   AlterTopicRequest,

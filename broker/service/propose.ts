@@ -1,10 +1,10 @@
 // Proposes commands to the log on behalf of a request.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { ProposalResult } from '../engine/proposal.ts'
-import type { Command } from '../state/commands.ts'
-import type { Rejection } from '../state/decisions.ts'
-import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
+import type { ProposalResult } from '../core/engine/proposal.ts'
+import type { Command } from '../core/state/commands.ts'
+import type { Rejection } from '../core/state/decisions.ts'
+import type { ProducerIdentity } from '../core/state/producers/producer-identity.ts'
 import type { ApplicationContext } from './application-context.ts'
 import type { Caller } from './caller.ts'
 import type { ServiceContext } from './context.ts'

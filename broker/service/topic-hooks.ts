@@ -4,10 +4,10 @@
 import type { LogloomError } from '../../wire/errors.ts'
 import { isManagedTopicName } from '../../wire/topic-name.ts'
 import type { StateView } from '../core/api.ts'
-import type { Access } from '../security/authorizer.ts'
-import type { TopicChange } from '../state/application.ts'
-import type { PartitionBatch } from '../state/commands.ts'
-import type { TopicState } from '../state/topics/topics.ts'
+import type { Access } from '../core/security/authorizer.ts'
+import type { TopicChange } from '../core/state/application.ts'
+import type { PartitionBatch } from '../core/state/commands.ts'
+import type { TopicState } from '../core/state/topics/topics.ts'
 
 export type OwnedBatch = Pick<PartitionBatch, 'topicId' | 'batch' | 'header'>
 

@@ -7,7 +7,7 @@ import {
   memberIdLengthMax,
   offsetsPerCommitMax,
   topicsPerMemberMax,
-} from '../state/group-limits.ts'
+} from '../core/state/group-limits.ts'
 
 /** @throws INVALID_GROUP */
 export function checkGroupName(name: string): string {

@@ -2,15 +2,15 @@
 
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
-import { awaitBackend } from '../backends/await-backend.ts'
+import { explainStorageError } from '../cluster/join-storage.ts'
+import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
+import { awaitBackend } from '../core/backends/await-backend.ts'
 import {
   type OpenBackends,
   type OpenBackendsOptions,
   openBackends,
-} from '../backends/open-backends.ts'
-import { explainStorageError } from '../cluster/join-storage.ts'
-import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
+} from '../core/backends/open-backends.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { FlagListener } from './plan/facts.ts'
 
 export interface BucketStepOptions extends OpenBackendsOptions {

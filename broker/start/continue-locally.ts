@@ -3,9 +3,9 @@
 import { lastSegment } from '../../loglets/chain.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { Broker } from '../broker.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 import { leftBucketReason } from './plan/facts.ts'
 
 /** The name by which the bucket's metastore refers to its successor. */

@@ -2,12 +2,12 @@
 
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import { Broker } from '../broker.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
-import type { BrokerOptions } from '../engine/broker-options.ts'
-import { LogThrottle } from '../host/log-throttle.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
+import type { BrokerOptions } from '../core/engine/broker-options.ts'
+import { LogThrottle } from '../core/host/log-throttle.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 import type { CoreSteps } from './open-core.ts'
 import { openLog } from './open-log.ts'
 

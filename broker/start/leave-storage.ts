@@ -10,7 +10,7 @@ import { forgetChain, HandoverRejectedError, handOver } from '../../loglets/meta
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { ownChainOf } from '../cluster/standalone-log.ts'
-import { featureLevel } from '../state/feature-level.ts'
+import { featureLevel } from '../core/state/feature-level.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
 import { directoryMetaStoreName } from './continue-locally.ts'
 

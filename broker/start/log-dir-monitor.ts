@@ -10,7 +10,7 @@ import { stripesMax } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 export interface LogDirMonitorOptions {
   readonly log: VirtualLog

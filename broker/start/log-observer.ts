@@ -1,8 +1,8 @@
 // Forwards timings and events from the log layer to the metrics and the logger.
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import type { GatewayStats } from '../load/stats.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import type { GatewayStats } from '../core/load/stats.ts'
 import type { LogStats } from '../metrics/log-stats.ts'
 
 export interface LogObserver {

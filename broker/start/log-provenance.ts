@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BrokerLogger } from '../host/logger.ts'
-import { readOptional, writeDurably } from '../host/small-files.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { readOptional, writeDurably } from '../core/host/small-files.ts'
 
 export interface FormerBucket {
   readonly location: string

@@ -7,8 +7,8 @@ import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { validateNativeParams } from '../../loglets/native/native-provider.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Settings } from '../config/settings.ts'
-import { checkTierTarget } from '../maintenance/tiering/tier-target.ts'
+import type { Settings } from '../core/config/settings.ts'
+import { checkTierTarget } from '../core/maintenance/tiering/tier-target.ts'
 
 export function createStandaloneRegistry(providers: readonly LogletProvider[]): LogletRegistry {
   return new LogletRegistry(providers, {

@@ -7,8 +7,8 @@ import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { resolveSettings, settingsTable } from '../applications/settings.ts'
 import { adoptMetaStore } from '../cluster/metastore-kind.ts'
-import { flagName, type Settings } from '../config/settings.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
+import { flagName, type Settings } from '../core/config/settings.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { DirectoryFacts } from './plan/facts.ts'
 
 export interface OldDeployment {

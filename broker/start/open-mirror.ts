@@ -6,11 +6,11 @@ import { parseS3Address } from '../../loglets/s3/s3-address.ts'
 import { redactSpec } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { OpenBackends } from '../backends/open-backends.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
-import type { MirrorOptions } from '../engine/broker-options.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { OpenBackends } from '../core/backends/open-backends.ts'
+import type { MirrorOptions } from '../core/engine/broker-options.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 /** @throws INVALID_SPEC, {LogletSpecError} */
 export function openMirrorMetaStore(spec: string, backends: OpenBackends): MetaStore {

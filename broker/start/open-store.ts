@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { checkpointsDir } from '../cluster/cluster-node.ts'
-import { localStatePosition } from '../engine/checkpoints/load-state.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
-import { diskSpace } from '../host/disk-space.ts'
-import { makeDirectory } from '../host/make-directory.ts'
-import type { StateStore } from '../state/store/store.ts'
+import { localStatePosition } from '../core/engine/checkpoints/load-state.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
+import { diskSpace } from '../core/host/disk-space.ts'
+import { makeDirectory } from '../core/host/make-directory.ts'
+import type { StateStore } from '../core/state/store/store.ts'
 
 /** Path of the state store in the data directory. It is created the first time the broker reaches the log. */
 const storeDir = 'state/store'
@@ -39,7 +39,7 @@ export async function peekStatePosition(path: string): Promise<number> {
     { disk: nodeDisk(path), checkpointsDir },
   ]
   if (!existsSync(file)) return localStatePosition(undefined, checkpoints)
-  const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
+  const { openLmdbStore } = await import('../core/state/store/lmdb-store.ts')
   const copy = await mkdtemp(join(tmpdir(), 'logloom-state-'))
   let store: StateStore | undefined
   try {
@@ -53,7 +53,7 @@ export async function peekStatePosition(path: string): Promise<number> {
 }
 
 export async function openStore({ path, io }: LogDir): Promise<StateStore> {
-  const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
+  const { openLmdbStore } = await import('../core/state/store/lmdb-store.ts')
   return openLmdbStore(makeDirectory(`${path}/${storeDir}`), work =>
     io.track('commit', storeDir, work),
   )
@@ -63,6 +63,6 @@ export async function openStore({ path, io }: LogDir): Promise<StateStore> {
 export async function shrinkStoreIfFull({ path }: DataDirectory): Promise<void> {
   const { free = Infinity } = diskSpace(path) ?? {}
   if (free >= startBytesMin || !existsSync(`${path}/${storeDir}/data.mdb`)) return
-  const { shrinkLmdbStore } = await import('../state/store/lmdb-store.ts')
+  const { shrinkLmdbStore } = await import('../core/state/store/lmdb-store.ts')
   await shrinkLmdbStore(`${path}/${storeDir}`)
 }

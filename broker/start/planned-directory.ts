@@ -3,8 +3,12 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { LogloomError } from '../../wire/errors.ts'
-import { type DataDirectory, type OpenOptions, openDataDirectory } from '../host/data-directory.ts'
-import { findLockConflict } from '../host/directory-lock.ts'
+import {
+  type DataDirectory,
+  type OpenOptions,
+  openDataDirectory,
+} from '../core/host/data-directory.ts'
+import { findLockConflict } from '../core/host/directory-lock.ts'
 import type { DirectoryFacts } from './plan/facts.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
 import type { PlannedStart } from './plan/plan-start.ts'

@@ -3,16 +3,20 @@
 import type { Engines } from '../../loglets/backends.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { resolveSettings } from '../applications/settings.ts'
-import { AwsEnvironment } from '../backends/aws-environment.ts'
-import { checkCredentials } from '../backends/credentials.ts'
-import { LogletModules } from '../backends/loglet-modules.ts'
 import { clusterConfigOf, readFormerClusterSecret } from '../cluster/cluster-settings.ts'
-import type { OptionalSettings, Settings } from '../config/settings.ts'
+import { AwsEnvironment } from '../core/backends/aws-environment.ts'
+import { checkCredentials } from '../core/backends/credentials.ts'
+import { LogletModules } from '../core/backends/loglet-modules.ts'
+import type { OptionalSettings, Settings } from '../core/config/settings.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { checkBind } from '../core/security/bind.ts'
+import type { Certificate } from '../core/security/certificate.ts'
+import {
+  checkSecrets,
+  openCertificate,
+  type SecretsOptions,
+} from '../core/security/open-security.ts'
 import type { Application } from '../gateway/application.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import { checkBind } from '../security/bind.ts'
-import type { Certificate } from '../security/certificate.ts'
-import { checkSecrets, openCertificate, type SecretsOptions } from '../security/open-security.ts'
 import { withoutOldLog } from './old-deployment.ts'
 import type { DirectoryFacts, StartRequest } from './plan/facts.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'

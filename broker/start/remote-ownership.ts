@@ -6,11 +6,11 @@ import { backendOf } from '../../loglets/durability.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { OwnershipOptions } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import { featureLevel, integrityLevel } from '../state/feature-level.ts'
+import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
+import type { DataDirectory } from '../core/host/data-directory.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { featureLevel, integrityLevel } from '../core/state/feature-level.ts'
 
 /** A standalone log is identified by its data directory, and a cluster's log by its metastore. */
 export function ownershipOf(

@@ -1,7 +1,7 @@
 // The resources of a broker, which are closed in reverse order, both after a failed start and at shutdown. It follows
 // `AsyncDisposableStack`, which Node 20 lacks.
 
-import type { BrokerLogger } from '../host/logger.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 interface Resource {
   close(): Promise<void> | void

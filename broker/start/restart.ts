@@ -2,9 +2,9 @@
 // refer to one state machine, so replacing the state takes a full start, which loads a checkpoint.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Settings } from '../config/settings.ts'
-import type { LogDirSettings } from '../host/log-dir-manager.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { Settings } from '../core/config/settings.ts'
+import type { LogDirSettings } from '../core/host/log-dir-manager.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 interface Restartable {
   readonly port: number

@@ -3,10 +3,10 @@
 
 import { existsSync, renameSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
-import type { Settings } from '../config/settings.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import { readOptional } from '../host/small-files.ts'
-import { secretFile } from '../security/secret-file.ts'
+import type { Settings } from '../core/config/settings.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { readOptional } from '../core/host/small-files.ts'
+import { secretFile } from '../core/security/secret-file.ts'
 
 const tokenSecrets = [
   ['adminTokenFile', 'admin.token', 'the admin token'],

@@ -4,7 +4,7 @@
 import { locationOf } from '../../loglets/s3/s3-address.ts'
 import { formatSpec, isStriped, parseSpec } from '../../loglets/spec.ts'
 import type { Broker } from '../broker.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 /** Leaves a log alone that an operator has switched to another loglet. Never rejects. */
 export async function applyStorageOptions(

@@ -2,10 +2,10 @@
 // own chain up to date. It makes no request while all nodes have an id.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
-import { LogThrottle } from '../host/log-throttle.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { LogThrottle } from '../core/host/log-throttle.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import { lowestLevel, operationsLevel } from '../core/state/feature-level.ts'
 import { withNodeIds } from '../kafka/node-ids.ts'
-import { lowestLevel, operationsLevel } from '../state/feature-level.ts'
 import type { Core } from './open-core.ts'
 
 const checkMs = 500

@@ -8,8 +8,8 @@ import { tailLossId } from '../../loglets/native/sealed-end.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import { type Loss, planLoss } from '../../loglets/virtual-log/accept-loss.ts'
 import { sealAndDrain } from '../../loglets/virtual-log/reconfigure.ts'
-import { describeLoss } from '../engine/check-store.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { describeLoss } from '../core/engine/check-store.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
 
 interface TailLossOptions {
   readonly settings: { readonly acceptLoss: string }

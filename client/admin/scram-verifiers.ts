@@ -1,5 +1,5 @@
 // Computes the SCRAM verifiers with which a broker authenticates Kafka clients without ever seeing the API key (RFC
-// 5802, section 3). broker/security/scram.ts documents the layout.
+// 5802, section 3). broker/core/security/scram.ts documents the layout.
 
 import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { viewOf } from '../../wire/bytes/view.ts'

@@ -1,5 +1,5 @@
 // The log directories of one process, and which of them get new loglets. Paths, locks and identity files are the
-// host's business (broker/host/log-dir-manager.ts).
+// host's business (broker/core/host/log-dir-manager.ts).
 
 import type { Segment } from '../chain.ts'
 import { LogletRefusedError, LogletUnavailableError } from '../contract.ts'

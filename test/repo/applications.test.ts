@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { settingsTable } from '../../broker/applications/settings.ts'
-import { coreSettings } from '../../broker/config/settings-table.ts'
+import { coreSettings } from '../../broker/core/config/settings-table.ts'
 import { codeOf, importsOf, rootDirectory, sourceFiles } from './sources.ts'
 
 const api = 'broker/application-api.ts'
@@ -62,13 +62,13 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
 
 /** The core files that name an application, with the reason. */
 const nameExceptions: Readonly<Record<string, string>> = {
-  'broker/engine/checkpoints/log-trimmer.ts':
+  'broker/core/engine/checkpoints/log-trimmer.ts':
     'a hint names the command that drops the hashes of a verifiable topic',
   'broker/gateway/http/http-error.ts': 'it maps the error codes of the wire protocol to statuses',
-  'broker/host/finding-codes.ts': 'one table has the runbooks of all findings',
-  'broker/security/grant.ts': 'the format of tokens has grants for the rows of tables',
-  'broker/security/scope.ts': 'the same',
-  'broker/snapshot/rows.ts':
+  'broker/core/host/finding-codes.ts': 'one table has the runbooks of all findings',
+  'broker/core/security/grant.ts': 'the format of tokens has grants for the rows of tables',
+  'broker/core/security/scope.ts': 'the same',
+  'broker/core/snapshot/rows.ts':
     'an archive is checked without a broker, and SQL columns have their own limit',
 }
 

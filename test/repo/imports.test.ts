@@ -2,22 +2,22 @@
 // randomness and files only through ports (docs/architecture.md, sections 2 and 7).
 
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { codeOf, type Import, importsOf, packageOf, rootDirectory, sourceFiles } from './sources.ts'
 
 const importers: Readonly<Record<string, RegExp>> = {
   ws: /^wire\/transport\/(socket\.node|server|peer-socket)\.ts$/,
   msgpackr: /^wire\//,
-  lmdb: /^broker\/state\/store\/lmdb-environment\.ts$/,
+  lmdb: /^broker\/core\/state\/store\/lmdb-environment\.ts$/,
   'prom-client': /^broker\/metrics\//,
-  pino: /^broker\/host\/logger\.ts$/,
-  jose: /^broker\/security\/(jwt|jwks)\.ts$/,
-  re2js: /^broker\/state\/groups\/pattern\.ts$/,
+  pino: /^broker\/core\/host\/logger\.ts$/,
+  jose: /^broker\/core\/security\/(jwt|jwks)\.ts$/,
+  re2js: /^broker\/core\/state\/groups\/pattern\.ts$/,
   fzstd: /^wire\/kafka\/zstd\.ts$/,
-  '@aws-sdk/credential-provider-node': /^broker\/backends\/aws-sdk\.ts$/,
-  '@bufbuild/protobuf': /^broker\/schemas\/worker\//,
-  protobufjs: /^broker\/schemas\/worker\/proto-text\.ts$/,
+  '@aws-sdk/credential-provider-node': /^broker\/core\/backends\/aws-sdk\.ts$/,
+  '@bufbuild/protobuf': /^broker\/core\/schemas\/worker\//,
+  protobufjs: /^broker\/core\/schemas\/worker\/proto-text\.ts$/,
   croner: /^broker\/applications\/jobs\/repeat\.ts$/,
   'libpg-query': /^broker\/applications\/sql\/session\/postgres-parser\.ts$/,
   commander: /^broker\/cli\//,
@@ -115,13 +115,18 @@ describe('folders', () => {
     expect(wrong.map(({ file, target }) => `${file} imports ${target}`)).toEqual([])
   })
 
-  /** Each folder may import those before it in the architecture's listing. */
-  const order: readonly string[] =
+  const listing = (folder: string): readonly string[] =>
     readFileSync(join(rootDirectory, 'docs/architecture.md'), 'utf8')
-      .split('Inside `broker/`')[1]
+      .split(`Inside \`${folder}\``)[1]
       ?.split('```')[1]
-      ?.match(/^[\w.-]+/gm) ?? []
-  const layerOf = (file: string): number => order.indexOf(file.split('/')[1] ?? '')
+      ?.match(/^[\w.*/-]+/gm)
+      ?.map(name => `${folder}${name.replace('*.ts', '')}`) ?? []
+  /** Each folder may import those before it in the architecture's listings. */
+  const order = listing('broker/').flatMap(each => (each === 'broker/core/' ? listing(each) : each))
+  const layerOf = (file: string): number =>
+    order.findIndex(layer =>
+      layer === 'broker/core/' ? `${dirname(file)}/` === layer : file.startsWith(layer),
+    )
 
   it('of the broker import only those before them', () => {
     const inner = importsOf('broker').filter(
@@ -167,7 +172,7 @@ describe('folders', () => {
   })
 
   it('keep the engine and the state free of the gateway', () => {
-    const inner = imports.filter(({ file }) => /^broker\/(engine|state)\//.test(file))
+    const inner = imports.filter(({ file }) => /^broker\/core\/(engine|state)\//.test(file))
     const wrong = inner.filter(({ target }) => /^broker\/(gateway|metrics|cli)\//.test(target))
     expect(wrong).toEqual([])
   })
@@ -188,7 +193,9 @@ describe('folders', () => {
       ({ file, target }) =>
         isStandalone(file) && projectOf(target) === 'broker' && !isStandalone(target),
     )
-    expect(outward.filter(({ target }) => layerOf(target) >= order.indexOf('state'))).toEqual([])
+    expect(
+      outward.filter(({ target }) => layerOf(target) >= order.indexOf('broker/core/state/')),
+    ).toEqual([])
   })
 
   it('reach the applications only through their lists', () => {
@@ -220,8 +227,8 @@ describe('folders', () => {
 describe('time, randomness and files', () => {
   const simulated = [
     ...sourceFiles('loglets'),
-    ...sourceFiles('broker/engine'),
-    ...sourceFiles('broker/state'),
+    ...sourceFiles('broker/core/engine'),
+    ...sourceFiles('broker/core/state'),
     ...sourceFiles('broker/applications').filter(isApplicationState),
   ]
   const adapters = new Set([
@@ -239,11 +246,11 @@ describe('time, randomness and files', () => {
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',
     'loglets/s3/signature.ts',
-    'broker/state/store/lmdb-environment.ts',
-    'broker/state/store/lmdb-file.ts',
-    'broker/state/store/lmdb-store.ts',
-    'broker/state/store/file-preallocator.ts',
-    'broker/state/checkpoints/content-hash.ts',
+    'broker/core/state/store/lmdb-environment.ts',
+    'broker/core/state/store/lmdb-file.ts',
+    'broker/core/state/store/lmdb-store.ts',
+    'broker/core/state/store/file-preallocator.ts',
+    'broker/core/state/checkpoints/content-hash.ts',
   ])
   const inside = simulated.filter(file => !adapters.has(file))
 

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { findingCodes } from '../../broker/host/finding-codes.ts'
+import { findingCodes } from '../../broker/core/host/finding-codes.ts'
 import { errorTable } from '../../wire/errors.ts'
 import { anchorOf, deadLinks, isAlive, linksOf } from './links.ts'
 import { rootDirectory, sourceFiles } from './sources.ts'

@@ -6,13 +6,13 @@ import { codeOf, sourceFiles } from './sources.ts'
 
 /** Files and folders that test for a kind, and why. */
 const exceptions: Readonly<Record<string, string>> = {
-  'broker/backends/s3.ts': 'constructs the S3 backend',
+  'broker/core/backends/s3.ts': 'constructs the S3 backend',
   'broker/applications/zookeeper/': 'must not store the log on its own ZooKeeper port',
   'broker/cluster/standalone-log.ts':
     "log servers adopt the files of a standalone broker's own loglets",
   'broker/cluster/node/node-membership.ts':
     '`storage` is a bucket, where a node looks for a metastore that has moved',
-  'broker/config/storage-defaults.ts': '`storage` is a bucket',
+  'broker/core/config/storage-defaults.ts': '`storage` is a bucket',
   'broker/start/move-segments.ts': '`storage` is a bucket, to which the segments must move',
   'broker/start/open-mirror.ts': 'a mirror is promoted with `storage`, which is a bucket',
   'broker/start/startup-errors.ts': '`storage` is a bucket, which a hint names',
@@ -48,7 +48,7 @@ describe("a loglet's kind", () => {
 
   it("is not known to the core through a backend's modules", () => {
     const core = files.filter(file =>
-      /^broker\/(core|engine|state|maintenance|service)\//.test(file),
+      /^broker\/(core\/([\w-]+\.ts|(engine|state|maintenance)\/)|service\/)/.test(file),
     )
     expect(core.filter(file => /loglets\/(s3|etcd|kafka|zookeeper)\//.test(codeOf(file)))).toEqual(
       [],

@@ -4,17 +4,19 @@
 import { describe, expect, it } from 'vitest'
 import { codeOf, sourceFiles } from './sources.ts'
 
-const folders = ['service', 'gateway', 'load', 'security', 'kafka', 'applications']
+const folders = ['service', 'gateway', 'core/load', 'core/security', 'kafka', 'applications']
 
 /** Files and folders of broker/ that use real time, and why. */
 const exceptions: Readonly<Record<string, string>> = {
-  'load/bottleneck/usage-meter.ts': 'measures the CPU time and the event loop of the real process',
+  'core/load/bottleneck/usage-meter.ts':
+    'measures the CPU time and the event loop of the real process',
   'applications/sql/duckdb/': 'runs in a child process',
   'applications/sql/http.ts': "the idle timeout of a socket, which only Node's I/O can restart",
   'applications/sql/session/': 'a protocol client that also runs in the CLI',
-  'load/request-scheduler.ts': 'yields to the event loop, which all brokers of a process share',
-  'security/certificate.ts': 'TLS checks certificates against the system clock',
-  'security/jwks.ts': 'the timeout of an HTTP request to the identity provider',
+  'core/load/request-scheduler.ts':
+    'yields to the event loop, which all brokers of a process share',
+  'core/security/certificate.ts': 'TLS checks certificates against the system clock',
+  'core/security/jwks.ts': 'the timeout of an HTTP request to the identity provider',
 }
 
 const realTime = [

@@ -7,11 +7,11 @@ const files = sourceFiles('test').filter(file => file !== 'test/repo/shared-help
 
 /** Besides the proxy, these both accept and open TCP connections. */
 const serversWithClients = {
-  'test/integration/broker/gateway/length-prefixed-socket.test.ts': 'it connects to its own server',
-  'test/integration/import/service-proxy.ts':
+  'test/broker/gateway/length-prefixed-socket.test.ts': 'it connects to its own server',
+  'test/broker/cli/import/kafka/service-proxy.ts':
     'it terminates TLS and SASL, and rewrites Kafka responses',
-  'test/integration/support/tcp-proxy.test.ts': "it is the proxy's client and target",
-  'test/integration/wire/transport/socket.test.ts': 'it connects to its own servers',
+  'test/support/tcp-proxy.test.ts': "it is the proxy's client and target",
+  'test/wire/transport/socket.test.ts': 'it connects to its own servers',
 }
 
 function acceptsAndConnects(code: string): boolean {

@@ -1,5 +1,5 @@
 // An empty error handler on `propose` or `fresh` hides bugs, and can leave state that nothing repairs. Use
-// broker/host/background-proposals.ts instead.
+// broker/core/host/background-proposals.ts instead.
 
 import { expect, it } from 'vitest'
 import { codeOf, sourceFiles } from './sources.ts'

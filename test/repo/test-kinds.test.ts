@@ -25,7 +25,7 @@ it('unit tests start no broker, server or process, even through their helpers', 
   for (const user of users) {
     for (const { file, target } of imports) if (target === user) users.add(file)
   }
-  expect(users).toContain('test/integration/broker/kafka/records.test.ts')
+  expect(users).toContain('test/broker/kafka/records.test.ts')
   expect([...users].filter(file => folderOf(file) === 'unit')).toEqual([])
 })
 

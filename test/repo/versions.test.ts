@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { featureLevel } from '../../broker/host/release-level.ts'
+import { featureLevel } from '../../broker/core/host/release-level.ts'
 import { codeOf, rootDirectory, sourceFiles } from './sources.ts'
 
 interface Formats {

@@ -6,7 +6,7 @@ import { codeOf, sourceFiles } from './sources.ts'
 /** The state declares and decodes the commands. */
 const filesWith = (pattern: RegExp): readonly string[] =>
   sourceFiles('broker')
-    .filter(file => !file.startsWith('broker/state/') && pattern.test(codeOf(file)))
+    .filter(file => !file.startsWith('broker/core/state/') && pattern.test(codeOf(file)))
     .sort()
 
 it.each([/\btype: '(produce|publish)'/, /\.produced\(/])('only append.ts has %s', pattern => {

@@ -2,9 +2,9 @@
 // "applied APPLICATION.TYPE".
 
 import { applications } from '../../broker/applications/index.ts'
-import type { ApplicationCommand, ParsedCommand } from '../../broker/state/commands.ts'
-import { typeCodes } from '../../broker/state/entry/command-format.ts'
-import { StateMachine } from '../../broker/state/state-machine.ts'
+import type { ApplicationCommand, ParsedCommand } from '../../broker/core/state/commands.ts'
+import { typeCodes } from '../../broker/core/state/entry/command-format.ts'
+import { StateMachine } from '../../broker/core/state/state-machine.ts'
 import type { RunResult } from './log-scenario.ts'
 
 /** Those of the core and of the applications. */

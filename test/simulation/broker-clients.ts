@@ -2,7 +2,7 @@
 // docs/architecture.md section 9.
 
 import type { Broker } from '../../broker/broker.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { paddingOf } from '../support/padding.ts'
 import { InvariantError } from './log-model.ts'

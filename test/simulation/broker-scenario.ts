@@ -3,9 +3,9 @@
 // docs/architecture.md section 9.
 
 import { Broker } from '../../broker/broker.ts'
-import type { Command } from '../../broker/state/commands.ts'
-import { MemoryStore } from '../../broker/state/store/memory-store.ts'
-import type { StateStore } from '../../broker/state/store/store.ts'
+import type { Command } from '../../broker/core/state/commands.ts'
+import { MemoryStore } from '../../broker/core/state/store/memory-store.ts'
+import type { StateStore } from '../../broker/core/state/store/store.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'

@@ -5,9 +5,9 @@
 
 import type { Broker } from '../../broker/broker.ts'
 import type { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
-import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/store/keys.ts'
-import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
+import { allKeys, changeLogHeadKey, metaKey } from '../../broker/core/state/store/keys.ts'
+import { MemoryStore } from '../../broker/core/state/store/memory-store.ts'
 import type { Chain } from '../../loglets/chain.ts'
 import { headLength } from '../../loglets/entry-head.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'

@@ -1,7 +1,7 @@
 // An operator who checks the live bucket for missing objects, which must find none, and makes incomplete copies of it:
 // they lack some objects, or have an older metastore. A copy that passes the check must have the whole log.
 
-import { backendRegistry } from '../../broker/backends/open-backends.ts'
+import { backendRegistry } from '../../broker/core/backends/open-backends.ts'
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { decodeHeader } from '../../loglets/block/format.ts'
 import { blockPrefix, parseBlockKey } from '../../loglets/block/keys.ts'

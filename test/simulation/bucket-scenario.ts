@@ -2,7 +2,7 @@
 // lose their disks at once; in the others the log also moves to `native` and back. In the end, the store must hold
 // nothing but the chain's loglets.
 
-import { splitByPartition } from '../../broker/state/entry/entry-pieces.ts'
+import { splitByPartition } from '../../broker/core/state/entry/entry-pieces.ts'
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { logletsOf } from '../../loglets/chain.ts'
 import { segmentIdOf } from '../../loglets/registry.ts'

@@ -1,9 +1,9 @@
 // Checks that a checkpoint restores exactly the rows that some broker's store had after one of its commits.
 
-import { restoreCheckpoint } from '../../broker/state/checkpoint.ts'
-import { firstKey, pageAt } from '../../broker/state/checkpoints/scan.ts'
-import { MemoryStore } from '../../broker/state/store/memory-store.ts'
-import type { StateStore } from '../../broker/state/store/store.ts'
+import { restoreCheckpoint } from '../../broker/core/state/checkpoint.ts'
+import { firstKey, pageAt } from '../../broker/core/state/checkpoints/scan.ts'
+import { MemoryStore } from '../../broker/core/state/store/memory-store.ts'
+import type { StateStore } from '../../broker/core/state/store/store.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { InvariantError } from './log-model.ts'
 import type { SimDisk } from './sim-disk.ts'

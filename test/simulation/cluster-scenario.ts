@@ -3,7 +3,7 @@
 // crash and lose unsynced data; disks fail, fill up and slow down; operators and failing clients reconfigure the log.
 // Then the faults end, and the log must make progress.
 
-import { Healer, isUnavailable } from '../../broker/engine/healer.ts'
+import { Healer, isUnavailable } from '../../broker/core/engine/healer.ts'
 import { LogletSealedError, type Lsn } from '../../loglets/contract.ts'
 import { VirtualLog, type VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import {

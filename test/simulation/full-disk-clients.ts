@@ -4,7 +4,7 @@
 // Checks invariant 9: a refused write never takes effect, and an acked one does exactly once.
 
 import type { Broker } from '../../broker/broker.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { readAll } from './group-clients.ts'
 import { InvariantError } from './log-model.ts'

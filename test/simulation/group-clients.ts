@@ -4,9 +4,9 @@
 // order; the topic as of a position is what it was then.
 
 import type { Broker } from '../../broker/broker.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
-import { assignors } from '../../broker/state/groups/group.ts'
-import type { MemberView } from '../../broker/state/groups/member-view.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
+import { assignors } from '../../broker/core/state/groups/group.ts'
+import type { MemberView } from '../../broker/core/state/groups/member-view.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { paddingOf } from '../support/padding.ts'
 import { brokerErrors } from './broker-errors.ts'

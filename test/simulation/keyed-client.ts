@@ -3,8 +3,8 @@
 // relocated.
 
 import type { Broker } from '../../broker/broker.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
-import type { StateMachine } from '../../broker/state/state-machine.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
+import type { StateMachine } from '../../broker/core/state/state-machine.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { paddingOf } from '../support/padding.ts'
 import { InvariantError } from './log-model.ts'

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Broker } from '../../broker/broker.ts'
-import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+import { MemoryStore } from '../../broker/core/state/store/memory-store.ts'
 import { LogletRefusedError } from '../../loglets/contract.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'

@@ -1,6 +1,6 @@
 // A client that retries a command, on any broker that responds, until its outcome is known.
 
-import type { Command, Decision } from '../../broker/state/commands.ts'
+import type { Command, Decision } from '../../broker/core/state/commands.ts'
 import { InvariantError } from './log-model.ts'
 import type { Codes } from './strict.ts'
 import type { Process } from './world.ts'

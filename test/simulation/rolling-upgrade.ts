@@ -9,17 +9,17 @@ import { jobState } from '../../broker/applications/jobs/state/machine.ts'
 import { leaseState } from '../../broker/applications/leases/state/lease-machine.ts'
 import { zookeeperState } from '../../broker/applications/zookeeper/state/machine.ts'
 import type { Broker } from '../../broker/broker.ts'
-import { commandOf } from '../../broker/state/application.ts'
-import type { Command } from '../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../broker/state/entry/entry.ts'
+import { commandOf } from '../../broker/core/state/application.ts'
+import type { Command } from '../../broker/core/state/commands.ts'
+import { encodeEntry, parseEntry } from '../../broker/core/state/entry/entry.ts'
 import {
   baseLevel,
   featureLevel,
   firstFeatureLevel,
   type NodeLevel,
-} from '../../broker/state/feature-level.ts'
-import { StateMachine } from '../../broker/state/state-machine.ts'
-import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+} from '../../broker/core/state/feature-level.ts'
+import { StateMachine } from '../../broker/core/state/state-machine.ts'
+import { MemoryStore } from '../../broker/core/state/store/memory-store.ts'
 import { lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { appendErrors, expectAppendError, proposeErrors } from './expected-errors.ts'

@@ -3,7 +3,7 @@
 // acknowledgement are one append, is lost, or is delivered more often than allowed.
 
 import type { Broker } from '../../broker/broker.ts'
-import { type AckRun, type AckType, ackTypes } from '../../broker/state/share/commands.ts'
+import { type AckRun, type AckType, ackTypes } from '../../broker/core/state/share/commands.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { paddingOf } from '../support/padding.ts'
 import { type GroupClientsOptions, readAll } from './group-clients.ts'

@@ -3,7 +3,7 @@
 import { applications } from '../../broker/applications/index.ts'
 import { Broker } from '../../broker/broker.ts'
 import { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
-import type { BrokerOptions } from '../../broker/engine/broker-options.ts'
+import type { BrokerOptions } from '../../broker/core/engine/broker-options.ts'
 import { majority } from '../../loglets/majority.ts'
 import { brokerErrors } from './broker-errors.ts'
 import { expectBackgroundErrors } from './expected-errors.ts'

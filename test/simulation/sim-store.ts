@@ -1,7 +1,7 @@
 // State stores of simulated brokers.
 
-import type { CheckpointSizes } from '../../broker/state/checkpoints/incremental.ts'
-import type { StateStore, StoreOp, StoreRange } from '../../broker/state/store/store.ts'
+import type { CheckpointSizes } from '../../broker/core/state/checkpoints/incremental.ts'
+import type { StateStore, StoreOp, StoreRange } from '../../broker/core/state/store/store.ts'
 import { DiskError } from './sim-disk.ts'
 import type { Process } from './world.ts'
 

@@ -1,9 +1,9 @@
 // A state store that takes space on a simulated disk. Like LMDB, it keeps the space of deleted rows until it is
 // compacted, which needs space for a copy.
 
-import { allKeys } from '../../broker/state/store/keys.ts'
-import { encodedSizeOf } from '../../broker/state/store/op-codec.ts'
-import type { StateStore, StoreFile, StoreOp } from '../../broker/state/store/store.ts'
+import { allKeys } from '../../broker/core/state/store/keys.ts'
+import { encodedSizeOf } from '../../broker/core/state/store/op-codec.ts'
+import type { StateStore, StoreFile, StoreOp } from '../../broker/core/state/store/store.ts'
 import { DiskError, type SimDisk } from './sim-disk.ts'
 import { SimStore } from './sim-store.ts'
 import type { Process } from './world.ts'

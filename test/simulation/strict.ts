@@ -1,7 +1,7 @@
 // Strict error and progress checks for all scenarios. Each call lists the error codes that it may get, and any other
 // error fails the seed, even if the caller or the product catches it afterwards.
 
-import type { BrokerLogger } from '../../broker/host/logger.ts'
+import type { BrokerLogger } from '../../broker/core/host/logger.ts'
 import { InvariantError } from './log-model.ts'
 import { Process, StalledError, type World } from './world.ts'
 

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort } from '../../bench/free-port.ts'
 import { rootDirectory } from '../repo/sources.ts'
-import { TestCa } from './broker/security/certificates.ts'
+import { TestCa } from './broker/core/security/certificates.ts'
 import { createDirectory, removeDirectorySync } from './temp-directory.ts'
 import { until } from './until.ts'
 

@@ -44,7 +44,7 @@ export async function packLogloom(ownDirectory: string): Promise<Packed> {
 
 async function pack(directory: string): Promise<Packed> {
   // Run the `prepack` step directly: npm's lifecycle scripts would rebuild while other tests use the build.
-  await execute(process.execPath, [join(rootDirectory, 'broker/sbom.mjs')])
+  await execute(process.execPath, [join(rootDirectory, 'scripts/sbom.mjs')])
   const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
   const { stdout } = await execute('npm', args, { cwd: rootDirectory, maxBuffer: 64 << 20 })
   const [packed] = JSON.parse(stdout.slice(stdout.indexOf('['))) as [Packed & { filename: string }]
@@ -53,7 +53,7 @@ async function pack(directory: string): Promise<Packed> {
 
 /** Packs `logloom-client`. @returns the path of the tarball */
 export async function packClient(directory: string): Promise<string> {
-  const script = join(rootDirectory, 'client/package/pack.mjs')
+  const script = join(rootDirectory, 'scripts/pack-client.mjs')
   const { stdout } = await execute(process.execPath, [script, directory])
   return join(directory, stdout.trim())
 }

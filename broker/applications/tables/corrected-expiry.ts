@@ -10,7 +10,7 @@ import {
   readPage,
   type Task,
 } from '../../application-api.ts'
-import { readStoredHeader } from '../../batches/stored-batch.ts'
+import { readStoredHeader } from '../../core/batches/stored-batch.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { findEntry } from './held-rows.ts'
 import { tryPropose } from './repair.ts'

@@ -9,7 +9,7 @@ import type {
   Caller,
   PartitionState,
 } from '../../application-api.ts'
-import { withinQuota } from '../../load/read-quota.ts'
+import { withinQuota } from '../../core/load/read-quota.ts'
 import { checkListLimit } from '../../service/validation.ts'
 import { tableNamed } from './find-table.ts'
 import { checkKey, checkRange } from './limits.ts'

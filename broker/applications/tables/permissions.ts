@@ -3,8 +3,8 @@
 
 import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../wire/tables.ts'
 import type { Access, Rule } from '../../application-api.ts'
-import { type Grant, splitRowName } from '../../security/grant.ts'
-import { grantedKeys } from '../../security/record-key.ts'
+import { type Grant, splitRowName } from '../../core/security/grant.ts'
+import { grantedKeys } from '../../core/security/record-key.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
 export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>

@@ -2,7 +2,7 @@
 
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { latin1Bytes } from '../../batches/latin1.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { endOfItem, entryOf, isAbortedGap, recordsIn, type SourceItem } from './tlog/entries.ts'
 import { appendLeaf, type Frontier, type Hash, leafHash } from './tlog/merkle.ts'
 import { tileHeight, tileWidth } from './tlog/tiles.ts'

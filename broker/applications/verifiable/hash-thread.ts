@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { packageRoot } from '../../host/package-version.ts'
-import { loaderFlags } from '../../host/plug-n-play.ts'
+import { packageRoot } from '../../core/host/package-version.ts'
+import { loaderFlags } from '../../core/host/plug-n-play.ts'
 import type { HashRequest, HashResult } from './extend-tree.ts'
 
 interface Pending {

@@ -13,7 +13,7 @@ import {
   proposeOrThrow,
   type TopicState,
 } from '../../application-api.ts'
-import { secretFile } from '../../security/secret-file.ts'
+import { secretFile } from '../../core/security/secret-file.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { type Tree, treeLevels } from './state/tree.ts'
 import {

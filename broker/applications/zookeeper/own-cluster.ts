@@ -7,7 +7,7 @@ import { leafOf, parseSpec } from '../../../loglets/spec.ts'
 import { ZooKeeperError } from '../../../loglets/zookeeper/zookeeper.ts'
 import { zookeeperAddress } from '../../../loglets/zookeeper/zookeeper-provider.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { openSession } from '../../backends/zookeeper.ts'
+import { openSession } from '../../core/backends/zookeeper.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperState } from './state/machine.ts'
 

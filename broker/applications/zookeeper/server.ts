@@ -1,9 +1,9 @@
 // What the ZooKeeper connections of one broker share. It passes the machine's events and results on to them.
 
 import type { Socket } from 'node:net'
+import { LogThrottle } from '../../core/host/log-throttle.ts'
+import { count } from '../../core/load/count.ts'
 import type { SharedPort } from '../../gateway/protocol-detection.ts'
-import { LogThrottle } from '../../host/log-throttle.ts'
-import { count } from '../../load/count.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeLeaseCommand } from '../leases/propose.ts'
 import { Renewals } from '../leases/renewals.ts'

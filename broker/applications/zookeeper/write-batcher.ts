@@ -9,7 +9,7 @@
 
 import { type CancelTimer, runAfter, runSoon } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { entryRowsMax } from '../../engine/proposer.ts'
+import { entryRowsMax } from '../../core/engine/proposer.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { propose } from './propose.ts'
 import type { Writes } from './state/machine.ts'

@@ -5,8 +5,8 @@
 // also lets the queues drain when they are what fills the memory budget.
 
 import { runAfter } from '../../../loglets/ports/timers.ts'
-import { Account } from '../../load/account.ts'
-import { beginWrite, endWrite } from '../../load/client-writes.ts'
+import { Account } from '../../core/load/account.ts'
+import { beginWrite, endWrite } from '../../core/load/client-writes.ts'
 import type { ServiceContext } from '../../service/context.ts'
 
 export class WriteThrottle {

@@ -1,4 +1,4 @@
-// Implements `logloom log advise`. The broker does the analysis (broker/load/bottleneck/).
+// Implements `logloom log advise`. The broker does the analysis (broker/core/load/bottleneck/).
 
 import { formatBottleneck, type LogAdvice } from '../../../wire/bottleneck.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'

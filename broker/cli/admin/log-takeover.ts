@@ -23,7 +23,7 @@ async function takeOver(data: string, { format }: GlobalOptions): Promise<void> 
     const hint = 'use the directory that was passed to `logloom start --data`'
     throw new LogloomError('INVALID_REQUEST', `${data} contains no log`, {}, { hint })
   }
-  const { openDataDirectory } = await import('../../host/data-directory.ts')
+  const { openDataDirectory } = await import('../../core/host/data-directory.ts')
   const directory = await openDataDirectory(data)
   const { path } = directory
   try {

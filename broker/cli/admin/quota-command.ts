@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { ClientQuotaListing, Quota, QuotaEntity } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { byteRateKinds, clientQuotaKinds, entityKey } from '../../security/client-quota.ts'
+import { byteRateKinds, clientQuotaKinds, entityKey } from '../../core/security/client-quota.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { examples, type GlobalOptions, globalsOf, size } from '../base/options.ts'

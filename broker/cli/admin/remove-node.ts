@@ -7,7 +7,7 @@ import { isTransient } from '../../../client/base/failures.ts'
 import type { Admin, ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { drainCancelled } from '../../../wire/text/node-removal.ts'
-import { operationsLevel } from '../../state/feature-level.ts'
+import { operationsLevel } from '../../core/state/feature-level.ts'
 
 export type ClusterAdmin = Pick<
   Admin,

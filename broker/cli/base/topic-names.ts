@@ -12,7 +12,7 @@ export async function resolveTopics(
   pattern: string | undefined,
 ): Promise<readonly string[]> {
   if (pattern === undefined) return named
-  const { checkPattern, matchesPattern } = await import('../../state/groups/pattern.ts')
+  const { checkPattern, matchesPattern } = await import('../../core/state/groups/pattern.ts')
   checkPattern(pattern)
   const all = await client.admin().listTopics()
   const matching = all.map(({ topic }) => topic).filter(topic => matchesPattern(pattern, topic))

@@ -1,5 +1,5 @@
 // Measure, switch, measure, switch back: the core of `logloom log try` and `logloom bench switch`. The brokers do the
-// measuring (broker/load/history/), so the figures are those that the console and the metrics show.
+// measuring (broker/core/load/history/), so the figures are those that the console and the metrics show.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin, LoadPoint, SwitchComparison } from '../../../client/index.ts'

@@ -3,7 +3,7 @@
 // json-record.ts defines the encoding of bytes and headers. `logloom produce --input json` accepts this format.
 
 import { type DecodedFields, schemaMembers } from '../../../wire/schemas.ts'
-import { base64In, type JsonBytes, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
+import { base64In, type JsonBytes, jsonBytes, jsonHeaders } from '../../core/batches/json-record.ts'
 import { printableJson, printableSource } from '../base/printable.ts'
 import type { ByteSink } from './byte-sink.ts'
 import type { FormattableRecord, RecordWriter } from './record-format.ts'

@@ -12,7 +12,7 @@ export interface NodeRequest {
 serveRequests(async ({ settings, diskMegabytesPerSecond }: NodeRequest): Promise<string> => {
   emulateDisks(settings.logDirs, diskMegabytesPerSecond)
   const { startBroker } = await import('../../index.ts')
-  const { createLogger } = await import('../../host/logger.ts')
+  const { createLogger } = await import('../../core/host/logger.ts')
   // The warnings about a killed node are expected, and would bury the demo's output.
   return (await startBroker({ ...settings, logger: createLogger('error') })).url
 })

@@ -7,8 +7,8 @@ import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { array, bin, bool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { wrapInPlace } from '../../batches/stored-batch.ts'
-import { itemHeader, itemHeaderBytes, parseItems } from '../../snapshot/items.ts'
+import { wrapInPlace } from '../../core/batches/stored-batch.ts'
+import { itemHeader, itemHeaderBytes, parseItems } from '../../core/snapshot/items.ts'
 import {
   groupRow,
   itemsPerRowMax,
@@ -17,9 +17,9 @@ import {
   pageBytesMax,
   topicRow,
   unpackNumbers,
-} from '../../snapshot/rows.ts'
-import type { RestoredBatch, RestoredGroup } from '../../state/restore/commands.ts'
-import { partitionsMax } from '../../state/topics/topics.ts'
+} from '../../core/snapshot/rows.ts'
+import type { RestoredBatch, RestoredGroup } from '../../core/state/restore/commands.ts'
+import { partitionsMax } from '../../core/state/topics/topics.ts'
 import { type Leader, nameOf } from './kafka-source.ts'
 import type { SourceBatch } from './source-batches.ts'
 import type { GroupOffset } from './source-groups.ts'

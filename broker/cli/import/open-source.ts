@@ -6,8 +6,13 @@ import { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
 import { connectKafka, type KafkaCredentials } from '../../../loglets/kafka/connection.ts'
 import { permanentError } from '../../../loglets/kafka/errors.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
-import { AwsEnvironment } from '../../backends/aws-environment.ts'
-import { type CredentialFiles, readAuth, readTls, readToken } from '../../backends/credentials.ts'
+import { AwsEnvironment } from '../../core/backends/aws-environment.ts'
+import {
+  type CredentialFiles,
+  readAuth,
+  readTls,
+  readToken,
+} from '../../core/backends/credentials.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { type SourceCluster, sourceVersionsMin } from './kafka-source.ts'
 import { createMskToken, findMskRegion } from './msk-token.ts'

@@ -1,6 +1,6 @@
 // Decides which topics of the source an import copies.
 
-import { matchesPattern } from '../../state/groups/pattern.ts'
+import { matchesPattern } from '../../core/state/groups/pattern.ts'
 
 /** Without names or a pattern, all topics except the service's own. */
 export interface Selection {

@@ -8,8 +8,8 @@ import { getI32, getU32, putU32, readI64 } from '../../../wire/bytes/u64.ts'
 import { withDecompressed } from '../../../wire/kafka/decompressors.ts'
 import { at, attribute, kafkaCodecs, kafkaHeaderBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../../wire/kafka/kafka-records.ts'
-import { type KafkaBatchFields, kafkaBatch } from '../../batches/convert.ts'
-import { RecordWriter } from '../../batches/record-writer.ts'
+import { type KafkaBatchFields, kafkaBatch } from '../../core/batches/convert.ts'
+import { RecordWriter } from '../../core/batches/record-writer.ts'
 import { readLegacyMessage } from './legacy-messages.ts'
 
 export interface SourceBatch {

@@ -5,7 +5,7 @@
 // it. If a setting that deletes data is missing or cannot be parsed, the copy gets the value that keeps the most.
 
 import { configSources } from '../../../wire/kafka/messages/configs.ts'
-import { type TopicSetting, withTopicSettings } from '../../config/topic-settings.ts'
+import { type TopicSetting, withTopicSettings } from '../../core/config/topic-settings.ts'
 
 export interface KafkaSetting {
   readonly name: string

@@ -7,7 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import { expiresHeader } from '../../../wire/tables.ts'
 import { notUtf8 } from '../../../wire/text/text-input.ts'
-import { parseJsonRecord } from '../../batches/json-record.ts'
+import { parseJsonRecord } from '../../core/batches/json-record.ts'
 import { type LineParser, type LineRecord, parseObject, stripBom } from './line-parser.ts'
 
 /** With `keepPartition`, each record goes to the partition in its `partition` field. */

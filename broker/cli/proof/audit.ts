@@ -22,7 +22,7 @@ import {
 } from '../../applications/verifiable/tlog/merkle.ts'
 import { parseOrigin } from '../../applications/verifiable/tlog/origin.ts'
 import { tileIn, tileWidth } from '../../applications/verifiable/tlog/tiles.ts'
-import { writeDurably } from '../../host/small-files.ts'
+import { writeDurably } from '../../core/host/small-files.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'

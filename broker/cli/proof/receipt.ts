@@ -21,8 +21,8 @@ import {
   rootOf,
   verifyInclusion,
 } from '../../applications/verifiable/tlog/merkle.ts'
-import { jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
-import { latin1Bytes } from '../../batches/latin1.ts'
+import { jsonBytes, jsonHeaders } from '../../core/batches/json-record.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'

@@ -9,7 +9,7 @@ import type { SourceItem } from '../../applications/verifiable/tlog/entries.ts'
 import { type Frontier } from '../../applications/verifiable/tlog/merkle.ts'
 import { type Origin, parseOrigin } from '../../applications/verifiable/tlog/origin.ts'
 import { decodeTile, frontierOf, type Tile } from '../../applications/verifiable/tlog/tiles.ts'
-import { latin1Of } from '../../batches/latin1.ts'
+import { latin1Of } from '../../core/batches/latin1.ts'
 
 /** A parsed checkpoint of a Logloom partition. */
 export interface SignedTree extends Checkpoint, Origin {

@@ -5,8 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
 import { checkStreamName, isStreamTopic, streamNameOf } from '../../../wire/streams.ts'
 import { checkNewTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
-import { canaryTopic } from '../../metrics/canary.ts'
-import type { ChunkType } from '../../snapshot/format.ts'
+import type { ChunkType } from '../../core/snapshot/format.ts'
 import {
   groupConfigRow,
   packPage,
@@ -14,7 +13,8 @@ import {
   parseShareGroups,
   shareGroupRow,
   type TopicRow,
-} from '../../snapshot/rows.ts'
+} from '../../core/snapshot/rows.ts'
+import { canaryTopic } from '../../metrics/canary.ts'
 
 export interface TopicSelection {
   /** Topics to restore, by their names in the archive. Default: all. */

@@ -11,22 +11,22 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
-import { ArchiveWriter } from '../../snapshot/archive-writer.ts'
+import { ArchiveWriter } from '../../core/snapshot/archive-writer.ts'
 import {
   type ApplicationTotals,
   ArchiveCheck,
   type ArchiveHead,
   emptyTotals,
   type Totals,
-} from '../../snapshot/check-archive.ts'
+} from '../../core/snapshot/check-archive.ts'
 import {
   archiveSuffix,
   type ChunkType,
   chunkTypes,
   partialSuffix,
   spoolSuffix,
-} from '../../snapshot/format.ts'
-import { parseTopics, type TopicRow } from '../../snapshot/rows.ts'
+} from '../../core/snapshot/format.ts'
+import { parseTopics, type TopicRow } from '../../core/snapshot/rows.ts'
 import { BatchCopier, requestTimeoutMs } from './batch-copier.ts'
 
 export interface CreateOptions {

@@ -3,8 +3,8 @@
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { LogloomError } from '../../../wire/errors.ts'
-import { checkArchive, readSummary } from '../../snapshot/check-archive.ts'
-import { archiveSuffix, partialSuffix } from '../../snapshot/format.ts'
+import { checkArchive, readSummary } from '../../core/snapshot/check-archive.ts'
+import { archiveSuffix, partialSuffix } from '../../core/snapshot/format.ts'
 
 export interface ListedSnapshot {
   readonly name: string

@@ -11,18 +11,18 @@ import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
-import { ArchiveReader, type Chunk } from '../../snapshot/archive-reader.ts'
+import { ArchiveReader, type Chunk } from '../../core/snapshot/archive-reader.ts'
 import {
   type ApplicationTotals,
   type CheckedArchive,
   checkArchive,
   parseBatchesChunk,
   type Totals,
-} from '../../snapshot/check-archive.ts'
-import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts'
-import { parseItems } from '../../snapshot/items.ts'
-import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
-import { withRestoreSource } from '../../state/restore/restore-source.ts'
+} from '../../core/snapshot/check-archive.ts'
+import { type ChunkType, chunkBytesMax, corrupt } from '../../core/snapshot/format.ts'
+import { parseItems } from '../../core/snapshot/items.ts'
+import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../core/snapshot/rows.ts'
+import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { RequestWindow } from '../base/request-window.ts'
 import { formatList } from '../base/table.ts'
 import {

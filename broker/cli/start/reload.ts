@@ -3,10 +3,10 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { resolveSettings } from '../../applications/settings.ts'
-import type { Settings } from '../../config/settings.ts'
-import type { LogDirSettings } from '../../host/log-dir-manager.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
-import { readSettingsFile } from '../../host/settings-file.ts'
+import type { Settings } from '../../core/config/settings.ts'
+import type { LogDirSettings } from '../../core/host/log-dir-manager.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
+import { readSettingsFile } from '../../core/host/settings-file.ts'
 import type { Hangup } from './hangup.ts'
 
 /** The parts of a node that are ready to reload. */

@@ -3,8 +3,8 @@
 
 import { type Command, Option } from 'commander'
 import { settingsByCategory, settingsTable } from '../../applications/settings.ts'
-import { flagName, type SettingName } from '../../config/settings.ts'
-import type { Setting } from '../../config/settings-table.ts'
+import { flagName, type SettingName } from '../../core/config/settings.ts'
+import type { Setting } from '../../core/config/settings-table.ts'
 import { examples } from '../base/options.ts'
 import { Hangup } from './hangup.ts'
 

@@ -6,7 +6,7 @@
 import type { Command } from 'commander'
 import { nearestName } from '../../../wire/text/did-you-mean.ts'
 import { settingsTable } from '../../applications/settings.ts'
-import { environmentName } from '../../config/settings.ts'
+import { environmentName } from '../../core/config/settings.ts'
 
 const prefix = 'LOGLOOM_'
 

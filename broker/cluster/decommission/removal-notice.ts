@@ -5,8 +5,8 @@
 //   cluster.leave { stage: "rejected" }   serve clients again
 
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
+import { operationsLevel } from '../../core/state/feature-level.ts'
 import { handoverMsMax } from '../../gateway/handover.ts'
-import { operationsLevel } from '../../state/feature-level.ts'
 import type { Availability } from '../availability.ts'
 import type { Membership } from '../membership.ts'
 

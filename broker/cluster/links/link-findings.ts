@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { type Finding, finding } from '../../host/health.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
 import { confirmedMarginMs } from './link-monitor.ts'
 import type { LinkView } from './link-view.ts'
 

@@ -14,7 +14,7 @@ import { type Message, NetError, type NodeId, RemoteError } from '../../../logle
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
-import type { PeerReport } from '../../load/bottleneck/usage.ts'
+import type { PeerReport } from '../../core/load/bottleneck/usage.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { LinkMeter, type Ping } from './link-meter.ts'
 import type { LinkReport, Traffic } from './link-report.ts'

@@ -10,7 +10,7 @@ import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
-import { LogThrottle } from '../../host/log-throttle.ts'
+import { LogThrottle } from '../../core/host/log-throttle.ts'
 import { isPlacementLeader } from '../placement-monitor.ts'
 import type { NodeMembership } from './node-membership.ts'
 

@@ -1,6 +1,6 @@
 // The feature levels of the nodes of a cluster.
 
-import { baseLevel, type NodeLevel, scaleOutLevel } from '../../state/feature-level.ts'
+import { baseLevel, type NodeLevel, scaleOutLevel } from '../../core/state/feature-level.ts'
 import type { MembershipOptions, NodeMembership } from './node-membership.ts'
 
 export class NodeLevels {

@@ -4,7 +4,7 @@
 import { type Chain, ChainInvalidError, decodeChain, lastSegment } from '../../../loglets/chain.ts'
 import { readFile, replaceFile } from '../../../loglets/metastore/atomic-file.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
 
 export interface CommitEvidenceOptions {
   readonly disk: Disk

@@ -2,7 +2,7 @@
 // "Restored replicas"). The entries in between were never acknowledged, unless a disk was rolled back. Pure.
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import { type Finding, finding } from '../../host/health.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
 import type { CommitEvidence } from './commit-evidence.ts'
 import type { Reports } from './inventories.ts'
 import type { Leaf } from './leaves.ts'

@@ -3,7 +3,7 @@
 import { covers } from '../../../loglets/native/ranges.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
-import { type Finding, finding } from '../../host/health.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
 import type { LeafSurvey, ReplicaSurvey } from './inventories.ts'
 import type { LeafPlan } from './repair-plan.ts'
 

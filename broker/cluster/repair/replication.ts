@@ -9,10 +9,10 @@ import { sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { LaggingReplicas } from '../../../wire/responses/log.ts'
-import type { VerifyResult } from '../../engine/verify-log.ts'
-import type { Finding } from '../../host/health.ts'
+import type { VerifyResult } from '../../core/engine/verify-log.ts'
+import type { Finding } from '../../core/host/health.ts'
+import { longRunLevel, operationsLevel } from '../../core/state/feature-level.ts'
 import type { ReplicaSummary } from '../../service/context.ts'
-import { longRunLevel, operationsLevel } from '../../state/feature-level.ts'
 import {
   isPlacementLeader,
   monitorPlacement,

@@ -3,7 +3,7 @@
 
 import { type Ranges, subtract, union } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import type { VerifyResult } from '../../engine/verify-log.ts'
+import type { VerifyResult } from '../../core/engine/verify-log.ts'
 import { isCallError, type LeafSurvey, type ReplicaSurvey } from './inventories.ts'
 import type { RepairCalls } from './repair-calls.ts'
 

@@ -11,7 +11,7 @@ import { type NodeId, nodeIdPattern } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { namePattern } from '../../host/cluster-file.ts'
+import { namePattern } from '../../core/host/cluster-file.ts'
 
 /** The protocol versions that a node supports, both ends inclusive. */
 export interface ProtocolRange {

@@ -16,9 +16,9 @@ import {
   type SocketServer,
   type UpgradeVerdict,
 } from '../../../wire/transport/server.ts'
-import { PendingSockets, socketName } from '../../load/pending-sockets.ts'
-import { addressKey } from '../../security/address-key.ts'
-import { type Certificate, minVersion } from '../../security/certificate.ts'
+import { PendingSockets, socketName } from '../../core/load/pending-sockets.ts'
+import { addressKey } from '../../core/security/address-key.ts'
+import { type Certificate, minVersion } from '../../core/security/certificate.ts'
 import {
   type Channel,
   challengeFrame,

@@ -2,7 +2,7 @@
 
 import type { TLSSocket } from 'node:tls'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Certificate } from '../../security/certificate.ts'
+import type { Certificate } from '../../core/security/certificate.ts'
 
 /** Whether the error has one of OpenSSL's or Node's codes for a missing or invalid certificate. */
 export function isCertificateError(error: unknown): boolean {

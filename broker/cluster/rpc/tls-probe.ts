@@ -6,8 +6,8 @@
 import { get } from 'node:https'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { tlsOptions } from '../../../wire/transport/peer-socket.ts'
-import { type Finding, finding } from '../../host/health.ts'
-import type { Certificate } from '../../security/certificate.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
+import type { Certificate } from '../../core/security/certificate.ts'
 import { handshakeMsMax } from './peer-limits.ts'
 import type { PeerStatus } from './peer-net.ts'
 

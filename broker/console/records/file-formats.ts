@@ -31,7 +31,7 @@ export const fileFormats = {
   },
 } as const satisfies Record<string, FileFormat>
 
-/** The form of broker/batches/json-record.ts, without Node's APIs. */
+/** The form of broker/core/batches/json-record.ts, without Node's APIs. */
 function jsonLine(topic: string, record: FoundRecord): string {
   const { offset, partition, timestamp } = record
   const headerList = record.headers.map(([name, bytes]) => [name, jsonBytes(bytes)] as const)

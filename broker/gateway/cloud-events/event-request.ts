@@ -4,8 +4,8 @@
 import type { IncomingMessage } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import type { OffsetSpec } from '../../engine/read/reader.ts'
-import { subprotocol } from '../../security/subprotocol.ts'
+import type { OffsetSpec } from '../../core/engine/read/reader.ts'
+import { subprotocol } from '../../core/security/subprotocol.ts'
 import { parseQuery, parseStart, parseUintParam } from '../query.ts'
 
 export const eventSubprotocol = 'cloudevents.json'

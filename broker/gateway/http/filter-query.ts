@@ -1,13 +1,13 @@
 // The filter of an HTTP read: `key=K` or `keyPrefix=P`, and `header.NAME=V`. Values are bytes, which need not be UTF-8.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { withinQuota } from '../../load/read-quota.ts'
+import { withinQuota } from '../../core/load/read-quota.ts'
+import { lastStableOffset } from '../../core/state/topics/topics.ts'
 import type { Handler } from '../../service/context.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import { LastMatches } from '../../service/read/filter/last-matches.ts'
 import { RecordFilter } from '../../service/read/filter/record-filter.ts'
 import type { FetchRequest } from '../../service/requests.ts'
-import { lastStableOffset } from '../../state/topics/topics.ts'
 import { parseQuery, percentDecode } from '../query.ts'
 import { invalid } from './http-error.ts'
 import type { HttpRequest } from './request.ts'

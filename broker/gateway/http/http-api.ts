@@ -3,9 +3,9 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
-import { isListedOrigin } from '../../security/origin.ts'
-import { anonymous, type Principal } from '../../security/principal.ts'
-import { isFromJwt, isSubjectRevoked } from '../../security/subject.ts'
+import { isListedOrigin } from '../../core/security/origin.ts'
+import { anonymous, type Principal } from '../../core/security/principal.ts'
+import { isFromJwt, isSubjectRevoked } from '../../core/security/subject.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'

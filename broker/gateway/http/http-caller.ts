@@ -2,9 +2,9 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { LogloomError } from '../../../wire/errors.ts'
-import type { ResponseBudget } from '../../load/response-memory.ts'
-import type { Access } from '../../security/authorizer.ts'
-import type { Principal } from '../../security/principal.ts'
+import type { ResponseBudget } from '../../core/load/response-memory.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import type { Principal } from '../../core/security/principal.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'

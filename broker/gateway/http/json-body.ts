@@ -4,7 +4,7 @@ import { mapSliced, runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
 import { elementsOf, minifyJson } from '../../../wire/text/json-text.ts'
-import { parseJsonRecord } from '../../batches/json-record.ts'
+import { parseJsonRecord } from '../../core/batches/json-record.ts'
 import type { PublishedRecord } from '../../service/requests.ts'
 import { invalid } from './http-error.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
-import { base64In, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
+import { base64In, jsonBytes, jsonHeaders } from '../../core/batches/json-record.ts'
 import { type DecodedRecord, RecordBudget } from '../../service/read/items.ts'
 import { parseStart, parseUintParam } from '../query.ts'
 import { findLastMatches, parseFilterQuery } from './filter-query.ts'

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
-import { type Input, InputMemory } from '../../load/input-memory.ts'
+import { type Input, InputMemory } from '../../core/load/input-memory.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { HttpConnection } from './http-connection.ts'

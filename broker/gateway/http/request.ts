@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { Account } from '../../load/account.ts'
+import type { Account } from '../../core/load/account.ts'
 import type { Handler, ServiceContext } from '../../service/context.ts'
 import { type GeneralOperation, type Operation, operations } from '../../service/operations.ts'
 import type { FetchOptions } from '../../service/read/fetch.ts'

@@ -3,8 +3,8 @@
 
 import type { IncomingMessage } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Grant } from '../../security/grant.ts'
-import { isWithin } from '../../security/scope.ts'
+import type { Grant } from '../../core/security/grant.ts'
+import { isWithin } from '../../core/security/scope.ts'
 import { forwardedPrefixOf, type HttpRequest } from './request.ts'
 
 const name = 'logloom_session'

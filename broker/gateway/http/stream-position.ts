@@ -8,8 +8,8 @@
 // that applications see.
 
 import type { StateView } from '../../core/api.ts'
-import { formatTimelineToken, parseTimelineToken } from '../../state/history/timeline-token.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import { formatTimelineToken, parseTimelineToken } from '../../core/state/history/timeline-token.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 
 /** The stream continues at `next` instead of `offset`, because the topic was recreated or restored. */
 export interface ResumeGap {

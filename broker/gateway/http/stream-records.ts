@@ -12,7 +12,12 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { requireRead } from '../../security/record-key.ts'
+import { requireRead } from '../../core/security/record-key.ts'
+import {
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../../core/state/topics/topics.ts'
 import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
 import { readCursor } from '../../service/read/filter/fetch-filtered.ts'
 import type { FilterCursor } from '../../service/read/filter/filter-cursor.ts'
@@ -21,11 +26,6 @@ import { RecordBudget } from '../../service/read/items.ts'
 import { Replay } from '../../service/read/replay/replay.ts'
 import type { ReplayReader } from '../../service/read/replay/replay-reader.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
-import {
-  lastStableOffset,
-  type PartitionState,
-  type TopicState,
-} from '../../state/topics/topics.ts'
 import { parseStart, parseUintParam } from '../query.ts'
 import { findLastMatches, parseFilterQuery } from './filter-query.ts'
 import { errorBody, invalid } from './http-error.ts'

@@ -12,10 +12,10 @@ import {
   uint,
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { readBinding, readFilter } from '../../security/check-binding.ts'
-import { readClientQuota, readEntity } from '../../security/client-quota.ts'
-import { type Quota, quotaKinds } from '../../security/quota.ts'
-import { scramMechanisms } from '../../security/scram-credential.ts'
+import { readBinding, readFilter } from '../../core/security/check-binding.ts'
+import { readClientQuota, readEntity } from '../../core/security/client-quota.ts'
+import { type Quota, quotaKinds } from '../../core/security/quota.ts'
+import { scramMechanisms } from '../../core/security/scram-credential.ts'
 import { invalid, optStrings, type Parsers, producerOf, rows, topicPartitionOf } from './fields.ts'
 
 export const adminParsers = {

@@ -12,10 +12,10 @@ import {
   uint,
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { OffsetSpec } from '../../engine/read/reader.ts'
+import type { OffsetSpec } from '../../core/engine/read/reader.ts'
+import type { ProducerIdentity } from '../../core/state/producers/producer-identity.ts'
 import { RecordFilter } from '../../service/read/filter/record-filter.ts'
 import type { FormatOptions, Requests } from '../../service/requests.ts'
-import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
 /**
  * Parses a list of maps. `read` should list its fields explicitly: an object literal that starts with a spread takes

@@ -6,8 +6,8 @@ import {
   deleteAcls as deleteApi,
   describeAcls as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
-import type { AclBinding, AclFilter } from '../../security/acl.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
+import type { AclBinding, AclFilter } from '../../core/security/acl.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
 import { bindingsOf, type FoldedAcl, foldBindings, type KafkaAcl, matchesFilter } from '../acls.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { securityErrorFields } from '../security-errors.ts'

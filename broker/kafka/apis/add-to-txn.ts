@@ -7,7 +7,7 @@ import {
   addOffsetsToTxn as addOffsetsApi,
   addPartitionsToTxn as addPartitionsApi,
 } from '../../../wire/kafka/messages/transactions.ts'
-import { requireWrite } from '../../security/record-key.ts'
+import { requireWrite } from '../../core/security/record-key.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkTopicChange } from '../../service/topic-hooks.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'

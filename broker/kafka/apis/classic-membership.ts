@@ -8,9 +8,9 @@ import {
   leaveGroup as leaveApi,
   syncGroup as syncApi,
 } from '../../../wire/kafka/messages/groups.ts'
+import { groupSessionTimeoutMsMax, rebalanceTimeoutMsMax } from '../../core/state/group-limits.ts'
+import type { Group } from '../../core/state/groups/group.ts'
 import { checkCount, checkGroupName } from '../../service/validation.ts'
-import { groupSessionTimeoutMsMax, rebalanceTimeoutMsMax } from '../../state/group-limits.ts'
-import type { Group } from '../../state/groups/group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'

@@ -7,9 +7,9 @@ import {
   consumerGroupDescribe as describeApi,
   consumerGroupHeartbeat as heartbeatApi,
 } from '../../../wire/kafka/messages/consumer-groups.ts'
-import type { Claim } from '../../state/groups/claim.ts'
-import { type Group, isConsumerGroup, isReconciled } from '../../state/groups/group.ts'
-import { groupEpochOf } from '../../state/groups/member-epoch.ts'
+import type { Claim } from '../../core/state/groups/claim.ts'
+import { type Group, isConsumerGroup, isReconciled } from '../../core/state/groups/group.ts'
+import { groupEpochOf } from '../../core/state/groups/member-epoch.ts'
 import { defineHandler, groupErrors, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'

@@ -9,8 +9,16 @@ import {
   listTransactions as listApi,
   describeProducers as producersApi,
 } from '../../../wire/kafka/messages/transactions.ts'
-import { everyone } from '../../security/acl.ts'
-import { clusterName } from '../../security/grant.ts'
+import { everyone } from '../../core/security/acl.ts'
+import { clusterName } from '../../core/security/grant.ts'
+import { checkPattern, matchesPattern } from '../../core/state/groups/pattern.ts'
+import { sequenceModulus } from '../../core/state/producers/producers.ts'
+import type { Steps } from '../../core/state/steps.ts'
+import {
+  isOpen,
+  type Transaction,
+  type TransactionState,
+} from '../../core/state/transactions/transaction.ts'
 import {
   clientTransactionalId,
   kafkaTransactionalId,
@@ -18,14 +26,6 @@ import {
   ownerName,
   sharedTransactionalId,
 } from '../../service/write/producer-owner.ts'
-import { checkPattern, matchesPattern } from '../../state/groups/pattern.ts'
-import { sequenceModulus } from '../../state/producers/producers.ts'
-import type { Steps } from '../../state/steps.ts'
-import {
-  isOpen,
-  type Transaction,
-  type TransactionState,
-} from '../../state/transactions/transaction.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { byTopic, mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'

@@ -2,9 +2,9 @@
 // the finished transaction (KIP-890).
 
 import { endTxn as api } from '../../../wire/kafka/messages/transactions.ts'
+import { isOpen } from '../../core/state/transactions/transaction.ts'
 import { abortIfLost } from '../../service/lost-transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { isOpen } from '../../state/transactions/transaction.ts'
 import { defineHandler } from '../api-handler.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
 

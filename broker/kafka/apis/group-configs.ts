@@ -1,6 +1,7 @@
 // The config resource GROUP, for the handlers in configs.ts.
 
 import { configSources } from '../../../wire/kafka/messages/configs.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
 import {
   checkGroupConfig,
   checkHeartbeatIntervals,
@@ -10,7 +11,6 @@ import {
 } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkGroupName } from '../../service/validation.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
 import type { RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
 import { configTypes, type DescribedConfig } from '../config-defs.ts'

@@ -10,9 +10,9 @@ import {
   listGroups as listApi,
 } from '../../../wire/kafka/messages/groups.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { writeAssignment, writeSubscription } from '../../state/groups/consumer-protocol.ts'
-import { type Group, isConsumerGroup, membersOf } from '../../state/groups/group.ts'
-import { holdersIn } from '../../state/share/share-group.ts'
+import { writeAssignment, writeSubscription } from '../../core/state/groups/consumer-protocol.ts'
+import { type Group, isConsumerGroup, membersOf } from '../../core/state/groups/group.ts'
+import { holdersIn } from '../../core/state/share/share-group.ts'
 import { defineHandler, groupErrors, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'

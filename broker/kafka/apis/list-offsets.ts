@@ -2,7 +2,7 @@
 
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { listOffsets as api } from '../../../wire/kafka/messages/records.ts'
-import { lastStableOffset } from '../../state/topics/topics.ts'
+import { lastStableOffset } from '../../core/state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'

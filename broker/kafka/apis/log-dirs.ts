@@ -6,8 +6,8 @@
 
 import { describeLogDirs as describeLogDirsApi } from '../../../wire/kafka/messages/brokers.ts'
 import type { LogDirStatus } from '../../../wire/responses/log.ts'
-import { diskSpace } from '../../host/disk-space.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+import { diskSpace } from '../../core/host/disk-space.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import { defineHandler } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { firstSlot } from '../partition-placement.ts'

@@ -7,8 +7,8 @@ import {
   metadata as metadataApi,
   operationsOmitted,
 } from '../../../wire/kafka/messages/cluster.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import type { BrokerNode } from '../cluster-metadata.ts'

@@ -7,7 +7,7 @@ import {
   describeClientQuotas as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
 import type { QuotaEntity } from '../../../wire/responses/security.ts'
-import { everyone } from '../../security/acl.ts'
+import { everyone } from '../../core/security/acl.ts'
 import {
   type ClientQuota,
   type ClientQuotaEntry,
@@ -15,8 +15,8 @@ import {
   entityKey,
   readClientQuota,
   readEntity,
-} from '../../security/client-quota.ts'
-import type { Quota } from '../../security/quota.ts'
+} from '../../core/security/client-quota.ts'
+import type { Quota } from '../../core/security/quota.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'

@@ -7,9 +7,9 @@ import {
   alterUserScramCredentials as alterApi,
   describeUserScramCredentials as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
-import type { SaltedPassword } from '../../security/scram.ts'
-import { scramMechanisms } from '../../security/scram-credential.ts'
-import type { SecurityView } from '../../state/security/security-registry.ts'
+import type { SaltedPassword } from '../../core/security/scram.ts'
+import { scramMechanisms } from '../../core/security/scram-credential.ts'
+import type { SecurityView } from '../../core/state/security/security-registry.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'

@@ -4,7 +4,7 @@
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
 import { shareGroupDescribe as api } from '../../../wire/kafka/messages/share-admin.ts'
-import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
+import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
 import { defineHandler, errorFields, groupErrors, type RequestContext } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { ApiError, coordinatorCode, kafkaError } from '../errors.ts'

@@ -8,13 +8,13 @@ import {
   deleteShareGroupOffsets as deleteApi,
   describeShareGroupOffsets as describeApi,
 } from '../../../wire/kafka/messages/share-admin.ts'
+import { offsetsPerCommitMax } from '../../core/state/group-limits.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { requireNoShareConsumers } from '../../service/share/share-members.ts'
 import { checkCount } from '../../service/validation.ts'
-import { offsetsPerCommitMax } from '../../state/group-limits.ts'
-import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
 import { byTopic } from '../by-topic.ts'

@@ -3,7 +3,7 @@
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { describeTopicPartitions as api } from '../../../wire/kafka/messages/topics.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'

@@ -8,14 +8,14 @@
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
-import { FairShares } from '../../engine/read/fair-shares.ts'
-import type { PlannedBatches } from '../../engine/read/planned-batches.ts'
-import type { PlannedRead } from '../../engine/read/planned-read.ts'
-import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
-import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
+import { FairShares } from '../../core/engine/read/fair-shares.ts'
+import type { PlannedBatches } from '../../core/engine/read/planned-batches.ts'
+import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
+import { type ReadPlan, visibleEnd, type WantedRead } from '../../core/engine/read/read-plan.ts'
+import type { ReadAheadReservation } from '../../core/load/read-ahead-budget.ts'
+import { cursorBytes, type IndexCursor } from '../../core/state/index/index-cursor.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { cursorBytes, type IndexCursor } from '../../state/index/index-cursor.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
 
 export interface FetchLimits {
   readonly maxBytes: number

@@ -2,10 +2,10 @@
 // in advance, so each read gets a region that is large enough, and its batches are appended there.
 
 import { viewOf } from '../../../wire/bytes/view.ts'
-import { transcodeAll, transcodedBytesMax } from '../../batches/transcode.ts'
-import { column, type Extent, type PlannedBatches } from '../../engine/read/planned-batches.ts'
-import type { PlannedRead } from '../../engine/read/planned-read.ts'
-import type { Steps } from '../../state/steps.ts'
+import { transcodeAll, transcodedBytesMax } from '../../core/batches/transcode.ts'
+import { column, type Extent, type PlannedBatches } from '../../core/engine/read/planned-batches.ts'
+import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
+import type { Steps } from '../../core/state/steps.ts'
 import { setBaseOffset } from './base-offset.ts'
 
 const stepBytesMax = 64 << 10

@@ -8,11 +8,11 @@
 
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { isUncompressedNative } from '../../batches/transcode.ts'
-import { column, type Extent, type PlannedBatches } from '../../engine/read/planned-batches.ts'
-import type { PlannedRead } from '../../engine/read/planned-read.ts'
-import type { Steps } from '../../state/steps.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+import { isUncompressedNative } from '../../core/batches/transcode.ts'
+import { column, type Extent, type PlannedBatches } from '../../core/engine/read/planned-batches.ts'
+import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
+import type { Steps } from '../../core/state/steps.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import { setBaseOffset } from './base-offset.ts'
 import { gatherNative } from './gather-native.ts'
 

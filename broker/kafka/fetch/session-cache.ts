@@ -8,7 +8,7 @@
 // one request at a time, and only the principal that created it. It survives a reconnect.
 
 import { Knob } from '../../../loglets/knob.ts'
-import { userKey } from '../../security/subject.ts'
+import { userKey } from '../../core/security/subject.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'

@@ -7,14 +7,14 @@
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { fetch } from '../../../wire/kafka/messages/records.ts'
-import { visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import { visibleEnd, type WantedRead } from '../../core/engine/read/read-plan.ts'
 import {
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../../state/topics/topics.ts'
+} from '../../core/state/topics/topics.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { TopicResolver } from '../topic-resolver.ts'

@@ -9,7 +9,7 @@
 // this broker fails, a generation that is not in the log is lost: the next coordinator does not know its members, or
 // knows them from an older generation, so they rejoin.
 
-import type { ClassicArrangement } from '../../state/groups/classic.ts'
+import type { ClassicArrangement } from '../../core/state/groups/classic.ts'
 import { kafkaError } from '../errors.ts'
 import { ClassicGroupMember, type PendingResponse } from './classic-member.ts'
 import type { MemberCounter } from './member-connection.ts'

@@ -1,15 +1,15 @@
 // The Kafka clients that this broker coordinates in consumer groups, with either protocol. A member that stops sending
 // heartbeats is removed. Nothing here has to survive a failover: a member's next heartbeat attaches it again.
 
-import { proposeWithRetry } from '../../host/background-proposals.ts'
+import { proposeWithRetry } from '../../core/host/background-proposals.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
+import type { GroupCommand } from '../../core/state/groups/commands.ts'
+import type { Group, Member } from '../../core/state/groups/group.ts'
+import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch.ts'
+import type { MemberView } from '../../core/state/groups/member-view.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { clientFields } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
-import type { GroupCommand } from '../../state/groups/commands.ts'
-import type { Group, Member } from '../../state/groups/group.ts'
-import { epochFloorOf, groupEpochOf } from '../../state/groups/member-epoch.ts'
-import type { MemberView } from '../../state/groups/member-view.ts'
 import type { KafkaCaller } from '../caller.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { MemberConnection } from './member-connection.ts'

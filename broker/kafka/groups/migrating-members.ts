@@ -5,13 +5,13 @@
 //   JoinGroup    reports the partitions that the member still owns; the generation is the member's epoch
 //   SyncGroup    returns the assignment
 
+import { type ClassicMemberRow, rowOf } from '../../core/state/groups/classic.ts'
+import { readOwnedPartitions, writeAssignment } from '../../core/state/groups/consumer-protocol.ts'
+import { type Group, isReconciled, type Member } from '../../core/state/groups/group.ts'
+import { groupEpochOf } from '../../core/state/groups/member-epoch.ts'
+import type { MemberView } from '../../core/state/groups/member-view.ts'
+import { subscribedTopics } from '../../core/state/groups/migration.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { type ClassicMemberRow, rowOf } from '../../state/groups/classic.ts'
-import { readOwnedPartitions, writeAssignment } from '../../state/groups/consumer-protocol.ts'
-import { type Group, isReconciled, type Member } from '../../state/groups/group.ts'
-import { groupEpochOf } from '../../state/groups/member-epoch.ts'
-import type { MemberView } from '../../state/groups/member-view.ts'
-import { subscribedTopics } from '../../state/groups/migration.ts'
 import { byTopic } from '../by-topic.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { randomMemberId } from './member-id.ts'

@@ -5,20 +5,20 @@
 
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareAcknowledge } from '../../../wire/kafka/messages/share.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { groupSettings } from '../../service/groups/group-config.ts'
-import { proposeOrThrow } from '../../service/propose.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import {
   type AckRun,
   ackTypes,
   internalAckTypes,
   type OffsetRun,
-} from '../../state/share/commands.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
-import { recordLocksMax } from '../../state/share/share-partition.ts'
-import { acksPerRequestMax } from '../../state/share-limits.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+} from '../../core/state/share/commands.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import { recordLocksMax } from '../../core/state/share/share-partition.ts'
+import { acksPerRequestMax } from '../../core/state/share-limits.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 
 export type AckTopics = RequestOf<typeof shareAcknowledge>['topics']

@@ -4,14 +4,14 @@
 // The group keeps the delivery limit and the dead records that SDK workers have configured.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
+import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
+import type { ShareCommand } from '../../core/state/share/commands.ts'
+import type { ShareGroup } from '../../core/state/share/share-group.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
-import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
-import type { ShareCommand } from '../../state/share/commands.ts'
-import type { ShareGroup } from '../../state/share/share-group.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 
 type Start = Pick<ShareCommand & { type: 'openShareGroup' }, 'offsets' | 'reset' | 'topics'>

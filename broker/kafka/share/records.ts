@@ -2,11 +2,11 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { type RangeSource, readRange } from '../../engine/read/read-range.ts'
-import { type ReadItem } from '../../engine/read/reader.ts'
+import { type RangeSource, readRange } from '../../core/engine/read/read-range.ts'
+import { type ReadItem } from '../../core/engine/read/reader.ts'
+import type { OffsetRun } from '../../core/state/share/commands.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { PartitionRuns } from '../../service/share/share-delivery.ts'
-import type { OffsetRun } from '../../state/share/commands.ts'
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
 

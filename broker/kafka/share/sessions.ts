@@ -3,10 +3,10 @@
 // Guarantees: a session ends with the connection that opened it, and the member's records in its partitions are then
 // released. The number of sessions and of their partitions is bounded.
 
+import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
+import { ackTypes } from '../../core/state/share/commands.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import type { AcquiredRun } from '../../state/share/acquire-records.ts'
-import { ackTypes } from '../../state/share/commands.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { KafkaCaller } from '../caller.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { AckRuns, type Holder, proposeBrokerAcks } from './acks.ts'

@@ -5,7 +5,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
-import type { SegmentDescription } from '../../engine/log-operations.ts'
+import type { SegmentDescription } from '../../core/engine/log-operations.ts'
 import type { CordonedLogDir, OpHandler } from '../context.ts'
 
 /** A second pass finds the loglets that were being created when the directory was cordoned. */

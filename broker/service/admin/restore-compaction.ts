@@ -3,10 +3,10 @@
 
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Command } from '../../state/commands.ts'
-import { integrityLevel } from '../../state/feature-level.ts'
-import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
-import { compactedEnd, type TopicState } from '../../state/topics/topics.ts'
+import type { Command } from '../../core/state/commands.ts'
+import { integrityLevel } from '../../core/state/feature-level.ts'
+import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
+import { compactedEnd, type TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 

@@ -8,10 +8,10 @@
 //                 request                                      response
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import { checkPrincipal } from '../../security/principal-name.ts'
-import { mintedTokenLifetimeMsMax } from '../../security/scoped-tokens.ts'
-import { checkSubject, isMinter, jwtMinter } from '../../security/subject.ts'
-import { subjectsLevel } from '../../state/feature-level.ts'
+import { checkPrincipal } from '../../core/security/principal-name.ts'
+import { mintedTokenLifetimeMsMax } from '../../core/security/scoped-tokens.ts'
+import { checkSubject, isMinter, jwtMinter } from '../../core/security/subject.ts'
+import { subjectsLevel } from '../../core/state/feature-level.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'

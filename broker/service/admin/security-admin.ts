@@ -4,18 +4,18 @@ import { apiKeyHashBytes, apiKeyIdPattern } from '../../../wire/api-key.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { skewMsMax } from '../../engine/time/clock-guard.ts'
-import { type AclBinding, bindingKey, matches } from '../../security/acl.ts'
-import { entityKey } from '../../security/client-quota.ts'
-import { clusterName } from '../../security/grant.ts'
-import { checkPrincipal } from '../../security/principal-name.ts'
+import { skewMsMax } from '../../core/engine/time/clock-guard.ts'
+import { type AclBinding, bindingKey, matches } from '../../core/security/acl.ts'
+import { entityKey } from '../../core/security/client-quota.ts'
+import { clusterName } from '../../core/security/grant.ts'
+import { checkPrincipal } from '../../core/security/principal-name.ts'
 import {
   isScramVerifier,
   passwordVerifier,
   scramVerifierBytes,
   verifierProblem,
-} from '../../security/scram.ts'
-import { aclsPerCommandMax } from '../../state/security/commands.ts'
+} from '../../core/security/scram.ts'
+import { aclsPerCommandMax } from '../../core/state/security/commands.ts'
 import type { Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'

@@ -6,9 +6,9 @@ import { runEvery } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import { chunkTypes } from '../../snapshot/format.ts'
-import { ItemsError, parseItems } from '../../snapshot/items.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
+import { chunkTypes } from '../../core/snapshot/format.ts'
+import { ItemsError, parseItems } from '../../core/snapshot/items.ts'
 import {
   packNumbers,
   packPairs,
@@ -21,12 +21,12 @@ import {
   parseTopicStatePage,
   parseTopics,
   RowsError,
-} from '../../snapshot/rows.ts'
-import { internalTopicsLevel, timelinesLevel } from '../../state/feature-level.ts'
-import { lostProducerIds } from '../../state/history/recover.ts'
-import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
-import { isImport } from '../../state/restore/hidden-topics.ts'
-import { isHidden, lostOffsets, type TopicState } from '../../state/topics/topics.ts'
+} from '../../core/snapshot/rows.ts'
+import { internalTopicsLevel, timelinesLevel } from '../../core/state/feature-level.ts'
+import { lostProducerIds } from '../../core/state/history/recover.ts'
+import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/commands.ts'
+import { isImport } from '../../core/state/restore/hidden-topics.ts'
+import { isHidden, lostOffsets, type TopicState } from '../../core/state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'

@@ -4,19 +4,19 @@ import { mapSliced, nextSlice } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { checkNewTopicName, checkTopicName } from '../../../wire/topic-name.ts'
-import type { ProposalResult } from '../../engine/proposal.ts'
-import { readPage } from '../../engine/read/read-range.ts'
-import { clusterName } from '../../security/grant.ts'
-import type { Quota } from '../../security/quota.ts'
-import type { Command } from '../../state/commands.ts'
-import { epochAt } from '../../state/topics/past.ts'
-import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
+import type { ProposalResult } from '../../core/engine/proposal.ts'
+import { readPage } from '../../core/engine/read/read-range.ts'
+import { clusterName } from '../../core/security/grant.ts'
+import type { Quota } from '../../core/security/quota.ts'
+import type { Command } from '../../core/state/commands.ts'
+import { epochAt } from '../../core/state/topics/past.ts'
+import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
 import {
   lastStableOffset,
   mergeConfig,
   type PartitionState,
   type TopicState,
-} from '../../state/topics/topics.ts'
+} from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { acceptedOrThrow, noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'

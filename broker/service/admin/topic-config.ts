@@ -8,14 +8,14 @@ import type {
 } from '../../../wire/responses/topics.ts'
 import { matchChoice } from '../../../wire/text/choice.ts'
 import { quantities } from '../../../wire/text/units.ts'
-import type { Settings } from '../../config/settings.ts'
+import type { Settings } from '../../core/config/settings.ts'
 import {
   describeTopicSettings,
   keyIndexSetting,
   type TopicSetting,
-} from '../../config/topic-settings.ts'
-import { kafka4Level, keyIndexLevel } from '../../state/feature-level.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+} from '../../core/config/topic-settings.ts'
+import { kafka4Level, keyIndexLevel } from '../../core/state/feature-level.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
 import { messageBytesMax } from '../write/record-limits.ts'

@@ -4,10 +4,10 @@
 // authentication is off have no owner and together count as one principal.
 
 import type { StateView } from '../../core/api.ts'
-import { quotaExceeded } from '../../load/accounts.ts'
-import { anonymous, type Principal } from '../../security/principal.ts'
-import type { Quota } from '../../security/quota.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import { quotaExceeded } from '../../core/load/accounts.ts'
+import { anonymous, type Principal } from '../../core/security/principal.ts'
+import type { Quota } from '../../core/security/quota.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 
 /** Set at creation and never changed. */
 export const ownerKey = 'owner'

@@ -1,11 +1,11 @@
 // Decodes the client-side assignment of a classic Kafka group, so that admin operations can show partition owners.
 
 import type { StateView } from '../../core/api.ts'
-import { claimKey } from '../../state/groups/claim.ts'
-import type { ClassicArrangement, ClassicMember } from '../../state/groups/classic.ts'
-import { type AssignedTopic, readAssignment } from '../../state/groups/consumer-protocol.ts'
-import type { Group } from '../../state/groups/group.ts'
-import type { TopicIdPartition } from '../../state/topics/topics.ts'
+import { claimKey } from '../../core/state/groups/claim.ts'
+import type { ClassicArrangement, ClassicMember } from '../../core/state/groups/classic.ts'
+import { type AssignedTopic, readAssignment } from '../../core/state/groups/consumer-protocol.ts'
+import type { Group } from '../../core/state/groups/group.ts'
+import type { TopicIdPartition } from '../../core/state/topics/topics.ts'
 
 interface MemberAssignment {
   readonly member: ClassicMember

@@ -7,8 +7,8 @@
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Timers } from '../../load/timers.ts'
-import type { Group, Member } from '../../state/groups/group.ts'
+import type { Timers } from '../../core/load/timers.ts'
+import type { Group, Member } from '../../core/state/groups/group.ts'
 import {
   closeOnExit,
   type DisconnectNotice,

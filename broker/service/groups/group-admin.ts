@@ -6,20 +6,20 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { GroupMemberDescription, GroupPartition } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import { partitionOf } from '../../engine/read/reader.ts'
-import type { Access } from '../../security/authorizer.ts'
-import { claimKey } from '../../state/groups/claim.ts'
-import { memberCount } from '../../state/groups/classic.ts'
-import { readSubscription } from '../../state/groups/consumer-protocol.ts'
+import { partitionOf } from '../../core/engine/read/reader.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import { claimKey } from '../../core/state/groups/claim.ts'
+import { memberCount } from '../../core/state/groups/classic.ts'
+import { readSubscription } from '../../core/state/groups/consumer-protocol.ts'
 import {
   committed,
   type Group,
   isReconciled,
   membersOf,
   partitionsIn,
-} from '../../state/groups/group.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
-import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
+} from '../../core/state/groups/group.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'

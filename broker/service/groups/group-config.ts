@@ -1,11 +1,14 @@
 // Per-group configs: Kafka's names, their allowed values, and the settings that result for a group.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Settings } from '../../config/settings.ts'
-import { groupSessionTimeoutMsMax } from '../../state/group-limits.ts'
-import { deliveryCountLimitDefault, type GroupConfig } from '../../state/groups/group-configs.ts'
-import { recordLocksMax } from '../../state/share/share-partition.ts'
-import { deliveryCountLimitMax, recordLockDurationMsMax } from '../../state/share-limits.ts'
+import type { Settings } from '../../core/config/settings.ts'
+import { groupSessionTimeoutMsMax } from '../../core/state/group-limits.ts'
+import {
+  deliveryCountLimitDefault,
+  type GroupConfig,
+} from '../../core/state/groups/group-configs.ts'
+import { recordLocksMax } from '../../core/state/share/share-partition.ts'
+import { deliveryCountLimitMax, recordLockDurationMsMax } from '../../core/state/share-limits.ts'
 import type { ServiceContext } from '../context.ts'
 
 export interface GroupSettings {

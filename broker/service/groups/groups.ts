@@ -4,16 +4,16 @@ import { runSoon } from '../../../loglets/ports/timers.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { CommittedOffset } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
-import { packControl } from '../../state/entry/command-writer.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
+import { packControl } from '../../core/state/entry/command-writer.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,
   offsetMetadataLengthMax,
   rebalanceTimeoutMsMax,
-} from '../../state/group-limits.ts'
-import type { GroupCommit, OffsetCommit } from '../../state/groups/commands.ts'
-import { type Assignor, assignors, type MemberClient } from '../../state/groups/group.ts'
-import { checkPattern } from '../../state/groups/pattern.ts'
+} from '../../core/state/group-limits.ts'
+import type { GroupCommit, OffsetCommit } from '../../core/state/groups/commands.ts'
+import { type Assignor, assignors, type MemberClient } from '../../core/state/groups/group.ts'
+import { checkPattern } from '../../core/state/groups/pattern.ts'
 import type { MemberCaller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { mayJoin } from '../permissions.ts'

@@ -11,11 +11,11 @@ import {
   logUnexpected,
   proposeWithRetry,
   unavailableCodes,
-} from '../../host/background-proposals.ts'
-import type { Access } from '../../security/authorizer.ts'
-import { claimKey } from '../../state/groups/claim.ts'
-import type { Member } from '../../state/groups/group.ts'
-import type { MemberView } from '../../state/groups/member-view.ts'
+} from '../../core/host/background-proposals.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import { claimKey } from '../../core/state/groups/claim.ts'
+import type { Member } from '../../core/state/groups/group.ts'
+import type { MemberView } from '../../core/state/groups/member-view.ts'
 import type { MemberCaller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'

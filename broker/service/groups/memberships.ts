@@ -4,8 +4,8 @@
 // Guarantees: a member whose join completes too late is detached immediately, so that its session timeout runs. A
 // member that rejoins gets no notifications from its earlier joins.
 
-import type { Access } from '../../security/authorizer.ts'
-import { addTo, removeFrom } from '../../state/set-map.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import { addTo, removeFrom } from '../../core/state/set-map.ts'
 
 interface Membership {
   /** Detaches the member from this connection and starts its session timeout. */

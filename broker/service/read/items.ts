@@ -16,10 +16,10 @@ import {
   kafkaCodecs,
   type StoredHeader,
 } from '../../../wire/kafka/kafka-batch.ts'
-import { walkStored } from '../../batches/stored-batch.ts'
-import type { PastResult } from '../../engine/read/past-read.ts'
-import type { GapItem, ReadItem, ReadResult } from '../../engine/read/reader.ts'
-import type { LargeRecordGate } from '../../load/large-record-gate.ts'
+import { walkStored } from '../../core/batches/stored-batch.ts'
+import type { PastResult } from '../../core/engine/read/past-read.ts'
+import type { GapItem, ReadItem, ReadResult } from '../../core/engine/read/reader.ts'
+import type { LargeRecordGate } from '../../core/load/large-record-gate.ts'
 import type { FormatOptions } from '../requests.ts'
 
 /** A gap as clients get it. Only decoding finds a `corrupt` one, and only a filter causes a `filtered` one. */

@@ -4,7 +4,7 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import { sliceClock } from '../../../wire/async/time-slice.ts'
-import { sliceMsMax } from '../../load/request-scheduler.ts'
+import { sliceMsMax } from '../../core/load/request-scheduler.ts'
 
 export interface Pushable {
   /** Writes the pushes that are due, but holds them back until {@link flush}. Never throws. @returns their size */

@@ -1,9 +1,9 @@
 // Sizes a read while the memory for responses is short. A reader at the tail then reserves only what there is to read,
 // which fits in its allowance, instead of waiting for the size that it allows.
 
-import { declaredRawBytes } from '../../batches/large-body.ts'
-import { allowanceBytes } from '../../load/memory-pool.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+import { declaredRawBytes } from '../../core/batches/large-body.ts'
+import { allowanceBytes } from '../../core/load/memory-pool.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import { countRecords, type ReadFormat, type ReportedRead } from './items.ts'
 

@@ -14,10 +14,10 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { detachFromCache, type ReadItem, type ReadResult } from '../../engine/read/reader.ts'
-import type { ReadAheadBudget, ReadAheadReservation } from '../../load/read-ahead-budget.ts'
-import { IndexCursor } from '../../state/index/index-cursor.ts'
-import { lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
+import { detachFromCache, type ReadItem, type ReadResult } from '../../core/engine/read/reader.ts'
+import type { ReadAheadBudget, ReadAheadReservation } from '../../core/load/read-ahead-budget.ts'
+import { IndexCursor } from '../../core/state/index/index-cursor.ts'
+import { lastStableOffset, type PartitionState } from '../../core/state/topics/topics.ts'
 import { batchBytesOf } from './items.ts'
 
 /** Changing `until` discards the prefetched data. */

@@ -10,9 +10,9 @@ import { packItemsContiguous, packItemsZeroCopy } from '../../../wire/batches/ba
 import { type Frame, packField } from '../../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../../wire/transport/binary-frame.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { PastResult } from '../../engine/read/past-read.ts'
-import { detachFromCache } from '../../engine/read/reader.ts'
-import type { TopicIdPartition } from '../../state/topics/topics.ts'
+import type { PastResult } from '../../core/engine/read/past-read.ts'
+import { detachFromCache } from '../../core/engine/read/reader.ts'
+import type { TopicIdPartition } from '../../core/state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import {
   countRecords,

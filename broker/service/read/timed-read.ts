@@ -3,7 +3,7 @@
 //
 // The first step is always awaited, so that a client with a short deadline still makes progress.
 
-import { detachFromCache, type ReadResult } from '../../engine/read/reader.ts'
+import { detachFromCache, type ReadResult } from '../../core/engine/read/reader.ts'
 import type { ServiceContext } from '../context.ts'
 import { countRecords } from './items.ts'
 

@@ -13,11 +13,11 @@ import {
   type IndexedBatch,
   indexBatch,
   sliceBatch,
-} from '../../batches/indexed-batch.ts'
-import type { RangeSource } from '../../engine/read/read-range.ts'
-import { detachFromCache, type ReadItem } from '../../engine/read/reader.ts'
-import type { AcquiredRun } from '../../state/share/acquire-records.ts'
-import type { IndexEntry } from '../../state/topics/topics.ts'
+} from '../../core/batches/indexed-batch.ts'
+import type { RangeSource } from '../../core/engine/read/read-range.ts'
+import { detachFromCache, type ReadItem } from '../../core/engine/read/reader.ts'
+import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
+import type { IndexEntry } from '../../core/state/topics/topics.ts'
 import { batchBytesOf } from '../read/items.ts'
 
 export const indexedBytesMax = (): number => scaleToMemoryLimit(32 << 20)

@@ -1,8 +1,8 @@
 // Recognizes a publish that only replaces queue records with their dead letters, which a full log still accepts.
 
-import type { PartitionBatch } from '../../state/commands.ts'
-import { isolationAckTypes, type ShareAck } from '../../state/share/commands.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import { isolationAckTypes, type ShareAck } from '../../core/state/share/commands.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
 
 /** The `deadLetters` field of the publish command. */

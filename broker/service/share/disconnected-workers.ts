@@ -8,7 +8,7 @@
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
+import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
 import {
   closeOnExit,
   type DisconnectNotice,

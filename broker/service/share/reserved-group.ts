@@ -1,6 +1,6 @@
 // Creates the share group whose name an application has reserved, for a change that precedes its first member.
 
-import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
+import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import { proposeOrThrow } from '../propose.ts'
 

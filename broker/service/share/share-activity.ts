@@ -3,8 +3,8 @@
 //
 // The append listeners stay between polls, and are removed once no member has polled this broker for a while.
 
-import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 
 const unusedMsMax = 60_000

@@ -5,9 +5,14 @@
 // total state is bounded where records are acquired, so a member may choose that backpressure instead of this check.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { type AckRun, ackTypes, deferAckType, type ShareAck } from '../../state/share/commands.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
-import { delayedRecordsMax } from '../../state/share/share-partition.ts'
+import {
+  type AckRun,
+  ackTypes,
+  deferAckType,
+  type ShareAck,
+} from '../../core/state/share/commands.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import { delayedRecordsMax } from '../../core/state/share/share-partition.ts'
 import type { ServiceContext } from '../context.ts'
 
 /** Splits acknowledgments into those that are accepted and those that would exceed the delay limit. */

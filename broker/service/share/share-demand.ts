@@ -3,7 +3,7 @@
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { GroupWatch } from '../../engine/group-watch.ts'
+import { GroupWatch } from '../../core/engine/group-watch.ts'
 
 export class ShareDemand {
   private readonly byGroup = new Map<string, number>()

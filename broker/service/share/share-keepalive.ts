@@ -5,8 +5,8 @@
 // that expires groups may run another release.
 
 import type { BrokerCore } from '../../core/api.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { ShareGroup } from '../../state/share/share-group.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
+import type { ShareGroup } from '../../core/state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
 
 const keepalivesPerRetention = 4

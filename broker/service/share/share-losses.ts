@@ -4,8 +4,8 @@
 // range too.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { AcquiredRun } from '../../state/share/acquire-records.ts'
-import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
+import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
 import { gapItem } from '../read/items.ts'
 

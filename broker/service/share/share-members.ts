@@ -4,7 +4,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { StateView } from '../../core/api.ts'
-import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
+import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
 
 /** A member that uses Kafka's protocol. */

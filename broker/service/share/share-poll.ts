@@ -5,22 +5,22 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { visibleEnd } from '../../engine/read/read-plan.ts'
-import { shareLimitsLevel } from '../../state/feature-level.ts'
-import type { AcquiredRun, AcquireRecordsResult } from '../../state/share/acquire-records.ts'
+import { visibleEnd } from '../../core/engine/read/read-plan.ts'
+import { shareLimitsLevel } from '../../core/state/feature-level.ts'
+import type { AcquiredRun, AcquireRecordsResult } from '../../core/state/share/acquire-records.ts'
 import type {
   Isolation,
   KafkaAcquireOptions,
   OffsetRun,
   ProposerTime,
-} from '../../state/share/commands.ts'
-import { findAllowance } from '../../state/share/delivery-limit.ts'
-import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
+} from '../../core/state/share/commands.ts'
+import { findAllowance } from '../../core/state/share/delivery-limit.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import {
   partitionsPerKafkaShareFetchMax,
   partitionsPerShareFetchMax,
-} from '../../state/share-limits.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+} from '../../core/state/share-limits.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'

@@ -4,7 +4,7 @@
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { holdersIn } from '../../state/share/share-group.ts'
+import { holdersIn } from '../../core/state/share/share-group.ts'
 import type { Caller } from '../caller.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { callBrokers, type Peers } from './call-brokers.ts'

@@ -2,9 +2,9 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
-import { timelinesLevel } from '../../state/feature-level.ts'
-import { topicsPerMemberMax } from '../../state/group-limits.ts'
-import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
+import { timelinesLevel } from '../../core/state/feature-level.ts'
+import { topicsPerMemberMax } from '../../core/state/group-limits.ts'
+import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
 import {
   type AckRun,
   ackTypes,
@@ -12,13 +12,13 @@ import {
   isolationAckTypes,
   type OffsetRun,
   type ShareAck,
-} from '../../state/share/commands.ts'
+} from '../../core/state/share/commands.ts'
 import {
   acksPerRequestMax,
   deliveryCountLimitMax,
   releaseDelayMsMax,
-} from '../../state/share-limits.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+} from '../../core/state/share-limits.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'

@@ -2,14 +2,18 @@
 // The records of a client MUST have passed its `WritePolicy`.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { isDecision, type ProposalOutcome, type ProposalResult } from '../../engine/proposal.ts'
+import {
+  isDecision,
+  type ProposalOutcome,
+  type ProposalResult,
+} from '../../core/engine/proposal.ts'
 import type {
   ApplicationCommand,
   BatchCommand,
   Command,
   PartitionBatch,
-} from '../../state/commands.ts'
-import type { Rejection } from '../../state/decisions.ts'
+} from '../../core/state/commands.ts'
+import type { Rejection } from '../../core/state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { ServiceContext } from '../context.ts'
 import { confirmDuplicate } from './lost-duplicates.ts'

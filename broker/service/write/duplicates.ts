@@ -6,8 +6,8 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { ProposalResult } from '../../engine/proposal.ts'
-import type { PartitionOffset } from '../../state/commands.ts'
+import type { ProposalResult } from '../../core/engine/proposal.ts'
+import type { PartitionOffset } from '../../core/state/commands.ts'
 import type { ServiceContext } from '../context.ts'
 
 type Accepted = ProposalResult & { readonly ok: true }

@@ -2,8 +2,12 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { isDecision, type ProposalOutcome, type ProposalResult } from '../../engine/proposal.ts'
-import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
+import {
+  isDecision,
+  type ProposalOutcome,
+  type ProposalResult,
+} from '../../core/engine/proposal.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller, OnResult } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { acceptedOrThrow, rejectionError } from '../propose.ts'

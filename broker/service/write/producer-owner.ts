@@ -10,11 +10,11 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { everyone } from '../../security/acl.ts'
-import type { Principal } from '../../security/principal.ts'
-import { hashOf } from '../../security/secrets.ts'
-import type { Producer } from '../../state/producers/producers.ts'
-import { subjectOwner } from '../../state/producers/subject-owner.ts'
+import { everyone } from '../../core/security/acl.ts'
+import type { Principal } from '../../core/security/principal.ts'
+import { hashOf } from '../../core/security/secrets.ts'
+import type { Producer } from '../../core/state/producers/producers.ts'
+import { subjectOwner } from '../../core/state/producers/subject-owner.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 

@@ -8,15 +8,15 @@ import { partitionForKey } from '../../../wire/batches/partitioner.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import type { ProposalResult } from '../../engine/proposal.ts'
+import type { ProposalResult } from '../../core/engine/proposal.ts'
 import type {
   Conditions,
   Expectation,
   PartitionBatch,
   PartitionMap,
   PartitionOffset,
-} from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+} from '../../core/state/commands.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { commitOf } from '../groups/groups.ts'

@@ -1,9 +1,9 @@
 // The limits on batch size and record timestamps, from the settings of the broker and the topic.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
-import { limitOf } from '../../state/topics/topic-policy.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import { kafka4Level } from '../../core/state/feature-level.ts'
+import { limitOf } from '../../core/state/topics/topic-policy.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { ReadFormat } from '../read/items.ts'
 

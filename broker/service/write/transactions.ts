@@ -3,7 +3,7 @@
 import type { TransactionDescription } from '../../../wire/responses/broker.ts'
 import type { PartitionOffset } from '../../../wire/responses/positions.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import type { Transaction } from '../../state/transactions/transaction.ts'
+import type { Transaction } from '../../core/state/transactions/transaction.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'
 import type { Requests } from '../requests.ts'

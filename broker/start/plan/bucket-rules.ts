@@ -7,9 +7,9 @@ import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { rejectFixedPeers } from '../../cluster/join-storage.ts'
 import { rejectCopy } from '../../cluster/storage-copy.ts'
-import { invalidConfig } from '../../config/setting-value.ts'
-import type { Settings } from '../../config/settings.ts'
-import { featureLevel } from '../../state/feature-level.ts'
+import { invalidConfig } from '../../core/config/setting-value.ts'
+import type { Settings } from '../../core/config/settings.ts'
+import { featureLevel } from '../../core/state/feature-level.ts'
 import { type OldDeployment, oldLogFlags } from '../old-deployment.ts'
 import {
   type BucketFacts,

@@ -1,8 +1,8 @@
 // Puts a plan into words, for the broker's log and for `start --dry-run`.
 
 import { redactSpec } from '../../../loglets/spec.ts'
-import { flagName } from '../../config/settings.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
+import { flagName } from '../../core/config/settings.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
 import { describePromotionOutcome } from '../promote.ts'
 import type { FlagListener } from './facts.ts'
 import { explainFlags, type FlagEffect } from './flag-effects.ts'

@@ -7,8 +7,8 @@ import type { ExpectedNotice, LeftNotice } from '../../../loglets/metastore/noti
 import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import type { Loss } from '../../../loglets/virtual-log/accept-loss.ts'
 import type { ClusterConfig, Role } from '../../cluster/cluster-settings.ts'
-import type { SettingName, Settings } from '../../config/settings.ts'
-import type { ClusterFile } from '../../host/cluster-file.ts'
+import type { SettingName, Settings } from '../../core/config/settings.ts'
+import type { ClusterFile } from '../../core/host/cluster-file.ts'
 import type { SecretFile } from '../secret-files.ts'
 
 export interface StartRequest {

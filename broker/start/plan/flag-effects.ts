@@ -4,8 +4,8 @@
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { settingsTable } from '../../applications/settings.ts'
 import { tokenKeySettings } from '../../cluster/cluster-settings.ts'
-import { flagName, type SettingName } from '../../config/settings.ts'
-import { describeLoss } from '../../engine/check-store.ts'
+import { flagName, type SettingName } from '../../core/config/settings.ts'
+import { describeLoss } from '../../core/engine/check-store.ts'
 import type { PlannedStart } from './plan-start.ts'
 
 export interface FlagEffect {

@@ -10,12 +10,12 @@ import { relocateChain } from '../../../loglets/relocate-chain.ts'
 import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
-import { awaitBackend, isOutage } from '../../backends/await-backend.ts'
-import type { OpenBackends } from '../../backends/open-backends.ts'
 import { openDetachedMetaStore } from '../../cluster/metastore-kind.ts'
-import type { Settings } from '../../config/settings.ts'
-import { checkStore } from '../../engine/check-store.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
+import { awaitBackend, isOutage } from '../../core/backends/await-backend.ts'
+import type { OpenBackends } from '../../core/backends/open-backends.ts'
+import type { Settings } from '../../core/config/settings.ts'
+import { checkStore } from '../../core/engine/check-store.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
 import {
   type BucketFacts,
   cameFromBucket,

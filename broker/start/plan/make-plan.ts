@@ -9,10 +9,10 @@ import {
   type OpenBackends,
   type OpenBackendsOptions,
   openBackends,
-} from '../../backends/open-backends.ts'
-import { DirectoryOrigin } from '../../host/directory-origin.ts'
-import { checkPaths, readRecords } from '../../host/log-dir-files.ts'
-import { planLogDirs } from '../../host/log-dir-plan.ts'
+} from '../../core/backends/open-backends.ts'
+import { DirectoryOrigin } from '../../core/host/directory-origin.ts'
+import { checkPaths, readRecords } from '../../core/host/log-dir-files.ts'
+import { planLogDirs } from '../../core/host/log-dir-plan.ts'
 import { validateSpecs } from '../log-registry.ts'
 import type { DirectoryFacts, StartRequest } from './facts.ts'
 import { type InspectBucketOptions, inspectBucket } from './inspect-bucket.ts'

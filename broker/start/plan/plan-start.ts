@@ -11,8 +11,8 @@ import { explainStorageError } from '../../cluster/join-storage.ts'
 import { rejectCopyWithMetaStore } from '../../cluster/metastore-kind.ts'
 import { requireImportable } from '../../cluster/standalone-log.ts'
 import { rejectCopy, requireSelfContained } from '../../cluster/storage-copy.ts'
-import type { Settings } from '../../config/settings.ts'
-import { noCluster } from '../../host/cluster-file.ts'
+import type { Settings } from '../../core/config/settings.ts'
+import { noCluster } from '../../core/host/cluster-file.ts'
 import { findOldDeployment, type OldDeployment } from '../old-deployment.ts'
 import {
   findLossReason,

@@ -2,7 +2,7 @@
 
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
 import { streamKeys } from '../../../broker/applications/streams/state/stream-topics.ts'
-import { commandOf } from '../../../broker/state/application.ts'
+import { commandOf } from '../../../broker/core/state/application.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { streamLimits, streamTopic } from '../../../wire/streams.ts'
 import type { Frame } from '../../support/broker/gateway/raw-client.ts'

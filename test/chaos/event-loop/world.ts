@@ -2,13 +2,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
+import { topicRow } from '../../../broker/core/snapshot/rows.ts'
+import type { Command } from '../../../broker/core/state/commands.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
-import { topicRow } from '../../../broker/snapshot/rows.ts'
-import type { Command } from '../../../broker/state/commands.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
+import { batchesRequest, type Span } from '../../support/broker/core/snapshot/imports.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
-import { batchesRequest, type Span } from '../../support/broker/snapshot/imports.ts'
 import { createDirectory, removeDirectory } from '../../support/temp-directory.ts'
 
 export interface Sizes {

@@ -1,8 +1,8 @@
 // Small values that are expensive to handle: patterns, SQL statements and compressed batches.
 
 import { gzipSync } from 'node:zlib'
-import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
+import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import { batchHeaderBytes, encodeBatch, withBody } from '../../../wire/batches/batch.ts'
 import { large } from './names.ts'
 

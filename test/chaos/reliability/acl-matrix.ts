@@ -1,7 +1,7 @@
 // Authorization: checks each cell of the ACL matrix through a real socket.
 
-import { AclMatrix } from '../../support/broker/security/acl-matrix.ts'
-import { rows } from '../../support/broker/security/acl-rows.ts'
+import { AclMatrix } from '../../support/broker/core/security/acl-matrix.ts'
+import { rows } from '../../support/broker/core/security/acl-rows.ts'
 import { type Suite, suiteMain } from './suite.ts'
 
 export const run: Suite = async () => {

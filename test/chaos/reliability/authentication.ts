@@ -1,12 +1,12 @@
 // Authentication: tries invalid tokens with each authentication method, tokens in URLs, and foreign origins. Then it
-// searches the broker's logs and responses for leaked tokens. The ACL matrix (test/integration/broker/security/) covers
+// searches the broker's logs and responses for leaked tokens. The ACL matrix (test/broker/core/security/) covers
 // authorization.
 
 import { WebSocket } from 'ws'
+import { JwtIssuer } from '../../support/broker/core/security/jwt-issuer.ts'
+import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
+import { wrongTokens } from '../../support/broker/core/security/wrong-tokens.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
-import { JwtIssuer } from '../../support/broker/security/jwt-issuer.ts'
-import { SecureBroker } from '../../support/broker/security/secure-broker.ts'
-import { wrongTokens } from '../../support/broker/security/wrong-tokens.ts'
 import { type Suite, type SuiteResult, suiteMain } from './suite.ts'
 
 /** Whether the client was accepted, and the response that it received. */

@@ -2,7 +2,7 @@
 // produced to a compacted topic, which validates keys.
 
 import { gzipSync } from 'node:zlib'
-import { kafkaBatch } from '../../../broker/batches/convert.ts'
+import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
 import { type Frame, packFrame, type WireError } from '../../../wire/index.ts'
 import { kafkaCodecs } from '../../../wire/kafka/kafka-batch.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
@@ -12,7 +12,7 @@ import {
   snappyBlock,
   uvarint,
   zstdFrame,
-} from '../../support/broker/batches/encoders.ts'
+} from '../../support/broker/core/batches/encoders.ts'
 import { kafkaRequest } from '../../support/kafka/kafka-request.ts'
 import { RawSocket } from '../../support/raw-socket.ts'
 import type { Attack } from './attacks.ts'

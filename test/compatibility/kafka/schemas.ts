@@ -2,7 +2,7 @@
 
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { fileURLToPath } from 'node:url'
-import { startMockRegistry } from '../../support/broker/schemas/mock-registry.ts'
+import { startMockRegistry } from '../../support/broker/core/schemas/mock-registry.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { run } from './process.ts'
 

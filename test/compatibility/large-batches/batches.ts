@@ -2,14 +2,14 @@
 
 import { gzipSync } from 'node:zlib'
 import { compressionsAlgorithms } from '@platformatic/kafka'
-import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
+import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import { type BatchRecord, compressBatch, encodeBatch } from '../../../wire/batches/batch.ts'
 import { type KafkaCodec, kafkaCodecs } from '../../../wire/kafka/kafka-batch.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
-import { zstdCompress } from '../../support/broker/batches/encoders.ts'
+import { zstdCompress } from '../../support/broker/core/batches/encoders.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { withSide } from '../../support/broker/kafka/side-of.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
 import type { Side } from '../../support/kafka/side.ts'
 
 export type Format = 'native none' | 'native gzip' | `Kafka ${KafkaCodec}`

@@ -7,7 +7,7 @@ import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.t
 import { startBroker } from '../../../broker/index.ts'
 import { WritePolicy } from '../../../broker/service/write/write-policy.ts'
 import { type Client, connect } from '../../../client/index.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'

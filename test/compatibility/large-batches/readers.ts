@@ -1,15 +1,19 @@
 // Readers of all protocols. Each reads partition 0 to its end, and returns one line for each record.
 
-import { walkStored, withoutHeaders, wrapInPlace } from '../../../broker/batches/stored-batch.ts'
+import {
+  walkStored,
+  withoutHeaders,
+  wrapInPlace,
+} from '../../../broker/core/batches/stored-batch.ts'
 import type { Client } from '../../../client/index.ts'
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { at, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { fetch as kafkaFetch } from '../../../wire/kafka/messages/records.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import {
   partitionsOf,
   RawShareConsumer,
 } from '../../support/broker/kafka/share/raw-share-consumer.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
 import { runCli } from '../../support/broker-process.ts'
 import { setGroupConfig } from '../../support/kafka/share-steps.ts'
 import { withKafka } from './batches.ts'

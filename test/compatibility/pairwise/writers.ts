@@ -2,7 +2,7 @@
 
 import { type CompressionAlgorithmValue, Producer } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { until } from '../../support/until.ts'
 import { kafkajsOf, logloom, platformaticOptions, toJsonLine } from './clients.ts'
 import type { TransactionState } from './model.ts'

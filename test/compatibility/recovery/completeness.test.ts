@@ -48,12 +48,12 @@ const lossPaths: Readonly<Record<string, string>> = {
   'broker/cluster/decommission/decommission.ts': 'forced-removal',
   'broker/cluster/decommission/log-dir-losses.ts': 'lost-log-dirs',
   'broker/cluster/decommission/losses.ts': 'forced-removal',
-  'broker/engine/applier.ts': 'memory-segment',
-  'broker/engine/timeline-starter.ts': 'copy',
-  'broker/state/history/commands.ts': 'copy-assume-loss',
-  'broker/state/history/recover.ts': 'power-cut',
-  'broker/state/restore/restore-machine.ts': 'snapshot',
-  'broker/state/state-machine.ts': 'accept-loss',
+  'broker/core/engine/applier.ts': 'memory-segment',
+  'broker/core/engine/timeline-starter.ts': 'copy',
+  'broker/core/state/history/commands.ts': 'copy-assume-loss',
+  'broker/core/state/history/recover.ts': 'power-cut',
+  'broker/core/state/restore/restore-machine.ts': 'snapshot',
+  'broker/core/state/state-machine.ts': 'accept-loss',
   'loglets/chain.ts': 'power-cut',
   'loglets/mirror/mirror-chain.ts': 'promotion-async',
   'loglets/mirror/promote.ts': 'promotion-async',
@@ -113,7 +113,7 @@ it('has an event for each source file that loses or replaces entries', () => {
 
 it('has an event for each setting that accepts a loss or takes over a log', () => {
   const pattern = /^ {2}(\w*(?:[Ll]os[st]|promote|fromStorage|offsetJump)\w*):/gm
-  const flags = matches(codeOf('broker/config/settings-table.ts'), pattern).map(
+  const flags = matches(codeOf('broker/core/config/settings-table.ts'), pattern).map(
     name => `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`,
   )
   expect(flags).toContain('--accept-loss')

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { dumpTree } from '../../support/broker/applications/zookeeper/dump-tree.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 export interface ApplicationState {
   /** See `dumpTree`, with longs as strings. */

@@ -4,7 +4,7 @@
 
 import { type Client, connect } from '../../../client/index.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import { connected, type Dump, dump } from '../../support/broker/snapshot/dump.ts'
+import { connected, type Dump, dump } from '../../support/broker/core/snapshot/dump.ts'
 
 export interface Contents {
   /** Batches by SHA-256, gaps, configuration, epochs and group offsets. */

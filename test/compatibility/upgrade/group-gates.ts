@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import type { GroupDescription } from '../../../client/index.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const group = 'Größe 订单'
 const reset = (url = ''): Promise<unknown> =>

@@ -4,9 +4,9 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { parseEntry } from '../../../broker/state/entry/entry.ts'
-import { StateMachine } from '../../../broker/state/state-machine.ts'
-import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { parseEntry } from '../../../broker/core/state/entry/entry.ts'
+import { StateMachine } from '../../../broker/core/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/core/state/store/memory-store.ts'
 import { unpackLogs } from './group-log.ts'
 
 const fixtures = fileURLToPath(new URL('../../fixtures/', import.meta.url))

@@ -2,8 +2,8 @@
 
 import { expect } from 'vitest'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
-import { batchesRequest, importRequest } from '../../support/broker/snapshot/imports.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
+import { batchesRequest, importRequest } from '../../support/broker/core/snapshot/imports.ts'
 
 const topic = 'imported'
 

@@ -3,7 +3,7 @@
 import { expect } from 'vitest'
 import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
 import { withClient } from '../../support/broker/cluster/storage-brokers.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const topic = 'gated-jobs'
 const unsupported = { code: 'UNSUPPORTED_VERSION' }

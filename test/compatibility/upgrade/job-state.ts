@@ -1,7 +1,7 @@
 // What feature level 22 stores for the job queue `work`, as plain values.
 
 import { listedStates } from '../../../wire/jobs.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 /** Written by write-job-fixtures.ts. */
 export interface JobFixture {

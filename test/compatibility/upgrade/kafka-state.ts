@@ -1,7 +1,7 @@
 // The state that feature level 18 adds to a fixture, and how a broker reports it.
 
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { withSide } from '../../support/broker/kafka/side-of.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
 import { groupConfigOf, setGroupConfig } from '../../support/kafka/share-steps.ts'
 
 const principal = 'User:carol'

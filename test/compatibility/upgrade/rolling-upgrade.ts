@@ -1,17 +1,17 @@
 // Rolling upgrades from earlier releases, as in docs/reference/cluster.md, with clients of both releases. No acked
-// record is lost, duplicated or reordered, and the brokers' states agree. test/unit/broker/state tests the feature
+// record is lost, duplicated or reordered, and the brokers' states agree. test/broker/core/state tests the feature
 // levels.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect } from 'vitest'
-import { hashCheckEvery } from '../../../broker/engine/hash-checks.ts'
+import { hashCheckEvery } from '../../../broker/core/engine/hash-checks.ts'
 import type { Client } from '../../../client/index.ts'
 import * as thisClient from '../../../client/index.ts'
 import type { Frame } from '../../../wire/index.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import { connected, dump } from '../../support/broker/snapshot/dump.ts'
+import { connected, dump } from '../../support/broker/core/snapshot/dump.ts'
 import { startBucket } from '../../support/broker/start/bucket.ts'
 import { cliPath, runCli } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'

@@ -3,8 +3,8 @@
 import { expect } from 'vitest'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { createAcls, deleteAcls } from '../../../wire/kafka/messages/security.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
 
 const principal = 'User:gated'
 export const read = { principal, resource: 'topic', name: 'in', operation: 'read' }

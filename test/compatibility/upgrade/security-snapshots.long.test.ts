@@ -23,7 +23,7 @@ it('0.6.0 accepts a snapshot only with the security entries that it knows', () =
     const { checkArchive } = (await importFrom(
       join(cli, '../../..'),
       'broker/snapshot/check-archive.js',
-    )) as typeof import('../../../broker/snapshot/check-archive.ts')
+    )) as typeof import('../../../broker/core/snapshot/check-archive.ts')
     const { totals } = await checkArchive(await snapshotAfter('createAcls', { bindings: [read] }))
     expect(totals.rights).toBe(1)
     for (const [op, fields] of gated.filter(([name]) => name !== 'deleteAcls'))

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import { sqlColumnsKey } from '../../../wire/sql.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const config = { [sqlColumnsKey]: 'sku text primary key, n int' }
 const call = (url = '', op: string, fields: object): Promise<unknown> =>

@@ -8,8 +8,8 @@ import { describe, expect, it } from 'vitest'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
 import { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../support/broker/applications/zookeeper/requests.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
-import { useSnapshotFixture } from '../../support/broker/snapshot/fixture.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
+import { useSnapshotFixture } from '../../support/broker/core/snapshot/fixture.ts'
 import {
   type ApplicationFixture,
   applicationStateOf,

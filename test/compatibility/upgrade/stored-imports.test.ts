@@ -5,15 +5,15 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { packNumbers } from '../../../broker/snapshot/rows.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
-import { useSnapshotFixture } from '../../support/broker/snapshot/fixture.ts'
+import { packNumbers } from '../../../broker/core/snapshot/rows.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
+import { useSnapshotFixture } from '../../support/broker/core/snapshot/fixture.ts'
 import {
   describeImport,
   hiddenBatches,
   visibleRecords,
-} from '../../support/broker/snapshot/import-reads.ts'
-import { batchesRequest, importRequest } from '../../support/broker/snapshot/imports.ts'
+} from '../../support/broker/core/snapshot/import-reads.ts'
+import { batchesRequest, importRequest } from '../../support/broker/core/snapshot/imports.ts'
 import { afterDowntime } from './fixture-clock.ts'
 
 const fixtures = fileURLToPath(new URL('../../fixtures/', import.meta.url))

@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { useSnapshotFixture } from '../../support/broker/snapshot/fixture.ts'
+import { useSnapshotFixture } from '../../support/broker/core/snapshot/fixture.ts'
 import { writtenAt } from './fixture-clock.ts'
 
 const scene = useSnapshotFixture()

@@ -5,7 +5,7 @@ import { expect } from 'vitest'
 import type { ReadOptions } from '../../../client/index.ts'
 import type { Frame } from '../../../wire/index.ts'
 import { withClient } from '../../support/broker/cluster/storage-brokers.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const name = 'gated/stream'
 const topic = 'gated-history'

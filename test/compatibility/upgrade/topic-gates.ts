@@ -1,7 +1,7 @@
 // What feature level 18 adds to topics, for rolling-upgrade.long.test.ts.
 
 import { expect } from 'vitest'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const topic = 'large'
 const config = { 'max.message.bytes': '10485760', 'message.timestamp.after.max.ms': '60000' }

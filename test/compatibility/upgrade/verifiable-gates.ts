@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { newSigningKey } from '../../../broker/applications/verifiable/tlog/checkpoint.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 
 const topic = { topic: 'ledger', config: { [verifiableConfigKey]: 'true' } }
 const call = (url = '', op: string, fields: object): Promise<Record<string, unknown>> =>

@@ -6,8 +6,8 @@
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Command } from '../../../broker/state/commands.ts'
-import type { StateMachine } from '../../../broker/state/state-machine.ts'
+import type { Command } from '../../../broker/core/state/commands.ts'
+import type { StateMachine } from '../../../broker/core/state/state-machine.ts'
 import { Rng } from '../../simulation/world.ts'
 import { commandOf } from '../../support/broker/group-commands.ts'
 import { type HashedEntry, packLogs } from './group-log.ts'
@@ -15,7 +15,7 @@ import { importFrom } from './release.ts'
 
 interface Release {
   readonly makeMachine: () => StateMachine
-  readonly entries: typeof import('../../../broker/state/entry/entry.ts')
+  readonly entries: typeof import('../../../broker/core/state/entry/entry.ts')
   readonly batches: typeof import('../../../wire/batches/batch.ts')
 }
 
@@ -24,16 +24,21 @@ const entriesPerLog = 120
 
 async function releaseIn(folder: string): Promise<Release> {
   const load = (...paths: readonly string[]): Promise<unknown> => importFrom(folder, ...paths)
-  const states = (await load('broker/state/state-machine.js')) as {
+  const states = (await load(
+    'broker/core/state/state-machine.js',
+    'broker/state/state-machine.js',
+  )) as {
     StateMachine: typeof StateMachine
   }
   const { MemoryStore } = (await load(
+    'broker/core/state/store/memory-store.js',
     'broker/state/store/memory-store.js',
     'broker/state/memory-store.js',
-  )) as typeof import('../../../broker/state/store/memory-store.ts')
+  )) as typeof import('../../../broker/core/state/store/memory-store.ts')
   return {
     makeMachine: () => new states.StateMachine(new MemoryStore()),
     entries: (await load(
+      'broker/core/state/entry/entry.js',
       'broker/state/entry/entry.js',
       'broker/state/entry.js',
       'broker/engine/entry.js',

@@ -7,12 +7,12 @@ import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Connection } from '../../../client/connection/connection.ts'
-import { connected } from '../../support/broker/snapshot/dump.ts'
+import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import {
   batchesRequest,
   commitRequest,
   importRequest,
-} from '../../support/broker/snapshot/imports.ts'
+} from '../../support/broker/core/snapshot/imports.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import { forgetMachine, pastClock, tarOptions } from './fixture-clock.ts'

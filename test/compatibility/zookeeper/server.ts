@@ -6,7 +6,7 @@ import { quickStartOptions } from '../../../bench/kafka/kafka-server.ts'
 import { launchBroker } from '../../../bench/launch/broker.ts'
 import { launchZooKeeper } from '../../../bench/launch/zookeeper.ts'
 import type { BenchProcess } from '../../../bench/processes.ts'
-import { type Issued, writeCertificate } from '../../support/broker/security/certificates.ts'
+import { type Issued, writeCertificate } from '../../support/broker/core/security/certificates.ts'
 import { runCli } from '../../support/broker-process.ts'
 import { makeDirectory } from './program.ts'
 

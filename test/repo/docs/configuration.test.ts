@@ -5,7 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { resolveSettings, settingsTable } from '../../../broker/applications/settings.ts'
-import { describeTopicSettings, withTopicSettings } from '../../../broker/config/topic-settings.ts'
+import {
+  describeTopicSettings,
+  withTopicSettings,
+} from '../../../broker/core/config/topic-settings.ts'
 import { rootDirectory } from '../sources.ts'
 import { withSettings } from './settings-lists.ts'
 

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { findingCodes } from '../../../broker/host/finding-codes.ts'
+import { findingCodes } from '../../../broker/core/host/finding-codes.ts'
 import type { FindingLevel } from '../../../wire/health.ts'
 import { rootDirectory } from '../sources.ts'
 

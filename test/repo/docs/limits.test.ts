@@ -22,24 +22,27 @@ import { treeLevels } from '../../../broker/applications/verifiable/state/tree.t
 import { treesPerPartitionMax } from '../../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { limits as zookeeperLimits } from '../../../broker/applications/zookeeper/state/limits.ts'
 import * as peers from '../../../broker/cluster/rpc/peer-limits.ts'
-import { bodyElementsMax } from '../../../broker/gateway/http/routes.ts'
-import { subjectsPerMinterMax } from '../../../broker/load/accounts.ts'
-import { subjectLengthMax } from '../../../broker/security/subject.ts'
-import * as groups from '../../../broker/state/group-limits.ts'
-import { groupMembersMax } from '../../../broker/state/groups/group-machine.ts'
-import { longGroupNamesLengthMax } from '../../../broker/state/groups/group-map.ts'
-import { groupsMax } from '../../../broker/state/groups/registry.ts'
+import { subjectsPerMinterMax } from '../../../broker/core/load/accounts.ts'
+import { subjectLengthMax } from '../../../broker/core/security/subject.ts'
+import * as groups from '../../../broker/core/state/group-limits.ts'
+import { groupMembersMax } from '../../../broker/core/state/groups/group-machine.ts'
+import { longGroupNamesLengthMax } from '../../../broker/core/state/groups/group-map.ts'
+import { groupsMax } from '../../../broker/core/state/groups/registry.ts'
 import {
   producersPerSubjectMax,
   transactionalIdsMax,
-} from '../../../broker/state/producers/producers.ts'
+} from '../../../broker/core/state/producers/producers.ts'
 import {
   revocationsMax,
   revocationsPerMinterMax,
-} from '../../../broker/state/security/revocation-registry.ts'
-import { aclBindingsMax, apiKeysMax } from '../../../broker/state/security/security-registry.ts'
-import * as queues from '../../../broker/state/share-limits.ts'
-import { partitionsMax } from '../../../broker/state/topics/topics.ts'
+} from '../../../broker/core/state/security/revocation-registry.ts'
+import {
+  aclBindingsMax,
+  apiKeysMax,
+} from '../../../broker/core/state/security/security-registry.ts'
+import * as queues from '../../../broker/core/state/share-limits.ts'
+import { partitionsMax } from '../../../broker/core/state/topics/topics.ts'
+import { bodyElementsMax } from '../../../broker/gateway/http/routes.ts'
 import { entryBytesMax, stripesMax } from '../../../loglets/index.ts'
 import { groupNameBytesMax } from '../../../wire/group-name.ts'
 import { jobLimits } from '../../../wire/jobs.ts'

@@ -1,5 +1,5 @@
 // The main classes of the SDK are taught by example: each of their methods is called by a sample that CI executes
-// (test/integration/docs/samples.long.test.ts), on the page that explains the class.
+// (test/docs/samples.long.test.ts), on the page that explains the class.
 
 import { expect, it } from 'vitest'
 import { Consumer } from '../../../client/consumer/consumer.ts'

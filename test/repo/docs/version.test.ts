@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { packageVersion } from '../../../broker/host/package-version.ts'
+import { packageVersion } from '../../../broker/core/host/package-version.ts'
 import { rootDirectory } from '../sources.ts'
 
 it.each(['README.md', 'docs/reference/operations.md'])(

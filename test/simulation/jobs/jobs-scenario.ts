@@ -3,7 +3,7 @@
 //   faults ── clocks are synchronized ── the queue drains ── rows expire ── compare ── delete, restore ── compare
 
 import { sections } from '../../../broker/applications/jobs/state/rows.ts'
-import { parseTopicStatePage } from '../../../broker/snapshot/rows.ts'
+import { parseTopicStatePage } from '../../../broker/core/snapshot/rows.ts'
 import { unpackFrame } from '../../../wire/frames/frame.ts'
 import { jobsConfigKey, type ListedState } from '../../../wire/jobs.ts'
 import type { RunResult } from '../log-scenario.ts'

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { dueKey } from '../../../broker/applications/jobs/state/rows.ts'
-import { packPage, topicRow } from '../../../broker/snapshot/rows.ts'
+import { packPage, topicRow } from '../../../broker/core/snapshot/rows.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { ServiceClient } from '../service/service-client.ts'
 import { type ServiceCluster, simulateServices } from '../service/service-cluster.ts'

@@ -1,7 +1,7 @@
 // Encodes and decodes the uncompressed Kafka batches of the simulated clients.
 
-import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
+import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { at, attribute, kafkaHeaderBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../../wire/kafka/kafka-records.ts'

@@ -4,7 +4,7 @@ import {
   readAssignment,
   writeAssignment,
   writeSubscription,
-} from '../../../broker/state/groups/consumer-protocol.ts'
+} from '../../../broker/core/state/groups/consumer-protocol.ts'
 import { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
 import { heartbeat, joinGroup, leaveGroup, syncGroup } from '../../../wire/kafka/messages/groups.ts'
 import { type ErrorName, groupErrors, type KafkaClient } from './kafka-client.ts'

@@ -1,7 +1,7 @@
 // Kafka clients against the production adapter on several brokers, with crashes, partitions, broken connections, log
 // switches, cleaning and a full disk.
 
-import { abortedRetentionMs } from '../../../broker/maintenance/cleaner/aborted-batches.ts'
+import { abortedRetentionMs } from '../../../broker/core/maintenance/cleaner/aborted-batches.ts'
 import { createTopics } from '../../../wire/kafka/messages/topics.ts'
 import { describeProducers, listTransactions } from '../../../wire/kafka/messages/transactions.ts'
 import type { RunResult } from '../log-scenario.ts'

@@ -2,7 +2,7 @@
 //
 // Checks: only committed records are delivered, and none after it was accepted.
 
-import { ackTypes } from '../../../broker/state/share/commands.ts'
+import { ackTypes } from '../../../broker/core/state/share/commands.ts'
 import {
   shareAcknowledge,
   shareFetch,

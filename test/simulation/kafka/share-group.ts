@@ -1,7 +1,7 @@
 // A Kafka share group whose consumers die and restart until the faults stop. It must then finish all committed records.
 // Once its members have timed out, its offsets can be reset and deleted.
 
-import { deliveryCountLimitMax } from '../../../broker/state/share-limits.ts'
+import { deliveryCountLimitMax } from '../../../broker/core/state/share-limits.ts'
 import { incrementalAlterConfigs } from '../../../wire/kafka/messages/configs.ts'
 import {
   alterShareGroupOffsets,

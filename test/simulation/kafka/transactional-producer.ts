@@ -4,7 +4,7 @@
 // Each transaction also commits its serial number as a group offset. The offset reveals the outcome of a commit whose
 // response was lost, and must agree with the records that readers see.
 
-import { lastEpoch } from '../../../broker/state/transactions/transaction-machine.ts'
+import { lastEpoch } from '../../../broker/core/state/transactions/transaction-machine.ts'
 import { offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
 import {
   addOffsetsToTxn,

@@ -1,8 +1,8 @@
 // The operator of one site and its mirror: commands, faults of the bucket, and the checks of progress once they end.
 
 import type { Broker } from '../../../broker/broker.ts'
-import type { MirrorChange } from '../../../broker/engine/mirror/mirror-admin.ts'
-import { verifyMirror } from '../../../broker/engine/mirror/mirror-damage.ts'
+import type { MirrorChange } from '../../../broker/core/engine/mirror/mirror-admin.ts'
+import { verifyMirror } from '../../../broker/core/engine/mirror/mirror-damage.ts'
 import { knobs } from '../../../loglets/knob.ts'
 import { brokerErrors } from '../broker-errors.ts'
 import { unavailable } from '../expected-errors.ts'

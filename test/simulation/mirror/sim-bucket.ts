@@ -1,6 +1,6 @@
 // A simulated bucket with a metastore, which has outages and can be destroyed.
 
-import { splitByPartition } from '../../../broker/state/entry/entry-pieces.ts'
+import { splitByPartition } from '../../../broker/core/state/entry/entry-pieces.ts'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
 import { isBlockKey } from '../../../loglets/block/keys.ts'

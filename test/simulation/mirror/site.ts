@@ -1,9 +1,9 @@
 // The brokers of one log, in one building. All SimCluster faults occur, and the site can be destroyed.
 
 import type { Broker } from '../../../broker/broker.ts'
-import type { BrokerLogger } from '../../../broker/host/logger.ts'
+import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
+import { MemoryStore } from '../../../broker/core/state/store/memory-store.ts'
 import { removeMirror } from '../../../broker/start/open-mirror.ts'
-import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { brokerLogLines } from '../broker-errors.ts'

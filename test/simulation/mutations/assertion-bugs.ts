@@ -3,7 +3,7 @@
 export const assertionBugs = [
   {
     name: 'assertions: a refused entry stays in the backlog',
-    file: 'broker/engine/proposer.ts',
+    file: 'broker/core/engine/proposer.ts',
     find: 'this.entries.delete(entry.sequence)\n      this.release(entry)',
     replace: 'this.entries.delete(entry.sequence)',
     scenario: 'full-disk',
@@ -11,7 +11,7 @@ export const assertionBugs = [
   },
   {
     name: 'assertions: a record that is ready for redelivery keeps its lock',
-    file: 'broker/state/share/share-partition.ts',
+    file: 'broker/core/state/share/share-partition.ts',
     find: 'delivery.until = undefined\n    this.locks?.delete(offset)',
     replace: 'delivery.until = undefined',
     scenario: 'brokers',
@@ -59,7 +59,7 @@ export const assertionBugs = [
   },
   {
     name: 'assertions: the rest of a jump of the clock belongs to no gap',
-    file: 'broker/state/time/clock-wait.ts',
+    file: 'broker/core/state/time/clock-wait.ts',
     find: ' ?? 0) + restMs)',
     replace: ' ?? 0))',
     scenario: 'clocks',

@@ -93,7 +93,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'file,sync: the stored state includes entries that a power loss drops',
-    file: 'broker/engine/persister.ts',
+    file: 'broker/core/engine/persister.ts',
     find: `await changes.before?.()`,
     replace: ``,
     scenario: 'interval',
@@ -142,7 +142,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     const trimPoint`,
     replace: `const trimPoint`,
     scenario: 'log',
-    test: 'test/unit/loglets/file/rolls.test.ts',
+    test: 'test/loglets/file/rolls.test.ts',
   },
   {
     name: 'striped: the tail is the furthest stripe, not the nearest hole',
@@ -255,7 +255,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'sessions: a later sequence takes effect first',
-    file: 'broker/state/sessions.ts',
+    file: 'broker/core/state/sessions.ts',
     find: `if (sequence === session.next) return session`,
     replace: `if (sequence >= session.next) {
       session.next = sequence
@@ -265,7 +265,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'sessions: duplicates take effect again',
-    file: 'broker/state/sessions.ts',
+    file: 'broker/core/state/sessions.ts',
     find: `if (sequence === session.next) return session`,
     replace: `if (sequence <= session.next) {
       session.next = Math.max(session.next, sequence)
@@ -276,49 +276,49 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'sessions: held-back entries are forgotten by a restart',
-    file: 'broker/state/sessions.ts',
+    file: 'broker/core/state/sessions.ts',
     find: `const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, joinBytes(entry.head)])`,
     replace: `const h = held.size < 0 ? [[0, 0, joinBytes([])]] : []`,
     scenario: 'broker',
   },
   {
     name: 'producers: a retried request is appended again',
-    file: 'broker/state/producers/producers.ts',
+    file: 'broker/core/state/producers/producers.ts',
     find: `if (identity.sequence !== lane.next) {`,
     replace: `if (identity.sequence > lane.next) {`,
     scenario: 'broker',
   },
   {
     name: 'producers: rejections are not recorded',
-    file: 'broker/state/producers/producers.ts',
+    file: 'broker/core/state/producers/producers.ts',
     find: `lane.record(identity.sequence, count, decision)`,
     replace: `if (decision.ok) lane.record(identity.sequence, count, decision)`,
     scenario: 'broker',
   },
   {
     name: 'producers: lanes are not stored',
-    file: 'broker/state/producers/producers.ts',
+    file: 'broker/core/state/producers/producers.ts',
     find: `if (target !== 'command') this.lanes.markDirty(lane)`,
     replace: ``,
     scenario: 'broker',
   },
   {
     name: 'state: a lost range does not raise the offsets',
-    file: 'broker/state/history/recover.ts',
+    file: 'broker/core/state/history/recover.ts',
     find: 'appendJump(partition, span,',
     replace: 'appendJump(partition, 0,',
     scenario: 'broker',
   },
   {
     name: 'cleaning: a batch is replaced although its location changed',
-    file: 'broker/state/topics/moved-batches.ts',
+    file: 'broker/core/state/topics/moved-batches.ts',
     find: `if (!isExpected) return`,
     replace: ``,
     scenario: 'brokers',
   },
   {
     name: 'cleaning: an incomplete pass counts',
-    file: 'broker/maintenance/cleaner/mover.ts',
+    file: 'broker/core/maintenance/cleaner/mover.ts',
     find: `return moves.length === 0 || (await proposeMoves(options, moves)) === moves.length`,
     replace: `if (moves.length > 0) await proposeMoves(options, moves)
       return true`,
@@ -326,22 +326,22 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'cleaning: unstored locations are ignored',
-    file: 'broker/state/state-machine.ts',
+    file: 'broker/core/state/state-machine.ts',
     find: `return Math.min(this.appliedLsn, heldFrom, this.topics.locations.completeBelow)`,
     replace: `return Math.min(this.appliedLsn, heldFrom)`,
     scenario: 'brokers',
-    test: 'test/unit/broker/maintenance/cleaner/relocation.test.ts',
+    test: 'test/broker/core/maintenance/cleaner/relocation.test.ts',
   },
   {
     name: 'state: conditions are checked after the append',
-    file: 'broker/state/topics/append-machine.ts',
+    file: 'broker/core/state/topics/append-machine.ts',
     find: `if (actual === expected) return undefined`,
     replace: `if (actual >= expected) return undefined`,
     scenario: 'broker',
   },
   {
     name: 'state: stores one position more than was applied',
-    file: 'broker/state/state-machine.ts',
+    file: 'broker/core/state/state-machine.ts',
     find: `: this.finalized,
         applied: this.appliedLsn,`,
     replace: `: this.finalized,
@@ -363,7 +363,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `      if (this.sealing && at >= this.local.tail) return 'sealed'
 `,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/replica.test.ts',
+    test: 'test/loglets/native/replica.test.ts',
   },
   {
     name: 'native: a log server accepts an entry out of order',
@@ -422,7 +422,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `sentEntries?.nextRequest() ?? this.nextRequest`,
     replace: `this.nextRequest`,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/references.test.ts',
+    test: 'test/loglets/native/references.test.ts',
   },
   {
     name: 'native: a new link repeats a reference that the log server cannot resolve',
@@ -430,7 +430,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `offer === undefined || at < offer.from`,
     replace: `offer === undefined`,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/references.test.ts',
+    test: 'test/loglets/native/references.test.ts',
   },
   {
     name: 'native: a replica pushes the tail that it has received, not the committed one',
@@ -483,7 +483,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `.filter(({ value }) => value.tail < tail)`,
     replace: `.filter(({ value }) => value.tail < 0)`,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/failures.test.ts',
+    test: 'test/loglets/native/failures.test.ts',
   },
   {
     name: 'native: the open tail is the highest one',
@@ -497,7 +497,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'loglets/native/find-tail.ts',
     find: `    requireMajority(context, responses)`,
     replace: ``,
-    test: 'test/unit/loglets/native/even-replicas.test.ts',
+    test: 'test/loglets/native/even-replicas.test.ts',
     scenario: 'cluster',
   },
   {
@@ -513,7 +513,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `majority(placement.servers.length)`,
     replace: `Math.ceil(placement.servers.length / 2)`,
     scenario: 'quorums',
-    test: 'test/unit/loglets/native/even-replicas.test.ts',
+    test: 'test/loglets/native/even-replicas.test.ts',
   },
   {
     name: 'native quorums: half of the servers cannot seal',
@@ -535,7 +535,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `sealed && !hasSeal ? [seal, ...suffix] : suffix`,
     replace: `suffix`,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/replica.test.ts',
+    test: 'test/loglets/native/replica.test.ts',
   },
   {
     name: 'native: a provisional tail is reported as committed',
@@ -545,7 +545,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `this.commit(state.tail)
     if (state.sealed) this.learnSeal(state.tail)`,
     scenario: 'cluster',
-    test: 'test/unit/loglets/native/failures.test.ts',
+    test: 'test/loglets/native/failures.test.ts',
   },
   {
     name: 'native: a duplicated request is appended twice',
@@ -591,28 +591,28 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'brokers: a broker that fails while opening its session hangs',
-    file: 'broker/engine/proposer.ts',
+    file: 'broker/core/engine/proposer.ts',
     find: `    this.opened?.reject(error)\n`,
     replace: ``,
     scenario: 'brokers',
   },
   {
     name: 'brokers: a state that ends before the log starts is used',
-    file: 'broker/engine/checkpoints/load-state.ts',
+    file: 'broker/core/engine/checkpoints/load-state.ts',
     find: `  const isBehind = (): boolean => machine.applied < start`,
     replace: `  const isBehind = (): boolean => start < 0`,
     scenario: 'brokers',
   },
   {
     name: 'brokers: a checkpoint misses the changes made while it was written',
-    file: 'broker/state/checkpoints/incremental.ts',
+    file: 'broker/core/state/checkpoints/incremental.ts',
     find: `store.changes(begin, end)`,
     replace: `store.changes(end, end)`,
     scenario: 'brokers',
   },
   {
     name: 'brokers: a late retry of an old session takes effect',
-    file: 'broker/state/sessions.ts',
+    file: 'broker/core/state/sessions.ts',
     find: `    const session = this.live.get(entry.header.session)
     if (session === undefined) return undefined`,
     replace: `    const session = this.live.get(entry.header.session) ?? [...this.live.values()][0]
@@ -621,14 +621,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'groups: a commit of a former owner counts',
-    file: 'broker/state/groups/group-machine.ts',
+    file: 'broker/core/state/groups/group-machine.ts',
     find: `(claim?.owner !== memberId || claim.generation !== generation)`,
     replace: `(claim === undefined || claim.generation < 0)`,
     scenario: 'brokers',
   },
   {
     name: 'groups: a partition is reassigned in the same generation',
-    file: 'broker/state/groups/rebalance.ts',
+    file: 'broker/core/state/groups/rebalance.ts',
     find: `  claim.generation = group.generation
 `,
     replace: `  claim.generation = Math.max(1, claim.generation)
@@ -637,23 +637,23 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'groups: a late copy of an older commit counts',
-    file: 'broker/state/groups/group-machine.ts',
+    file: 'broker/core/state/groups/group-machine.ts',
     find: `      if (sequence <= member.commitSequence) return done
       member.commitSequence = sequence`,
     replace: `      member.commitSequence = sequence`,
     scenario: 'brokers',
-    test: 'test/integration/broker/gateway/groups.test.ts',
+    test: 'test/broker/gateway/groups.test.ts',
   },
   {
     name: 'groups: outputs take effect without their offsets',
-    file: 'broker/state/topics/append-machine.ts',
+    file: 'broker/core/state/topics/append-machine.ts',
     find: `const rejection = commit === undefined ? undefined : groups.checkAtomicCommit(commit)`,
     replace: `const rejection = commit === undefined ? undefined : (void groups.checkAtomicCommit(commit), undefined)`,
     scenario: 'brokers',
   },
   {
     name: 'partitions: a group reads on past the end of an epoch',
-    file: 'broker/state/groups/reading-epoch.ts',
+    file: 'broker/core/state/groups/reading-epoch.ts',
     find: `  return epochs[epoch + 1]?.ends[partition]
 `,
     replace: `  return epochs[epoch + 1] === undefined ? undefined : epochs[epoch + 9]?.ends[partition]
@@ -662,29 +662,29 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'partitions: added partitions are assigned immediately',
-    file: 'broker/state/groups/reading-epoch.ts',
+    file: 'broker/core/state/groups/reading-epoch.ts',
     find: `  return topic.epochs[readingEpoch(group, topic)]?.partitions ?? 0`,
     replace: `  return topic.epochs[readingEpoch(group, topic)] === undefined ? 0 : topic.partitions.length`,
     scenario: 'brokers',
   },
   {
     name: 'as of: the entry at the position is included',
-    file: 'broker/state/topics/past.ts',
+    file: 'broker/core/state/topics/past.ts',
     find: `else if (entry.effectLsn < position)`,
     replace: `else if (entry.effectLsn <= position)`,
     scenario: 'brokers',
   },
   {
     name: 'queues: a member acknowledges a record that it does not hold',
-    file: 'broker/state/share/share-partition.ts',
+    file: 'broker/core/state/share/share-partition.ts',
     find: `return delivery?.holder === memberId &&`,
     replace: `return memberId !== '' && delivery?.holder !== undefined &&`,
     scenario: 'brokers',
-    test: 'test/unit/broker/state/share-model.test.ts',
+    test: 'test/broker/core/state/share-model.test.ts',
   },
   {
     name: 'queues: a record whose lock expired is forgotten',
-    file: 'broker/state/share/share-partition.ts',
+    file: 'broker/core/state/share/share-partition.ts',
     find: `      else if (delivery.stage === undefined) this.unlock(offset, delivery, 0, time, rules)
 `,
     replace: `      else if (delivery.stage === undefined) this.records.delete(offset)
@@ -693,7 +693,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'queues: a delayed record is never redelivered',
-    file: 'broker/state/share/share-partition.ts',
+    file: 'broker/core/state/share/share-partition.ts',
     find: `      expired.push(offset)
 `,
     replace: '',
@@ -701,14 +701,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'queues: an output takes effect without its acknowledgment',
-    file: 'broker/state/topics/append-machine.ts',
+    file: 'broker/core/state/topics/append-machine.ts',
     find: `    return rejection ?? (ack === undefined ? undefined : shares.checkAck(ack))`,
     replace: `    return rejection ?? (ack === undefined ? undefined : (void shares.checkAck(ack), undefined))`,
     scenario: 'brokers',
   },
   {
     name: 'partitions: a record partitioned with a stale count takes effect',
-    file: 'broker/state/topics/append-machine.ts',
+    file: 'broker/core/state/topics/append-machine.ts',
     find: `if (partitions === assumed) return undefined`,
     replace: `if (assumed >= 0) return undefined`,
     scenario: 'brokers',
@@ -841,7 +841,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'heads: a summary omits the sequence of its batch',
-    file: 'broker/state/entry/batch-summary.ts',
+    file: 'broker/core/state/entry/batch-summary.ts',
     find: `  writer.u32(summary.baseSequence)`,
     replace: `  writer.u32(0)`,
     scenario: 'brokers',
@@ -890,7 +890,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'tables: apply ignores conditions',
-    file: 'broker/state/topics/append-machine.ts',
+    file: 'broker/core/state/topics/append-machine.ts',
     find: `(conditions && applications.checkConditions(conditions, context))`,
     replace: `undefined`,
     scenario: 'tables',

@@ -27,10 +27,10 @@ export const limitBugs: readonly PlantedBug[] = [
   },
   {
     name: 'limits: aborts by the broker overflow the producer epoch',
-    file: 'broker/state/transactions/transaction-machine.ts',
+    file: 'broker/core/state/transactions/transaction-machine.ts',
     find: `!isExhausted || isOpen(before)`,
     replace: `true`,
     scenario: 'kafka',
-    test: 'test/unit/broker/state/transactions.test.ts',
+    test: 'test/broker/core/state/transactions.test.ts',
   },
 ]

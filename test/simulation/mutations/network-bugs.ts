@@ -5,7 +5,7 @@ import type { PlantedBug } from './bugs.ts'
 export const networkBugs: readonly PlantedBug[] = [
   {
     name: 'network: a node seals a segment without asking its peers',
-    file: 'broker/engine/healer.ts',
+    file: 'broker/core/engine/healer.ts',
     find: `(await preVote?.(lastSegment(log.chain))) ?? 'replace'`,
     replace: `'replace'`,
     scenario: 'network',
@@ -16,7 +16,7 @@ export const networkBugs: readonly PlantedBug[] = [
     find: `state === 'up' || state === 'slow'`,
     replace: `state !== undefined && state !== 'down'`,
     scenario: 'network',
-    test: 'test/unit/broker/cluster/links/link-view.test.ts',
+    test: 'test/broker/cluster/links/link-view.test.ts',
   },
   {
     name: 'network: a flapping node has no probation',
@@ -73,6 +73,6 @@ export const networkBugs: readonly PlantedBug[] = [
     find: `this.healthyMs < confirmMs.broken`,
     replace: `false`,
     scenario: 'network',
-    test: 'test/unit/broker/cluster/links/link-view.test.ts',
+    test: 'test/broker/cluster/links/link-view.test.ts',
   },
 ]

@@ -47,7 +47,7 @@ export const operatorBugs: readonly PlantedBug[] = [
   },
   {
     name: 'clocks: a clock that returns ages the data from before its jump back',
-    file: 'broker/state/time/corrections.ts',
+    file: 'broker/core/state/time/corrections.ts',
     find: `moveTime(moves, ceiling, lsn + 1)`,
     replace: `ceiling`,
     scenario: 'clocks',

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { PeerNet } from '../../../broker/cluster/rpc/peer-net.ts'
-import { silentLogger } from '../../../broker/host/logger.ts'
+import { silentLogger } from '../../../broker/core/host/logger.ts'
 import { SimPeers } from '../operator/sim-peers.ts'
 import { Process, World } from '../world.ts'
 import type { Impairment } from './sim-links.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ClockGuard } from '../../../broker/engine/time/clock-guard.ts'
+import { ClockGuard } from '../../../broker/core/engine/time/clock-guard.ts'
 import { clocksScenario } from './sim-deployment.ts'
 
 const getters = Object.entries(Object.getOwnPropertyDescriptors(ClockGuard.prototype))

@@ -1,8 +1,8 @@
 // The `operator` scenario: test/support/operator/operator.ts works on simulated machines while a producer writes. The
 // oracle reads the disks after each step and every few seconds. SIMULATION_LOG=1 prints the steps and the nodes' logs.
 
-import type { ClockGuard } from '../../../broker/engine/time/clock-guard.ts'
-import type { BrokerLogger } from '../../../broker/host/logger.ts'
+import type { ClockGuard } from '../../../broker/core/engine/time/clock-guard.ts'
+import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'

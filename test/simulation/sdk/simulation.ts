@@ -4,7 +4,7 @@
 // Virtual time does not wait for the thread pool or for `import()`, so compression and tracing cannot be used.
 
 import { vi } from 'vitest'
-import type { Settings } from '../../../broker/config/settings.ts'
+import type { Settings } from '../../../broker/core/config/settings.ts'
 import * as platform from '../../../wire/transport/platform.node.ts'
 import * as transport from '../../../wire/transport/socket.node.ts'
 import { check } from '../service/checks.ts'

@@ -1,8 +1,8 @@
 // Two importers copy one changing topic (protocol.md 13.4). One finishes the import while the other still follows it.
 // The source is a seeded list of versions, each with more batches, and maybe more partitions, later starts and epochs.
 
-import { parseItems } from '../../../broker/snapshot/items.ts'
-import { unpackNumbers } from '../../../broker/snapshot/rows.ts'
+import { parseItems } from '../../../broker/core/snapshot/items.ts'
+import { unpackNumbers } from '../../../broker/core/snapshot/rows.ts'
 import {
   batchesRequest,
   commitRequest,
@@ -10,7 +10,7 @@ import {
   importRequest,
   offsetsIn,
   type Span,
-} from '../../support/broker/snapshot/imports.ts'
+} from '../../support/broker/core/snapshot/imports.ts'
 import type { Rng } from '../world.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
 import { readToEnd } from './readers.ts'

@@ -2,7 +2,7 @@
 // broker must enforce it once it has caught up.
 
 import { hash } from 'node:crypto'
-import { packPage, securityRow } from '../../../broker/snapshot/rows.ts'
+import { packPage, securityRow } from '../../../broker/core/snapshot/rows.ts'
 import { formatApiKey } from '../../../wire/api-key.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
 import { helloErrors, readErrors, repeat, ServiceClient } from './service-client.ts'

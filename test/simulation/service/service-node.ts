@@ -1,13 +1,13 @@
 // One incarnation of a simulated broker with its production gateway, which listens on no port.
 
 import type { Broker } from '../../../broker/broker.ts'
-import type { Settings } from '../../../broker/config/settings.ts'
+import type { Settings } from '../../../broker/core/config/settings.ts'
+import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
+import { GatewayStats } from '../../../broker/core/load/stats.ts'
+import { Authenticator } from '../../../broker/core/security/authenticator.ts'
+import { ScopedTokens } from '../../../broker/core/security/scoped-tokens.ts'
 import type { Application, Services } from '../../../broker/gateway/application.ts'
 import { Gateway, type GatewayOptions } from '../../../broker/gateway/gateway.ts'
-import type { BrokerLogger } from '../../../broker/host/logger.ts'
-import { GatewayStats } from '../../../broker/load/stats.ts'
-import { Authenticator } from '../../../broker/security/authenticator.ts'
-import { ScopedTokens } from '../../../broker/security/scoped-tokens.ts'
 import type { ServiceContext } from '../../../broker/service/context.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Process } from '../world.ts'

@@ -1,7 +1,7 @@
 // Workers of a queue, which accept, release, renew and abandon records. Each record must be accepted exactly once, and
 // never be delivered afterwards.
 
-import { isolations } from '../../../broker/state/share/commands.ts'
+import { isolations } from '../../../broker/core/state/share/commands.ts'
 import { check, checkFields } from './checks.ts'
 import { formats } from './readers.ts'
 import { nameOf, type RecordModel } from './record-model.ts'

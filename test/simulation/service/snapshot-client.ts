@@ -1,13 +1,13 @@
 // Takes and restores snapshots as protocol.md 13 describes, with the archive in memory.
 
-import { itemHeader } from '../../../broker/snapshot/items.ts'
+import { itemHeader } from '../../../broker/core/snapshot/items.ts'
 import {
   packPage,
   parseTopics,
   type TopicRow,
   topicRow,
   unpackNumbers,
-} from '../../../broker/snapshot/rows.ts'
+} from '../../../broker/core/snapshot/rows.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
 import type { Item, Response, TopicPartition } from './responses.ts'

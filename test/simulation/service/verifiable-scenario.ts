@@ -20,7 +20,7 @@ import {
   nodeHash,
   sha256,
 } from '../../../broker/applications/verifiable/tlog/merkle.ts'
-import { latin1Of } from '../../../broker/batches/latin1.ts'
+import { latin1Of } from '../../../broker/core/batches/latin1.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import type { RunResult } from '../log-scenario.ts'

@@ -1,7 +1,7 @@
 // The clients of the streams scenario. They share a few names, so that they meet closed, deleted and recreated streams.
 
 import { createStream } from '../../../broker/applications/streams/service.ts'
-import { anonymous } from '../../../broker/security/principal.ts'
+import { anonymous } from '../../../broker/core/security/principal.ts'
 import { LogloomError, type WireError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { streamTopic } from '../../../wire/streams.ts'

@@ -7,8 +7,8 @@ import {
   streamKeys,
   streamStateOf,
 } from '../../../broker/applications/streams/state/stream-topics.ts'
-import { StateMachine } from '../../../broker/state/state-machine.ts'
-import { isHidden } from '../../../broker/state/topics/topics.ts'
+import { StateMachine } from '../../../broker/core/state/state-machine.ts'
+import { isHidden } from '../../../broker/core/state/topics/topics.ts'
 import { streamNameOf } from '../../../wire/streams.ts'
 import { check } from '../service/checks.ts'
 

@@ -6,7 +6,7 @@
 import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
 import { attachedWritersLevel } from '../../../broker/applications/streams/state/commands.ts'
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
-import type { ApplicationHost } from '../../../broker/state/application.ts'
+import type { ApplicationHost } from '../../../broker/core/state/application.ts'
 import { isStreamTopic, streamTopic } from '../../../wire/streams.ts'
 import { healMs } from '../cluster-scenario.ts'
 import type { RunResult } from '../log-scenario.ts'

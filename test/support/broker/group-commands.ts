@@ -1,10 +1,10 @@
 // Random commands in which the members of one group join, leave, stall, commit and are replaced, while topics are
 // created, grown and deleted.
 
-import type { Command, EntryHeader } from '../../../broker/state/commands.ts'
-import type { Member } from '../../../broker/state/groups/group.ts'
-import type { StateMachine } from '../../../broker/state/state-machine.ts'
-import type { TopicState } from '../../../broker/state/topics/topics.ts'
+import type { Command, EntryHeader } from '../../../broker/core/state/commands.ts'
+import type { Member } from '../../../broker/core/state/groups/group.ts'
+import type { StateMachine } from '../../../broker/core/state/state-machine.ts'
+import type { TopicState } from '../../../broker/core/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import type { Rng } from '../../simulation/world.ts'
 

@@ -1,8 +1,8 @@
 // Puts an in-process broker under memory pressure, without the traffic that this would take.
 
 import { vi } from 'vitest'
+import type { MemoryBudget } from '../../../broker/core/load/memory-budget.ts'
 import { Gateway } from '../../../broker/gateway/gateway.ts'
-import type { MemoryBudget } from '../../../broker/load/memory-budget.ts'
 
 /** Calls `start`, which starts one broker. @returns its result and that broker's budget */
 export async function withBudget<T>(start: () => Promise<T>): Promise<[T, MemoryBudget]> {

@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest'
-import { Producers } from '../../../broker/state/producers/producers.ts'
+import { Producers } from '../../../broker/core/state/producers/producers.ts'
 
 /** Makes the brokers that a test starts issue the same producer ids, so that their results can be compared. */
 export function useSameProducerIds(): void {

@@ -24,7 +24,7 @@ export const sampleCompilerOptions = {
   lib: ['esnext', 'dom'],
 } as const
 
-/** The path of a Next.js sample, from its first line. test/integration/deployment/ builds and runs those. */
+/** The path of a Next.js sample, from its first line. test/compatibility/deployment/ builds and runs those. */
 export function projectPathOf(text: string): string | undefined {
   return /^\/\/ ((?:app|lib)\/\S+)\n/.exec(text)?.[1]
 }

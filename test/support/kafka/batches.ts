@@ -1,7 +1,7 @@
 // Builds valid and invalid record batches.
 
-import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
+import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { at } from '../../../wire/kafka/kafka-batch.ts'
 import type { Codec } from './codecs.ts'

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   writeAssignment,
   writeSubscription,
-} from '../../../broker/state/groups/consumer-protocol.ts'
+} from '../../../broker/core/state/groups/consumer-protocol.ts'
 import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { findCoordinator } from '../../../wire/kafka/messages/cluster.ts'
 import { heartbeat, joinGroup, syncGroup } from '../../../wire/kafka/messages/groups.ts'

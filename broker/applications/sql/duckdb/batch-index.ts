@@ -12,8 +12,8 @@ import {
   type StoredHeader,
 } from '../../../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../../../wire/kafka/kafka-records.ts'
-import { decompressBlocking } from '../../../batches/decode-blocking.ts'
-import { verifyStored } from '../../../batches/stored-batch.ts'
+import { decompressBlocking } from '../../../core/batches/decode-blocking.ts'
+import { verifyStored } from '../../../core/batches/stored-batch.ts'
 
 /** The headers that name a schema start with two underscores. */
 const underscore = 0x5f

@@ -3,7 +3,7 @@
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { noHeaders } from '../../../../wire/batches/batch-body.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { decodeBlocking } from '../../../batches/decode-blocking.ts'
+import { decodeBlocking } from '../../../core/batches/decode-blocking.ts'
 import type {
   Relation,
   ScanChunk,

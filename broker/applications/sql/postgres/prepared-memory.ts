@@ -4,8 +4,8 @@
 // Guarantees: a small unnamed statement and its portal run whatever the others hold.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { MemoryBudget } from '../../../load/memory-budget.ts'
-import { allowanceBytes } from '../../../load/memory-pool.ts'
+import type { MemoryBudget } from '../../../core/load/memory-budget.ts'
+import { allowanceBytes } from '../../../core/load/memory-pool.ts'
 import { sessionBytesMax } from './portal.ts'
 
 /** The size of an unnamed statement or portal that needs no shared memory. A connection has at most one of each. */

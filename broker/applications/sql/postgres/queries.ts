@@ -6,7 +6,7 @@
 
 import type { LogloomError } from '../../../../wire/errors.ts'
 import type { Clock } from '../../../application-api.ts'
-import type { MemoryBudget } from '../../../load/memory-budget.ts'
+import type { MemoryBudget } from '../../../core/load/memory-budget.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'

@@ -3,8 +3,8 @@
 
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'
 import type { LogloomError } from '../../../../wire/errors.ts'
-import { tooManyFiles } from '../../../host/file-limit.ts'
-import { isPlugNPlay } from '../../../host/plug-n-play.ts'
+import { tooManyFiles } from '../../../core/host/file-limit.ts'
+import { isPlugNPlay } from '../../../core/host/plug-n-play.ts'
 import { sqlError } from './errors.ts'
 
 /** The largest message from the engine. It holds the largest record, also as base64. */

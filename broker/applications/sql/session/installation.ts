@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join, sep } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { packageRoot } from '../../../host/package-version.ts'
-import { isPlugNPlay, resolveFromPackage } from '../../../host/plug-n-play.ts'
+import { packageRoot } from '../../../core/host/package-version.ts'
+import { isPlugNPlay, resolveFromPackage } from '../../../core/host/plug-n-play.ts'
 
 const duckDb = '@duckdb/node-api'
 

@@ -12,7 +12,7 @@ import {
   decodeStoredSync,
   readStoredHeader,
   storedHeaderBytes,
-} from '../../../batches/stored-batch.ts'
+} from '../../../core/batches/stored-batch.ts'
 import { leaseIdPattern } from '../../leases/state/lease-machine.ts'
 
 /** A put, or a delete if `value` is null. The key and the value are views of the batch. */

@@ -1,7 +1,7 @@
 // Finds the watchers of a key. A search costs one hash lookup per distinct prefix length, however many watchers exist.
 
 import { keyText } from '../../../../wire/tables.ts'
-import { addTo, removeFrom } from '../../../state/set-map.ts'
+import { addTo, removeFrom } from '../../../core/state/set-map.ts'
 
 /** One key, or all keys with a prefix. */
 export interface KeySelector {

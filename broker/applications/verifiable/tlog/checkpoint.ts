@@ -5,7 +5,7 @@
 //   key id        the first 4 bytes of SHA-256(ORIGIN · \n · 0x01 · public key)
 
 import { createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto'
-import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
+import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
 import { type Hash, hashBytes, sha256 } from './merkle.ts'
 
 export interface Checkpoint {

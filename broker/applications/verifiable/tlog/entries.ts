@@ -10,9 +10,9 @@ import { type BatchRecord, corrupt } from '../../../../wire/batches/batch-body.t
 import { getU64, setU64 } from '../../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
-import { exceedsWholeBatch } from '../../../batches/batch-part.ts'
-import { decodeBlocking } from '../../../batches/decode-blocking.ts'
-import { readStoredHeader } from '../../../batches/stored-batch.ts'
+import { exceedsWholeBatch } from '../../../core/batches/batch-part.ts'
+import { decodeBlocking } from '../../../core/batches/decode-blocking.ts'
+import { readStoredHeader } from '../../../core/batches/stored-batch.ts'
 import { sha256 } from './merkle.ts'
 
 export type HashedRecord = Omit<BatchRecord, 'offsetDelta'>

@@ -4,7 +4,7 @@
 //   node   SHA-256(0x01 · left · right), where the left subtree has the largest power of two below the size
 
 import { hash } from 'node:crypto'
-import { latin1Bytes } from '../../../batches/latin1.ts'
+import { latin1Bytes } from '../../../core/batches/latin1.ts'
 
 /** 32 bytes as a Latin-1 string, which costs much less than a Buffer and can be compared with `===`. */
 export type Hash = string

@@ -1,7 +1,12 @@
 // The access control lists of nodes, with ZooKeeper's schemes `world`, `auth`, `digest` and `ip`.
 
 import type { JuteReader, JuteWriter } from '../../../../wire/zookeeper/jute.ts'
-import { type IpRange, isInRange, parseAddress, parseRange } from '../../../security/ip-range.ts'
+import {
+  type IpRange,
+  isInRange,
+  parseAddress,
+  parseRange,
+} from '../../../core/security/ip-range.ts'
 import { limits, overLimit } from './limits.ts'
 import { type Failure, failures, permissions } from './protocol.ts'
 

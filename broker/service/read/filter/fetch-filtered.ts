@@ -2,9 +2,9 @@
 
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
-import { withinQuota } from '../../../load/read-quota.ts'
-import { requireRead } from '../../../security/record-key.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import { withinQuota } from '../../../core/load/read-quota.ts'
+import { requireRead } from '../../../core/security/record-key.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../../caller.ts'
 import type { ServiceContext } from '../../context.ts'
 import type { FetchRequest } from '../../requests.ts'

@@ -4,8 +4,8 @@
 //     |-- none ----|-- candidates ---|---- none ----|
 
 import { compressBatch, encodeBatch } from '../../../../wire/batches/batch.ts'
-import { gzipLevel } from '../../../batches/convert.ts'
-import { lastStableOffset } from '../../../state/topics/topics.ts'
+import { gzipLevel } from '../../../core/batches/convert.ts'
+import { lastStableOffset } from '../../../core/state/topics/topics.ts'
 import type { ReadFormat, ReportedRead } from '../items.ts'
 import type { BatchItem } from './decoded-batches.ts'
 import { type Matches, type ScanSources, type ScanTarget, scan } from './filter-scan.ts'

@@ -1,9 +1,9 @@
 // The state that the filtered reads of a broker share: decoded batches, hashes, and a dispatcher for each partition.
 
 import type { StateView } from '../../../core/api.ts'
-import type { BrokerLogger } from '../../../host/logger.ts'
-import type { Timers } from '../../../load/timers.ts'
-import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
+import type { BrokerLogger } from '../../../core/host/logger.ts'
+import type { Timers } from '../../../core/load/timers.ts'
+import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
 import { DecodedBatches } from './decoded-batches.ts'
 import { type CursorStart, FilterCursor, type Tail } from './filter-cursor.ts'
 import type { ScanSources } from './filter-scan.ts'

@@ -4,7 +4,7 @@
 // A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
 
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
-import type { TopicIdPartition } from '../../../state/topics/topics.ts'
+import type { TopicIdPartition } from '../../../core/state/topics/topics.ts'
 import { GenerationalCache } from './generational-cache.ts'
 import type { Field } from './record-filter.ts'
 

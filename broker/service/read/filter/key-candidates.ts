@@ -1,8 +1,8 @@
 // Asks the key index which offsets a filtered read has to look at.
 
 import type { StateView } from '../../../core/api.ts'
-import type { RecordLocation } from '../../../engine/read/record-reads.ts'
-import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
+import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import type { KeyIndexes } from '../key-index/key-indexes.ts'
 import { hashKey, type Lookup } from '../key-index/run.ts'
 import type { RecordFilter } from './record-filter.ts'

@@ -1,9 +1,9 @@
 // Notices reads of one key that scan much of a topic without an index, and names the setting that avoids it.
 
-import { keyIndexSetting } from '../../../config/topic-settings.ts'
 import type { StateView } from '../../../core/api.ts'
-import type { BrokerLogger } from '../../../host/logger.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import { keyIndexSetting } from '../../../core/config/topic-settings.ts'
+import type { BrokerLogger } from '../../../core/host/logger.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 import type { ScanTarget } from './key-candidates.ts'
 import type { RecordFilter } from './record-filter.ts'
 

@@ -2,8 +2,8 @@
 // again to deliver them.
 
 import type { StateView } from '../../../core/api.ts'
-import type { FoundRecord, RecordLocation } from '../../../engine/read/record-reads.ts'
-import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { FoundRecord, RecordLocation } from '../../../core/engine/read/record-reads.ts'
+import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import { GenerationalCache } from './generational-cache.ts'
 
 const cacheBytesMax = 1 << 20

@@ -7,14 +7,14 @@
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { StateView } from '../../../core/api.ts'
-import { detachFromCache } from '../../../engine/read/reader.ts'
-import type { Timers } from '../../../load/timers.ts'
-import { addTo, removeFrom } from '../../../state/set-map.ts'
+import { detachFromCache } from '../../../core/engine/read/reader.ts'
+import type { Timers } from '../../../core/load/timers.ts'
+import { addTo, removeFrom } from '../../../core/state/set-map.ts'
 import {
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../../../state/topics/topics.ts'
+} from '../../../core/state/topics/topics.ts'
 import type { DecodedBatches } from './decoded-batches.ts'
 import type { HashCache } from './hash-cache.ts'
 import type { PackedRecords } from './packed-records.ts'

@@ -3,8 +3,8 @@
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
-import { iterateExtents } from '../../../batches/record-extents.ts'
-import { readStoredHeader, walkStored } from '../../../batches/stored-batch.ts'
+import { iterateExtents } from '../../../core/batches/record-extents.ts'
+import { readStoredHeader, walkStored } from '../../../core/batches/stored-batch.ts'
 import { hashKey, keylessHash, unreadableHash } from './run.ts'
 
 /** Each lookup finds this posting, so the reader gets the batch's gap or error, as it would from a scan. */

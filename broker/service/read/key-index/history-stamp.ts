@@ -2,8 +2,8 @@
 // same topic id and offsets may belong to other records, and an old run would hide them.
 
 import type { StateView } from '../../../core/api.ts'
-import { findFork } from '../../../state/history/timeline-token.ts'
-import type { PartitionState } from '../../../state/topics/topics.ts'
+import { findFork } from '../../../core/state/history/timeline-token.ts'
+import type { PartitionState } from '../../../core/state/topics/topics.ts'
 
 export interface HistoryStamp {
   readonly logId: number

@@ -1,6 +1,6 @@
 // The newest postings of a partition, in offset order, until they are stored.
 
-import type { RecordLocation } from '../../../engine/read/record-reads.ts'
+import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
 import {
   collectPostings,
   copyPosting,

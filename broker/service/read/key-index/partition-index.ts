@@ -4,7 +4,7 @@
 // batch whose keys are unknown, with a length of 0. It may return others, so the reader checks each record. Without a
 // result, the reader scans.
 
-import type { RecordLocation } from '../../../engine/read/record-reads.ts'
+import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
 import { isSameHistory } from './history-stamp.ts'
 import { keylessHash, type Lookup, partitionForHash, type Run, unreadableHash } from './run.ts'
 import type { IndexContext, RunList } from './run-list.ts'

@@ -6,7 +6,7 @@
 // compressed or unreadable. The length is then the number of records that the posting stands for.
 
 import { murmur2 } from '../../../../wire/batches/partitioner.ts'
-import type { RecordLocation } from '../../../engine/read/record-reads.ts'
+import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
 
 export const postingWords = 5
 export const postingBytes = postingWords * Uint32Array.BYTES_PER_ELEMENT

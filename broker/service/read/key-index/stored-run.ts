@@ -6,7 +6,7 @@
 //   footer  an f64 for each of `footerFields` · f64 CRC of the footer
 
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
-import type { RecordLocation } from '../../../engine/read/record-reads.ts'
+import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
 import type { GenerationalCache } from '../filter/generational-cache.ts'
 import type { HistoryStamp } from './history-stamp.ts'
 import {

@@ -1,10 +1,10 @@
 // The batches of one partition that have been read ahead, with their index entries, in offset order. A read uses it as
 // its index cursor and as its cache. It is valid until the partition is trimmed, compacted or relocated.
 
-import type { PlannedRead } from '../../../engine/read/planned-read.ts'
-import { IndexEntries } from '../../../state/index/index-entries.ts'
-import type { TopicRegistry } from '../../../state/topics/topic-registry.ts'
-import type { IndexEntry, PartitionState } from '../../../state/topics/topics.ts'
+import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
+import { IndexEntries } from '../../../core/state/index/index-entries.ts'
+import type { TopicRegistry } from '../../../core/state/topics/topic-registry.ts'
+import type { IndexEntry, PartitionState } from '../../../core/state/topics/topics.ts'
 
 /** From this size on, a batch is worth a log read of its own. */
 export const largeBatchBytes = 16 << 10

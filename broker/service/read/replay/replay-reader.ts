@@ -4,10 +4,10 @@
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
 import type { StateView } from '../../../core/api.ts'
-import type { PlannedRead } from '../../../engine/read/planned-read.ts'
-import type { WantedRead } from '../../../engine/read/read-plan.ts'
-import type { ReadResult } from '../../../engine/read/reader.ts'
-import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
+import type { WantedRead } from '../../../core/engine/read/read-plan.ts'
+import type { ReadResult } from '../../../core/engine/read/reader.ts'
+import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import type { PartitionReader, SequenceOptions } from '../sequential-reader.ts'
 import { largeBatchBytes, PrefetchBuffer } from './prefetch-buffer.ts'
 

@@ -6,9 +6,9 @@
 
 import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { OffsetRange } from '../../../engine/read/batch-window.ts'
-import { partitionOf } from '../../../engine/read/reader.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import type { OffsetRange } from '../../../core/engine/read/batch-window.ts'
+import { partitionOf } from '../../../core/engine/read/reader.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 
 /** The ranges MUST be in partition order. */
 export function encodeCursor(topic: TopicState, ranges: readonly OffsetRange[]): Uint8Array {

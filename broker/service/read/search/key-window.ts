@@ -2,8 +2,8 @@
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { encodeBatch } from '../../../../wire/batches/batch.ts'
-import type { BatchWindow } from '../../../engine/read/batch-window.ts'
-import { endOf, type IndexEntry } from '../../../state/topics/topics.ts'
+import type { BatchWindow } from '../../../core/engine/read/batch-window.ts'
+import { endOf, type IndexEntry } from '../../../core/state/topics/topics.ts'
 import { type ScanSources, type ScanTarget, scan } from '../filter/filter-scan.ts'
 import { findCandidates } from '../filter/key-candidates.ts'
 import type { BatchSource, PartitionScan, ScanOptions } from './partition-scan.ts'

@@ -1,4 +1,4 @@
-// Log entries and state checkpoints (broker/state/entry/entry.ts, broker/state/checkpoint.ts).
+// Log entries and state checkpoints (broker/core/state/entry/entry.ts, broker/core/state/checkpoint.ts).
 //
 // Invariants: ENTRY_FORMAT is the only rejection; an accepted entry survives a round trip, and its commands have the
 // encoded types. A checkpoint loads completely or not at all, and loading never throws.
@@ -7,14 +7,14 @@ import {
   isCheckpoint,
   restoreCheckpoint,
   writeCheckpoint,
-} from '../../../../broker/state/checkpoint.ts'
-import type { Command } from '../../../../broker/state/commands.ts'
+} from '../../../../broker/core/state/checkpoint.ts'
+import type { Command } from '../../../../broker/core/state/commands.ts'
 import {
   encodeEntry,
   encodeEntryWithHead,
   parseEntry,
-} from '../../../../broker/state/entry/entry.ts'
-import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
+} from '../../../../broker/core/state/entry/entry.ts'
+import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import { headLength, headPrefixBytes, writeHeadPrefix } from '../../../../loglets/entry-head.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'

@@ -7,13 +7,13 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { ArchiveReader } from '../../../../broker/snapshot/archive-reader.ts'
+import { ArchiveReader } from '../../../../broker/core/snapshot/archive-reader.ts'
 import {
   ArchiveCheck,
   checkArchive,
   parseBatchesChunk,
   readSummary,
-} from '../../../../broker/snapshot/check-archive.ts'
+} from '../../../../broker/core/snapshot/check-archive.ts'
 import {
   archiveMagic,
   type ChunkType,
@@ -23,8 +23,8 @@ import {
   magicBytes,
   trailer,
   trailerBytes,
-} from '../../../../broker/snapshot/format.ts'
-import { parseItems } from '../../../../broker/snapshot/items.ts'
+} from '../../../../broker/core/snapshot/format.ts'
+import { parseItems } from '../../../../broker/core/snapshot/items.ts'
 import {
   packNumbers,
   packPage,
@@ -32,7 +32,7 @@ import {
   producerRow,
   shareGroupRow,
   topicRow,
-} from '../../../../broker/snapshot/rows.ts'
+} from '../../../../broker/core/snapshot/rows.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import {
@@ -42,7 +42,7 @@ import {
   type Part,
   topic,
   two,
-} from '../../../support/broker/snapshot/archives.ts'
+} from '../../../support/broker/core/snapshot/archives.ts'
 import { MsgpackGenerator } from '../../../support/fuzz/msgpack-generator.ts'
 import { Mutator } from '../../../support/fuzz/mutator.ts'
 import type { FuzzRandom } from '../../../support/fuzz/random.ts'

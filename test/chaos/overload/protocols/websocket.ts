@@ -3,10 +3,10 @@
 
 import { applications } from '../../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
+import { GatewayStats } from '../../../../broker/core/load/stats.ts'
 import { startApplications } from '../../../../broker/gateway/application.ts'
 import type { SessionOperation } from '../../../../broker/gateway/operations.ts'
 import { startBroker } from '../../../../broker/index.ts'
-import { GatewayStats } from '../../../../broker/load/stats.ts'
 import type { ServiceContext } from '../../../../broker/service/context.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { Connection } from '../connection.ts'

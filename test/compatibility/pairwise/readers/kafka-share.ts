@@ -1,6 +1,6 @@
 // A Kafka share consumer as a reader. It sees the records of the batches that are in its acquired ranges.
 
-import { walkStored, wrapInPlace } from '../../../../broker/batches/stored-batch.ts'
+import { walkStored, wrapInPlace } from '../../../../broker/core/batches/stored-batch.ts'
 import { at, wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 import {
   accept,

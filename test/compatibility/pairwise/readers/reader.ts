@@ -1,6 +1,6 @@
 // The types and helpers of the "reader" dimension.
 
-import { connected } from '../../../support/broker/snapshot/dump.ts'
+import { connected } from '../../../support/broker/core/snapshot/dump.ts'
 import type { Contract } from '../model.ts'
 import type { Outcome } from '../outcome.ts'
 import type { Row } from '../pairwise.ts'

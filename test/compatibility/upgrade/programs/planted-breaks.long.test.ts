@@ -81,7 +81,7 @@ const typeBreaks: readonly PlantedBreak[] = [
 function copyBuild(): string {
   const checkout = temporaryDirectory()
   const paths = `package.json dist/broker dist/client dist/loglets dist/wire broker/cli/logloom.cjs
-    broker/bundle.mjs broker/bundle-inputs.cjs client/package/node-bundler.mjs
+    scripts/bundle.mjs scripts/bundle-inputs.cjs scripts/node-bundler.mjs
     broker/cli/start/node-flags.ts test/support/broker/cli/one-file.ts test/support/temp-directory.ts`
   for (const path of paths.split(/\s+/)) {
     cpSync(join(rootDirectory, path), join(checkout, path), { recursive: true })
@@ -106,7 +106,7 @@ it.each([
     expect(text).toContain(from)
     writeFileSync(path, text.replace(from, to))
   }
-  execFileSync(process.execPath, [join(checkout, 'broker/bundle.mjs')])
+  execFileSync(process.execPath, [join(checkout, 'scripts/bundle.mjs')])
   const { failed } = await runGuard({ release: lastRelease, checkout, match })
   for (const { failure } of breaks) expect(failed).toContainEqual(expect.stringMatching(failure))
 })

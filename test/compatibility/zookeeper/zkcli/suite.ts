@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { freePort } from '../../../../bench/free-port.ts'
-import { TestCa } from '../../../support/broker/security/certificates.ts'
+import { TestCa } from '../../../support/broker/core/security/certificates.ts'
 import { run } from '../../kafka/process.ts'
 import { java, makeDirectory } from '../program.ts'
 import { type Environment, type ServerOptions, startServer } from '../server.ts'

@@ -3,8 +3,8 @@
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { allKeys } from '../../../../broker/state/store/keys.ts'
-import { sizeOfPair } from '../../../../broker/state/store/store.ts'
+import { allKeys } from '../../../../broker/core/state/store/keys.ts'
+import { sizeOfPair } from '../../../../broker/core/state/store/store.ts'
 import { nodeNames } from '../../../support/broker/cluster/three-nodes.ts'
 import type { AgingCluster } from '../cluster.ts'
 import { Counts, toPattern } from './counts.ts'

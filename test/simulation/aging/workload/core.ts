@@ -1,7 +1,7 @@
 // Topics, producers, consumer groups, queues, security and the log.
 
 import { randomBytes } from 'node:crypto'
-import type { StateMachine } from '../../../../broker/state/state-machine.ts'
+import type { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { until } from '../../../support/until.ts'
 import { dayMs } from '../process-clock.ts'
 import { type Activity, connectRaw, permanent } from './round.ts'

@@ -3,7 +3,7 @@
 import {
   writeAssignment,
   writeSubscription,
-} from '../../../../broker/state/groups/consumer-protocol.ts'
+} from '../../../../broker/core/state/groups/consumer-protocol.ts'
 import type { Api } from '../../../../wire/kafka/codec/api.ts'
 import { findCoordinator } from '../../../../wire/kafka/messages/cluster.ts'
 import { incrementalAlterConfigs } from '../../../../wire/kafka/messages/configs.ts'

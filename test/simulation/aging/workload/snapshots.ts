@@ -4,7 +4,12 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
-import { packPage, parseTopics, type TopicRow, topicRow } from '../../../../broker/snapshot/rows.ts'
+import {
+  packPage,
+  parseTopics,
+  type TopicRow,
+  topicRow,
+} from '../../../../broker/core/snapshot/rows.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import type { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { adminToken } from '../cluster.ts'

@@ -1,6 +1,6 @@
 // The conditions under which the models run a client. Each lasts less than the default `deliveryTimeoutMs`.
 
-import type { Settings } from '../../../../broker/config/settings.ts'
+import type { Settings } from '../../../../broker/core/config/settings.ts'
 import type { Client } from '../../../../client/index.ts'
 import { check } from '../../service/checks.ts'
 import type { ClientProcess } from '../client-process.ts'

@@ -4,7 +4,7 @@
 //   progress   each completion and commit is stored within seconds, and the second connection closes after the load
 
 import { expect } from 'vitest'
-import type { Settings } from '../../../../broker/config/settings.ts'
+import type { Settings } from '../../../../broker/core/config/settings.ts'
 import type { Client } from '../../../../client/index.ts'
 import { type Simulation, simulate } from '../simulation.ts'
 import type { Network } from '../socket-pair.ts'

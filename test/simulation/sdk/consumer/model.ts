@@ -1,7 +1,7 @@
 // A seeded model test of `consumer.run`. It draws topics, handlers, options, calls and faults. member.ts checks each
 // handler call and the progress; this file checks commits, dead letters, event loop delay and traffic.
 
-import type { Settings } from '../../../../broker/config/settings.ts'
+import type { Settings } from '../../../../broker/core/config/settings.ts'
 import { type Client, LogloomError } from '../../../../client/index.ts'
 import { check } from '../../service/checks.ts'
 import { Rng } from '../../world.ts'

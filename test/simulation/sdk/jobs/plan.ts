@@ -1,7 +1,7 @@
 // Draws the configuration of one seed. Each seed uses only some handlers, calls and faults (swarm testing), because a
 // fault exempts jobs from some checks, and would otherwise hide the bugs that need a healthy system.
 
-import type { Settings } from '../../../../broker/config/settings.ts'
+import type { Settings } from '../../../../broker/core/config/settings.ts'
 import type { ClientOptions } from '../../../../client/index.ts'
 import type { Rng } from '../../world.ts'
 

@@ -31,7 +31,7 @@ const external = [
 
 /** Builds the bundle and publishes its path to the tests. @returns the teardown function */
 export async function setup(): Promise<() => void> {
-  execFileSync(process.execPath, [join(root, 'broker/bundle.mjs'), '--if-stale'])
+  execFileSync(process.execPath, [join(root, 'scripts/bundle.mjs'), '--if-stale'])
   // The tests report a missing build themselves.
   if (!existsSync(main)) return () => {}
   const folder = createDirectory()

@@ -7,7 +7,7 @@ import { openConnection } from '../../../../client/connection/open-connection.ts
 import type { Admin } from '../../../../client/index.ts'
 import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
 import type { Side } from '../../kafka/side.ts'
-import { SecureBroker } from '../security/secure-broker.ts'
+import { SecureBroker } from '../core/security/secure-broker.ts'
 import { sideOf } from './side-of.ts'
 
 export interface SecureCluster {

@@ -1,7 +1,7 @@
 // A topic whose partitions are interleaved in the log, written and read with Kafka's protocol.
 
 import { expect } from 'vitest'
-import { featureLevel } from '../../../../broker/state/feature-level.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import { fetch, produce } from '../../../../wire/kafka/messages/records.ts'
 import { batchOf, describeBatches } from '../../kafka/batches.ts'
 import { until } from '../../until.ts'

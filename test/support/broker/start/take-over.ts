@@ -1,4 +1,4 @@
-import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
+import { openDataDirectory } from '../../../../broker/core/host/data-directory.ts'
 
 /** Does what `logloom log takeover` does to a data directory that no broker is using. */
 export async function takeOver(data: string): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { gzipSync } from 'node:zlib'
 import { expect } from 'vitest'
-import { uvarint, xerialHead } from '../../broker/batches/encoders.ts'
+import { uvarint, xerialHead } from '../../broker/core/batches/encoders.ts'
 import { type Codec, codecs } from '../../kafka/codecs.ts'
 import type { Side } from '../../kafka/side.ts'
 import { makeTopic, write } from '../../kafka/steps.ts'

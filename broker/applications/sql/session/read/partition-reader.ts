@@ -6,7 +6,7 @@
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { unpackFrame } from '../../../../../wire/frames/frame.ts'
 import type { SweptPage } from '../../../../../wire/sweep.ts'
-import { readStoredHeader } from '../../../../batches/stored-batch.ts'
+import { readStoredHeader } from '../../../../core/batches/stored-batch.ts'
 import { sqlError } from '../errors.ts'
 import type { ScannedBatch } from '../messages.ts'
 import type { Requester } from './requester.ts'

@@ -22,7 +22,7 @@ import {
   leaseHeader,
   tableLimits,
 } from '../../../../../wire/tables.ts'
-import { walkStored } from '../../../../batches/stored-batch.ts'
+import { walkStored } from '../../../../core/batches/stored-batch.ts'
 import type { ScannedRow } from '../messages.ts'
 import type { KeyRange } from './key-spellings.ts'
 import { type Page, PartitionReader, type Source } from './partition-reader.ts'

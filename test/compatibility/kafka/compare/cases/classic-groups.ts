@@ -1,7 +1,7 @@
 // JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups and ListGroups.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { writeAssignment } from '../../../../../broker/state/groups/consumer-protocol.ts'
+import { writeAssignment } from '../../../../../broker/core/state/groups/consumer-protocol.ts'
 import type { RequestOf } from '../../../../../wire/kafka/codec/api.ts'
 import {
   deleteGroups,

@@ -5,7 +5,7 @@ import {
   readAssignment,
   writeAssignment,
   writeSubscription,
-} from '../../../../../broker/state/groups/consumer-protocol.ts'
+} from '../../../../../broker/core/state/groups/consumer-protocol.ts'
 import {
   consumerGroupDescribe,
   consumerGroupHeartbeat,

@@ -4,7 +4,7 @@
 import {
   writeAssignment,
   writeSubscription,
-} from '../../../../../broker/state/groups/consumer-protocol.ts'
+} from '../../../../../broker/core/state/groups/consumer-protocol.ts'
 import { apiVersions } from '../../../../../wire/kafka/messages/cluster.ts'
 import {
   heartbeat as heartbeatApi,

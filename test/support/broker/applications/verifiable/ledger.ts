@@ -3,12 +3,12 @@
 import { expect, onTestFinished } from 'vitest'
 import { applications } from '../../../../../broker/applications/index.ts'
 import { verifiable } from '../../../../../broker/applications/verifiable/index.ts'
-import { latin1Of } from '../../../../../broker/batches/latin1.ts'
-import { readStoredHeader } from '../../../../../broker/batches/stored-batch.ts'
 import { auditTree } from '../../../../../broker/cli/proof/audit.ts'
 import { RemoteTree, type SignedTree } from '../../../../../broker/cli/proof/remote-tree.ts'
+import { latin1Of } from '../../../../../broker/core/batches/latin1.ts'
+import { readStoredHeader } from '../../../../../broker/core/batches/stored-batch.ts'
+import type { Task } from '../../../../../broker/core/host/background-tasks.ts'
 import type { Application } from '../../../../../broker/gateway/application.ts'
-import type { Task } from '../../../../../broker/host/background-tasks.ts'
 import type { ServiceContext } from '../../../../../broker/service/context.ts'
 import {
   type StartBrokerOptions,
@@ -21,7 +21,7 @@ import { crc32 } from '../../../../../wire/bytes/crc32.ts'
 import { viewOf } from '../../../../../wire/bytes/view.ts'
 import { verifiableConfigKey } from '../../../../../wire/verifiable.ts'
 import { temporaryDirectory } from '../../../test-directory.ts'
-import { type ReferenceRecord, referenceEntry, referenceRoot } from '../../tlog/reference.ts'
+import { type ReferenceRecord, referenceEntry, referenceRoot } from './reference.ts'
 
 export const config = { [verifiableConfigKey]: 'true' }
 export const timestamp = 1_700_000_000_000

@@ -1,0 +1,86 @@
+// The rules of a read-only broker, which serves a private fork of a log (loglets/metastore/fork.ts). Commands that
+// consumers and snapshots need are applied to the fork, and are lost when the broker stops. All others are rejected.
+
+import { lsn } from '../../../loglets/contract.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { type Finding, finding } from '../host/health.ts'
+import type { Command } from '../state/commands.ts'
+
+const localCommands: ReadonlySet<Command['type']> = new Set([
+  'joinGroup',
+  'leaveGroup',
+  'attachMember',
+  'detachMember',
+  'releasePartitions',
+  'commitOffsets',
+  'sweepGroups',
+  'arrangeClassicGroup',
+  'commitClassicOffsets',
+  'openShareGroup',
+  'acquireRecords',
+  'acknowledgeRecords',
+  'releaseRecords',
+  'sweepShareGroups',
+  // Consumers number their commits with a producer id.
+  'initProducer',
+  'holdSnapshot',
+  'releaseSnapshot',
+  'stamp',
+])
+
+const trimRemedy =
+  'restart the read-only broker for a newer state, or run it on a copy of the bucket'
+
+export class ReadOnlyMode {
+  private readonly source: string
+  private readonly position: number
+  private trimError: LogloomError | undefined
+
+  /** `source` names the storage of the log, which was forked at `position`. */
+  constructor(source: string, position: number) {
+    this.source = source
+    this.position = position
+  }
+
+  allows({ type }: Command): boolean {
+    return localCommands.has(type)
+  }
+
+  /** The response to every write. */
+  writeError(): LogloomError {
+    return new LogloomError('READ_ONLY', 'this broker is read-only: nothing was written')
+  }
+
+  /** Called for a batch that is live in this broker's state, but trimmed in the source. @throws LOG_LOST */
+  onTrimmed(position: number): never {
+    this.trimError = new LogloomError(
+      'LOG_LOST',
+      `the writing brokers have trimmed log position ${position} since this read-only broker started`,
+      { position },
+      { hint: trimRemedy },
+    )
+    throw this.trimError
+  }
+
+  /** `oldest` is the position of the first live batch. @throws LOG_LOST */
+  async checkNotTrimmed(log: VirtualLog, oldest: number): Promise<void> {
+    if (oldest >= this.position) return
+    const [item] = await log.readHeads(lsn(oldest), lsn(oldest + 1), 1)
+    if (item?.kind === 'gap' && item.gap === 'trimmed') this.onTrimmed(oldest)
+  }
+
+  /** For `health`. */
+  findings(): readonly Finding[] {
+    const { source, position, trimError } = this
+    return [
+      finding(
+        'READ_ONLY',
+        `read-only: serves ${source} as of log position ${position}, and rejects writes`,
+      ),
+      ...(trimError === undefined
+        ? []
+        : [finding('READ_ONLY_OUTDATED', `${trimRemedy}: ${trimError.message}`)]),
+    ]
+  }
+}

@@ -1,0 +1,230 @@
+// The batches of a read plan (read-plan.ts). A plan has many thousands and lives until its response is sent, so it has
+// no object per batch: each is a row of a table in one typed array, and neighbors in the log share one extent.
+
+import { batchHeaderBytes } from '../../../../wire/batches/batch.ts'
+import { sortByKeys } from '../../../../wire/radix-sort.ts'
+import { jointBytesMax } from '../../batches/joint-crc.ts'
+import { column as entryColumn } from '../../state/index/index-entries.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
+import type { AbortedRange } from '../../state/transactions/history.ts'
+import type { Location } from './batch-reads.ts'
+
+/** A range of one log entry that holds consecutive small batches of a plan, or a large one. */
+export interface Extent extends Location {
+  length: number
+  /** Its batches are `[from, to)` of {@link PlannedBatches.inLogOrder}. */
+  readonly from: number
+  to: number
+  readonly isSmall: boolean
+  content: Uint8Array | Error | 'pending'
+  /** By start, the batches that were missing or corrupt here and had to be read from elsewhere. */
+  recovered: Map<number, Uint8Array | 'gap'> | undefined
+}
+
+/** Where a batch's bytes come from. A `gap` has none. */
+export type BatchSource = Extent | 'cached' | 'gap'
+
+/** The fields of an index entry, and then those of the plan. */
+export const column = {
+  ...entryColumn,
+  /** The index of the batch's read, and the offset at which that ended before the batch. */
+  read: 9,
+  previousEnd: 10,
+  /** The index of an extent, or one of the `sourceCodes`. */
+  source: 11,
+} as const
+type Column = (typeof column)[keyof typeof column]
+const columns = 12
+const sourceCodes = { uncached: 0, cached: -1, gap: -2 } as const
+
+/** A larger batch costs less to verify and to send on its own than to copy. */
+export const smallBatchBytesMax = 4096
+/** An extent covers the framing between two batches, but not another batch. */
+const extentGapBytesMax = 64
+/** Not a power of two, so that the columns do not compete for the same cache sets. */
+const firstRows = 33
+const growth = 8
+/** With more rows, each pass over them is a step of its own. */
+const singleStepRowsMax = 2048
+const noRows = new Int32Array()
+
+export class PlannedBatches {
+  size = 0
+  /** The partition of each read. */
+  readonly partitions: readonly PartitionState[]
+  /** The aborted transactions that a batch may belong to. Most rows have none. */
+  readonly aborts = new Map<number, readonly AbortedRange[]>()
+  /** What to read from the log, in log order. */
+  readonly extents: Extent[] = []
+  pendingExtents = 0
+  /** The rows of the uncached batches. */
+  inLogOrder: Int32Array = noRows
+  /** All rows, by read and then by offset. */
+  inReadOrder: Int32Array = noRows
+  /** Column by column, so that a pass over a few fields stays in the CPU's cache. */
+  private fields = new Float64Array(0)
+  private capacity = 0
+
+  constructor(partitions: readonly PartitionState[]) {
+    this.partitions = partitions
+  }
+
+  /** The memory that any read of the plan retains. */
+  get retainedBytes(): number {
+    return this.extents.reduce((sum, { length }) => sum + length, this.fields.byteLength)
+  }
+
+  /** Adds the next batch of a read. @returns its row */
+  add(
+    read: number,
+    previousEnd: number,
+    entry: IndexEntry,
+    source: keyof typeof sourceCodes,
+  ): number {
+    if (this.size === this.capacity) this.grow()
+    const { capacity, fields } = this
+    const row = this.size++
+    fields[column.base * capacity + row] = entry.base
+    fields[column.span * capacity + row] = entry.span
+    fields[column.count * capacity + row] = entry.count
+    fields[column.lsn * capacity + row] = entry.lsn
+    fields[column.start * capacity + row] = entry.start
+    fields[column.length * capacity + row] = entry.length
+    fields[column.effectLsn * capacity + row] = entry.effectLsn
+    fields[column.timestamp * capacity + row] = entry.timestamp
+    fields[column.maxTimestamp * capacity + row] = entry.maxTimestamp
+    fields[column.read * capacity + row] = read
+    fields[column.previousEnd * capacity + row] = previousEnd
+    fields[column.source * capacity + row] =
+      source === 'uncached' ? sourceCodes.uncached : sourceCodes[source]
+    return row
+  }
+
+  removeLast(): void {
+    this.aborts.delete(--this.size)
+  }
+
+  /** Sorts the rows and builds the extents. `firsts` has each read's start in `inReadOrder`, and is overwritten. */
+  *finish(firsts: Int32Array): Steps {
+    if (this.size === 0) return
+    const isLarge = this.size > singleStepRowsMax
+    if (isLarge) yield
+    const uncached = this.orderByRead(firsts)
+    if (isLarge) yield
+    const byStart = sortByKeys(uncached, this.columnOf(column.start), batchHeaderBytes)
+    if (isLarge) yield
+    this.inLogOrder = sortByKeys(byStart, this.columnOf(column.lsn))
+    if (isLarge) yield
+    this.buildExtents()
+    if (isLarge) yield
+  }
+
+  /** Ends the wait for an extent. */
+  settle(extent: Extent, content: Uint8Array | Error): void {
+    if (extent.content !== 'pending') return
+    extent.content = content
+    this.pendingExtents--
+  }
+
+  field(row: number, at: Column): number {
+    return this.fields[at * this.capacity + row] as number
+  }
+
+  /** One field of all rows. */
+  columnOf(at: Column): Float64Array {
+    return this.fields.subarray(at * this.capacity, at * this.capacity + this.size)
+  }
+
+  sourceOf(row: number): BatchSource {
+    const source = this.field(row, column.source)
+    if (source >= 0) return this.extents[source] as Extent
+    return source === sourceCodes.cached ? 'cached' : 'gap'
+  }
+
+  partitionOf(row: number): PartitionState {
+    return this.partitions[this.field(row, column.read)] as PartitionState
+  }
+
+  entryOf(row: number): IndexEntry {
+    return {
+      base: this.field(row, column.base),
+      span: this.field(row, column.span),
+      count: this.field(row, column.count),
+      lsn: this.field(row, column.lsn),
+      start: this.field(row, column.start),
+      length: this.field(row, column.length),
+      effectLsn: this.field(row, column.effectLsn),
+      timestamp: this.field(row, column.timestamp),
+      maxTimestamp: this.field(row, column.maxTimestamp),
+    }
+  }
+
+  /** Sets `inReadOrder`. @returns the rows of the uncached batches */
+  private orderByRead(firsts: Int32Array): Int32Array {
+    const inReadOrder = new Int32Array(this.size)
+    const uncached = new Int32Array(this.size)
+    const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
+    let count = 0
+    for (let row = 0; row < reads.length; row++) {
+      const read = (reads[row] as number) | 0
+      const at = firsts[read] as number
+      firsts[read] = at + 1
+      inReadOrder[at] = row
+      if (sources[row] === sourceCodes.uncached) uncached[count++] = row
+    }
+    this.inReadOrder = inReadOrder
+    return uncached.subarray(0, count)
+  }
+
+  private buildExtents(): void {
+    const { extents, inLogOrder } = this
+    const sources = this.columnOf(column.source)
+    let extent: Extent | undefined
+    for (let n = 0; n < inLogOrder.length; n++) {
+      const row = inLogOrder[n] as number
+      const lsn = this.field(row, column.lsn)
+      // As 32-bit integers, which an object stores without boxing.
+      const start = this.field(row, column.start) | 0
+      const length = this.field(row, column.length) | 0
+      if (extent?.lsn === lsn && canJoin(extent, start, length)) {
+        extent.length = start + length - extent.start
+        extent.to++
+      } else {
+        extent = newExtent(lsn, start, length, n)
+        extents.push(extent)
+      }
+      sources[row] = extents.length - 1
+    }
+    this.pendingExtents = extents.length
+  }
+
+  private grow(): void {
+    const capacity = Math.max(firstRows, growth * this.capacity)
+    const fields = new Float64Array(columns * capacity)
+    if (this.size > 0)
+      for (const at of Object.values(column)) fields.set(this.columnOf(at), at * capacity)
+    this.fields = fields
+    this.capacity = capacity
+  }
+}
+
+function newExtent(lsn: number, start: number, length: number, from: number): Extent {
+  const isSmall = length <= smallBatchBytesMax
+  return {
+    lsn,
+    start,
+    length,
+    from,
+    to: from + 1,
+    isSmall,
+    content: 'pending',
+    recovered: undefined,
+  }
+}
+
+function canJoin(extent: Extent, start: number, length: number): boolean {
+  const gap = start - extent.start - extent.length
+  const fits = length <= smallBatchBytesMax && extent.length + gap + length <= jointBytesMax
+  return extent.isSmall && gap >= 0 && gap <= extentGapBytesMax && fits
+}

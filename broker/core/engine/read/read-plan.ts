@@ -1,0 +1,417 @@
+// Chooses the batches for one read of many partitions, within a byte limit.
+//
+//   log    a b c a c b a b c │ a b c …       uncached batches are taken up to a cut in the log, so that a replay of
+//          ─── this read ────┘               many partitions sweeps the log once, sequentially
+//
+// There is no merge. Each partition gives all its batches below the cut, and the cut advances in a few rounds, by what
+// the remaining bytes are expected to cover. A round that does not fit is undone, and retried with an earlier cut.
+//
+// Before the rounds, a plan takes three kinds of batches wherever they are in the log: the first one of the first
+// partition, which may have any size; the shares that partitions are owed (fair-shares.ts); and, in the order of the
+// partitions, cached batches, which cost no I/O, and one batch for each of the first few partitions.
+
+import { wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
+import { IndexCursor } from '../../state/index/index-cursor.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
+import {
+  type IndexEntry,
+  lastStableOffset,
+  type PartitionState,
+} from '../../state/topics/topics.ts'
+import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
+import { column, PlannedBatches, smallBatchBytesMax } from './planned-batches.ts'
+import { PlannedRead } from './planned-read.ts'
+import type { TailCache } from './tail-cache.ts'
+
+export interface WantedRead {
+  readonly state: PartitionState
+  /** An offset within the partition's bounds. */
+  readonly from: number
+  /** Overrides the partition's end, but does not split a batch. */
+  readonly until?: number
+  readonly maxBytes: number
+}
+
+/** What a wanted read gets before the others, within its own limit. */
+export interface ReadShare {
+  /** The index of the wanted read. */
+  readonly index: number
+  /** In stored bytes. */
+  readonly bytes: number
+  /** Limits its small uncached batches, because each may cost a scattered read. */
+  readonly smallBatchesMax: number
+}
+
+export interface ReadShares {
+  /** In the order in which they are taken. */
+  readonly reads: readonly ReadShare[]
+  /** For all shares together. */
+  readonly smallBatchesMax: number
+}
+
+export interface PlanOptions {
+  /** For all partitions together. Only the first batch of the plan may exceed a limit. */
+  readonly maxBytes: number
+  /** Include records of open and aborted transactions. */
+  readonly uncommitted: boolean
+  /** Stop each partition at its first uncached batch. */
+  readonly isCachedOnly: boolean
+  /** The index positions at which the caller's earlier plans ended. The plan updates it. */
+  readonly cursors?: Map<PartitionState, IndexCursor> | undefined
+  readonly shares?: ReadShares | undefined
+}
+
+export interface ReadPlan {
+  /** In the order of the wanted reads. */
+  readonly reads: readonly PlannedRead[]
+  readonly batches: PlannedBatches
+  /** The batches of the shares are in the rows before this one. */
+  readonly shareRows: number
+  /** The batches of the rounds start at this row. */
+  readonly firstSweptRow: number
+}
+
+export interface PlanSources {
+  readonly topics: TopicRegistry
+  readonly history: TransactionHistory
+  readonly cache: TailCache
+}
+
+/** Bounds the time and memory of a plan. */
+const planBatchesMax = 16_384
+/** How many partitions get a batch out of log order. Each may cost a scattered read. */
+const leadingPartitions = 16
+/** A round covers at most this many times the positions before it, because the log may get denser. */
+const roundGrowthMax = 8
+/** A round aims at this share of what is left. */
+const roundShare = 0.9
+/** Aborted transactions are looked up for about this many batches at a time. */
+const abortLookupBatches = 512
+/** In batches. Finding a partition's first batch counts as several. */
+const workPerStep = 512
+const seekWork = 16
+
+/** Unlike other steps, these allow the state to change in between. The caller MUST recheck the start offsets. */
+export function* planReads(
+  sources: PlanSources,
+  wanted: readonly WantedRead[],
+  options: PlanOptions,
+): Steps<ReadPlan> {
+  const plan = new PlanBuilder(sources, wanted, options)
+  while (plan.addScans()) yield
+  if (options.shares !== undefined) yield* plan.takeShares(options.shares)
+  while (plan.takeCached()) yield
+  while (plan.nextRound()) {
+    while (plan.takeUpToCut()) yield
+    if (plan.mustUndo) yield* plan.undoRound()
+    yield
+  }
+  return yield* plan.finish()
+}
+
+/** A batch's size without the header that Kafka clients do not get. */
+export function sizeOf(length: number): number {
+  return Math.max(0, length - wrapperBytes)
+}
+
+/** The end of the records that a reader may see. */
+export function visibleEnd(state: PartitionState, uncommitted: boolean): number {
+  return uncommitted ? state.next : lastStableOffset(state)
+}
+
+class PlanBuilder {
+  /** True if the current round does not fit. */
+  mustUndo = false
+  private readonly sources: PlanSources
+  private readonly wanted: readonly WantedRead[]
+  private readonly options: PlanOptions
+  private readonly batches: PlannedBatches
+  private readonly scans: IndexScan[] = []
+  /** For each scan, the position of its next batch; infinite if it takes no part in the rounds. */
+  private readonly heads: Float64Array
+  private bytesLeft: number
+  private isFull = false
+  /** The scan at which the current pass continues. */
+  private at = 0
+  /** The current round takes the batches below `cut`, which is `positions` after the first of them. */
+  private round = { cut: 0, positions: 0, firstRow: 0 }
+  /** The batches below this position do not fit. */
+  private overshoot = Number.POSITIVE_INFINITY
+  /** The positions that the rounds have covered, and how full the plan was before them. */
+  private covered = 0
+  private usedBefore = 0
+  private shareRows = 0
+  private firstSweptRow = 0
+
+  constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
+    this.sources = sources
+    this.wanted = wanted
+    this.options = options
+    this.batches = new PlannedBatches(wanted.map(({ state }) => state))
+    this.heads = new Float64Array(wanted.length).fill(Number.POSITIVE_INFINITY)
+    this.bytesLeft = options.maxBytes
+  }
+
+  /** Creates a scan for each wanted read. @returns whether to call this again */
+  addScans(): boolean {
+    const { batches, options, scans, sources, wanted } = this
+    const end = Math.min(wanted.length, scans.length + workPerStep)
+    while (scans.length < end) {
+      const read = wanted[scans.length] as WantedRead
+      const cursor = options.cursors?.get(read.state)?.borrow() ?? new IndexCursor()
+      scans.push(new IndexScan(sources, batches, read, options.uncommitted, cursor))
+    }
+    return end < wanted.length
+  }
+
+  /** Takes the plan's first batch, and then the shares. */
+  *takeShares({ reads, smallBatchesMax }: ReadShares): Steps {
+    if (reads.length === 0) return
+    yield* this.takeFirst()
+    let smallBatchesLeft = smallBatchesMax
+    let work = 0
+    for (const share of reads) {
+      this.at = share.index
+      const scan = this.scans[this.at] as IndexScan
+      const smallBatchesEnd = Math.max(0, smallBatchesLeft - share.smallBatchesMax)
+      for (work += seekWork; ; work++) {
+        if (work >= workPerStep) {
+          work = 0
+          yield
+        }
+        if (!this.canTake(scan) || scan.read.bytes + scan.entry.length > share.bytes) break
+        if (scan.head === 'uncached' && scan.entry.length <= smallBatchBytesMax) {
+          if (smallBatchesLeft === smallBatchesEnd) break
+          smallBatchesLeft--
+        }
+        this.take(scan)
+      }
+    }
+    this.shareRows = this.batches.size
+    this.at = 0
+  }
+
+  /** Takes cached batches, and the first one of the leading partitions. @returns whether to call this again */
+  takeCached(): boolean {
+    const { batches, scans } = this
+    for (let work = 0; this.at < scans.length && !this.isFull; this.at++, work += seekWork) {
+      if (work >= workPerStep) return true
+      const scan = scans[this.at] as IndexScan
+      if (scan.head === 'unknown') scan.advance()
+      while (this.hasMore(scan) && this.fits(scan)) {
+        if (scan.head === 'uncached') {
+          if (this.options.isCachedOnly) break
+          if (batches.size > 0 && (this.at >= leadingPartitions || scan.read.size > 0)) {
+            this.heads[this.at] = scan.entry.lsn
+            break
+          }
+        }
+        if (work++ >= workPerStep) return true
+        this.take(scan)
+      }
+      this.isFull = batches.size > 0 && (this.bytesLeft <= 0 || batches.size >= planBatchesMax)
+    }
+    this.usedBefore = this.used
+    this.firstSweptRow = batches.size
+    return false
+  }
+
+  /** Advances the cut. @returns false if the plan is complete */
+  nextRound(): boolean {
+    let first = Number.POSITIVE_INFINITY
+    for (const head of this.heads) if (head < first) first = head
+    if (this.isFull || first === Number.POSITIVE_INFINITY) return false
+    const { covered, used, usedBefore } = this
+    const growth = Math.min(roundGrowthMax, (roundShare * (1 - used)) / (used - usedBefore))
+    const positionsMax = first < this.overshoot ? (this.overshoot - first) / 2 : covered
+    const positions = Math.max(1, Math.floor(Math.min(covered * growth || 1, positionsMax)))
+    this.covered += positions
+    this.round = { cut: first + positions, positions, firstRow: this.batches.size }
+    this.at = 0
+    return true
+  }
+
+  /** Takes the batches below the cut. @returns whether to call this again */
+  takeUpToCut(): boolean {
+    const { heads, scans } = this
+    const { cut, positions } = this.round
+    for (let work = 0; this.at < scans.length; this.at++) {
+      if ((heads[this.at] as number) >= cut) continue
+      const scan = scans[this.at] as IndexScan
+      let hasMore = true
+      // The partition's next batch may be in another row of the index.
+      work += seekWork
+      while (hasMore && scan.entry.lsn < cut) {
+        if (!this.fits(scan)) {
+          if (positions > 1) this.mustUndo = true
+          else this.isFull = true
+          return false
+        }
+        if (work++ >= workPerStep) return true
+        this.take(scan)
+        hasMore = this.hasMore(scan)
+      }
+      heads[this.at] = hasMore ? scan.entry.lsn : Number.POSITIVE_INFINITY
+    }
+    return false
+  }
+
+  *finish(): Steps<ReadPlan> {
+    const { batches, options, scans } = this
+    const firsts = new Int32Array(scans.length)
+    let first = 0
+    const reads = scans.map(({ cursor, read }, i) => {
+      read.first = first
+      firsts[i] = first
+      first += read.size
+      cursor.isBorrowed = false
+      if (cursor.hasRow) options.cursors?.set(read.state, cursor)
+      else options.cursors?.delete(read.state)
+      return read
+    })
+    yield* batches.finish(firsts)
+    return { reads, batches, shareRows: this.shareRows, firstSweptRow: this.firstSweptRow }
+  }
+
+  /** Otherwise the last partitions would fall behind the others, and later plans would read the log several times. */
+  *undoRound(): Steps {
+    const { batches, round } = this
+    const undone = new Set<number>()
+    while (batches.size > round.firstRow) {
+      const row = batches.size - 1
+      const index = batches.field(row, column.read)
+      const scan = this.scans[index] as IndexScan
+      const length = batches.field(row, column.length)
+      scan.read.size--
+      scan.read.bytes -= length
+      scan.read.records -= batches.field(row, column.count)
+      scan.read.next = batches.field(row, column.previousEnd)
+      scan.bytesLeft += sizeOf(length)
+      this.bytesLeft += sizeOf(length)
+      batches.removeLast()
+      undone.add(index)
+      if (row % workPerStep === 0) yield
+    }
+    for (const index of undone) {
+      const scan = this.scans[index] as IndexScan
+      scan.rewind()
+      this.heads[index] = this.hasMore(scan) ? scan.entry.lsn : Number.POSITIVE_INFINITY
+      yield
+    }
+    this.mustUndo = false
+    this.covered -= round.positions
+    this.overshoot = round.cut
+  }
+
+  /** Only this batch may exceed a limit, so the order of the partitions decides who gets it, as in KIP-74. */
+  private *takeFirst(): Steps {
+    for (this.at = 0; this.at < this.scans.length; this.at++) {
+      const scan = this.scans[this.at] as IndexScan
+      if (this.canTake(scan)) {
+        this.take(scan)
+        return
+      }
+      if (((this.at + 1) * seekWork) % workPerStep === 0) yield
+    }
+  }
+
+  private canTake(scan: IndexScan): boolean {
+    if (scan.head === 'unknown') scan.advance()
+    if (scan.head === 'uncached' && this.options.isCachedOnly) return false
+    return this.hasMore(scan) && this.fits(scan)
+  }
+
+  private hasMore(scan: IndexScan): boolean {
+    return scan.head !== 'none' && this.fitsPartition(scan)
+  }
+
+  /** The share of the tighter limit that is used up. */
+  private get used(): number {
+    return Math.max(1 - this.bytesLeft / this.options.maxBytes, this.batches.size / planBatchesMax)
+  }
+
+  private fits({ entry }: IndexScan): boolean {
+    const { size } = this.batches
+    return size === 0 || (sizeOf(entry.length) <= this.bytesLeft && size < planBatchesMax)
+  }
+
+  private fitsPartition({ bytesLeft, entry }: IndexScan): boolean {
+    return this.batches.size === 0 || sizeOf(entry.length) <= bytesLeft
+  }
+
+  /** Takes the head of the current scan. */
+  private take(scan: IndexScan): void {
+    const { aborted, entry, read } = scan
+    const head = scan.head as 'cached' | 'uncached' | 'gap'
+    const row = this.batches.add(this.at, read.next, entry, head)
+    if (aborted.length > 0) this.batches.aborts.set(row, aborted)
+    if (head !== 'uncached' || aborted.length > 0 || entry.length > smallBatchBytesMax)
+      read.isPlain = false
+    read.next = entry.base + entry.span
+    read.size++
+    read.bytes += entry.length
+    read.records += entry.count
+    this.bytesLeft -= sizeOf(entry.length)
+    scan.bytesLeft -= sizeOf(entry.length)
+    scan.advance()
+  }
+}
+
+const noAborts: readonly AbortedRange[] = []
+
+/** Walks a partition's index. */
+class IndexScan {
+  readonly read: PlannedRead
+  readonly cursor: IndexCursor
+  bytesLeft: number
+  /** The batch to take next. If there is one, `entry` and `aborted` describe it. */
+  head: 'cached' | 'uncached' | 'gap' | 'none' | 'unknown' = 'unknown'
+  entry!: IndexEntry
+  aborted = noAborts
+  /** `aborted` is complete for the batches below this offset. */
+  private abortedTo = 0
+  private readonly mayHaveAborts: boolean
+  private readonly sources: PlanSources
+  private readonly end: number
+
+  constructor(
+    sources: PlanSources,
+    batches: PlannedBatches,
+    { from, maxBytes, state, until }: WantedRead,
+    uncommitted: boolean,
+    cursor: IndexCursor,
+  ) {
+    this.sources = sources
+    this.read = new PlannedRead(batches, state, from)
+    this.cursor = cursor
+    this.end = until ?? visibleEnd(state, uncommitted)
+    this.mayHaveAborts = !uncommitted && state.transactions !== undefined
+    this.bytesLeft = maxBytes
+  }
+
+  /** Call this after moving `read.next` back. */
+  rewind(): void {
+    this.abortedTo = 0
+    this.advance()
+  }
+
+  advance(): void {
+    const { end, read, sources } = this
+    const entry =
+      read.next < end ? this.cursor.seek(sources.topics, read.state, read.next) : undefined
+    if (entry === undefined || entry.base >= end) {
+      this.head = 'none'
+      // The partition may end with a hole.
+      read.next = Math.max(read.next, end)
+      return
+    }
+    this.entry = entry
+    if (entry.length === 0) this.head = 'gap'
+    else this.head = sources.cache.has(entry.lsn, entry.start) ? 'cached' : 'uncached'
+    if (!this.mayHaveAborts || entry.base < this.abortedTo) return
+    // Look them up now: the cleaner forgets an abort once it has removed the batches.
+    this.abortedTo = Math.min(end, entry.base + entry.span * abortLookupBatches)
+    this.aborted = sources.history.abortedIn(read.state, entry.base, this.abortedTo)
+  }
+}

@@ -1,0 +1,161 @@
+// Runs the broker's periodic tasks and makes their failures visible: each one is counted, logged at growing intervals,
+// and reported in `health` until the task succeeds again.
+
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { backoffMs } from '../../../wire/async/backoff.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { type Finding, finding } from './health.ts'
+import { LogThrottle } from './log-throttle.ts'
+import type { BrokerLogger } from './logger.ts'
+
+/** Each task, with the impact of its failure. The names are metric label values. */
+const consequences = {
+  retention: 'expired records are not deleted',
+  cleaning: 'disk space is not reclaimed and topics are not compacted',
+  'space-check': 'a full bucket may have no headroom for deletions',
+  'state-space': 'the state store and its checkpoints do not return unused space',
+  'store-check': 'missing objects of sealed segments are not detected',
+  'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
+  'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',
+  'checkpoint-cleanup': 'replaced checkpoints and segments stay on the storage backend',
+  'mirror-maintenance': 'the mirror may stay incomplete or asynchronous, and is not trimmed',
+  'producer-expiry': 'idle producers are not removed',
+  'group-sweep': 'group members and queue locks do not expire',
+  'token-sweep': 'expired API keys are not removed',
+  'transaction-timeouts': 'overdue transactions block their readers',
+  'orphan-cleanup': 'replaced segments are not deleted',
+  'ownership-check': 'a takeover of the remote storage would go unnoticed',
+  'tier-seal': 'new records do not move to tiered storage',
+  'tier-cleanup': 'unneeded segments stay in tiered storage',
+  'block-merge': 'small objects on S3 stay slow and expensive to read',
+  'volatile-copy': 'sealed segments stay in memory',
+  'session-watch': 'failed brokers are not detected',
+  'clock-check': 'a wrong clock may go unnoticed, and log time may stop advancing',
+  'feature-level': 'the features of this release stay disabled',
+} as const
+
+export type TaskName = keyof typeof consequences
+
+/** A periodic task of an application. */
+export interface Task {
+  /** A metric label value. */
+  readonly name: string
+  /** The impact of its failure, for `health`. */
+  readonly consequence: string
+  /** The time between the end of one run and the start of the next. */
+  readonly intervalMs: number
+  /** The longest backoff after a failure. Default: `intervalMs`. */
+  readonly retryMsMax?: number
+  /** `signal` is aborted when the broker stops, which waits for the result. */
+  run(signal: AbortSignal): Promise<unknown>
+}
+
+/** The result of a task that need not run again. */
+export const taskDone: unique symbol = Symbol('task done')
+
+/** For a task that runs its own loop. */
+export interface TaskReporter {
+  readonly succeeded: () => void
+  readonly failed: (error: Error) => void
+}
+
+interface FailureState {
+  readonly error: Error
+  /** Consecutive failures. */
+  readonly count: number
+  readonly logThrottle: LogThrottle
+}
+
+/** Delay before the first retry. */
+const taskRetryMs = 1000
+
+export class BackgroundTasks {
+  /** Failures of each task since the process started. */
+  readonly failures = new Map(Object.keys(consequences).map(task => [task, 0]))
+  private readonly consequences = new Map<string, string>(Object.entries(consequences))
+  private readonly clock: Clock
+  private readonly logger: BrokerLogger | undefined
+  private readonly signal: AbortSignal
+  private readonly failing = new Map<string, FailureState>()
+
+  /** `signal` stops all tasks. Later errors are caused by the shutdown and are not reported. */
+  constructor(clock: Clock, logger: BrokerLogger | undefined, signal: AbortSignal) {
+    this.clock = clock
+    this.logger = logger
+    this.signal = signal
+  }
+
+  /** Runs the task as {@link every} does. */
+  add(task: Task): Promise<void> {
+    this.consequences.set(task.name, task.consequence)
+    this.failures.set(task.name, 0)
+    const { name, intervalMs, retryMsMax } = task
+    return this.every(
+      name as TaskName,
+      intervalMs,
+      () => task.run(this.signal),
+      intervalMs,
+      retryMsMax,
+    )
+  }
+
+  /**
+   * Calls `run` after `firstMs`, then `intervalMs` after each call ends, or with backoff up to `retryMsMax` after a
+   * failure. Stops when `run` resolves with {@link taskDone}. Never rejects.
+   */
+  async every(
+    task: TaskName,
+    intervalMs: number,
+    run: () => Promise<unknown>,
+    firstMs = intervalMs,
+    retryMsMax = intervalMs,
+  ): Promise<void> {
+    for (let waitMs = firstMs; ; ) {
+      await sleepUnless(this.clock, waitMs, this.signal)
+      if (this.signal.aborted) return
+      try {
+        const result = await run()
+        this.succeeded(task)
+        if (result === taskDone) return
+        waitMs = intervalMs
+      } catch (error) {
+        const failures = this.failing.get(task)?.count ?? 0
+        waitMs = backoffMs({ baseMs: taskRetryMs, maxMs: retryMsMax }, failures)
+        this.failed(task, error as Error)
+      }
+    }
+  }
+
+  reporterOf(task: TaskName): TaskReporter {
+    return { succeeded: () => this.succeeded(task), failed: error => this.failed(task, error) }
+  }
+
+  findings(): readonly Finding[] {
+    return [...this.failing].map(([task, { error, count }]) =>
+      finding(
+        'TASK_FAILING',
+        `${this.consequences.get(task)}: the maintenance task ${task} ` +
+          `failed ${pluralize(count, 'time')} in a row (${error.message})`,
+      ),
+    )
+  }
+
+  private succeeded(task: TaskName): void {
+    if (this.failing.delete(task))
+      this.logger?.info({ job: task }, 'a maintenance task has recovered')
+  }
+
+  private failed(task: TaskName, error: Error): void {
+    if (this.signal.aborted) return
+    const { count = 0, logThrottle = new LogThrottle(this.clock) } = this.failing.get(task) ?? {}
+    this.failing.set(task, { error, count: count + 1, logThrottle })
+    this.failures.set(task, (this.failures.get(task) ?? 0) + 1)
+    if (!logThrottle.isDue) return
+    const { code } = error as { readonly code?: unknown }
+    this.logger?.warn(
+      { job: task, code, error: error.message, failures: count + 1 },
+      'a maintenance task failed and will be retried',
+    )
+  }
+}

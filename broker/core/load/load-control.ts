@@ -1,0 +1,68 @@
+// The limits shared by all connections: memory, write admission, principal quotas and new sockets
+// (docs/reference/operations.md, "Under load").
+
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'
+import type { Settings } from '../config/settings.ts'
+import { Accounts, type QuotaSource } from './accounts.ts'
+import { Admission, loadTickMs } from './admission.ts'
+import { type ClientQuotaSource, ClientThrottle } from './client-throttle.ts'
+import { ConnectionLimiter } from './connection-limiter.ts'
+import { KernelSendQueues } from './kernel-send-queues.ts'
+import { LargeRecordGate } from './large-record-gate.ts'
+import { MemoryBudget } from './memory-budget.ts'
+import { SubscriptionLimiter } from './subscription-limiter.ts'
+
+const sweepMs = 1000
+const loginCheckMs = 100
+
+export class LoadControl {
+  readonly budget: MemoryBudget
+  readonly largeRecords: LargeRecordGate
+  readonly sendQueues: KernelSendQueues
+  readonly subscriptions: SubscriptionLimiter
+  readonly admission: Admission
+  readonly accounts: Accounts
+  readonly clients: ClientThrottle
+  readonly connectionLimiter: ConnectionLimiter
+  private readonly intervals: CancelTimer[]
+
+  /** `rejected` counts rejected sockets by code. */
+  constructor(
+    settings: Settings,
+    quotas: QuotaSource & ClientQuotaSource,
+    rejected: Map<string, number>,
+    clock: Clock,
+    onError: (error: unknown) => void,
+  ) {
+    this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock)
+    this.largeRecords = new LargeRecordGate(this.budget, clock)
+    this.sendQueues = new KernelSendQueues(() => clock.now(), onError)
+    this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
+    this.admission = new Admission({
+      budget: this.budget,
+      queueTimeTargetMs: settings.queueTimeTargetMs,
+      windowBytesMax: settings.backlogBytesMax,
+      now: clock.now(),
+    })
+    this.accounts = new Accounts(settings, quotas, clock)
+    this.clients = new ClientThrottle(quotas)
+    this.connectionLimiter = new ConnectionLimiter(settings, rejected, clock)
+    const limitLogins = (): void => this.connectionLimiter.limitInput(this.budget.shareBytes / 2)
+    this.intervals = [
+      runEvery(clock, loginCheckMs, limitLogins, { unref: true }),
+      runEvery(clock, loadTickMs, () => this.admission.tick(clock.now()), { unref: true }),
+      runEvery(clock, sweepMs, () => this.sweep(clock.now()), { unref: true }),
+    ]
+  }
+
+  close(): void {
+    for (const cancel of this.intervals) cancel()
+  }
+
+  private sweep(now: number): void {
+    this.accounts.sweep(now)
+    this.clients.sweep(now)
+    this.connectionLimiter.sweep(now)
+  }
+}

@@ -1,0 +1,129 @@
+// Divides the memory that the process holds for its clients, so that no kind of work can take another's share
+// (docs/reference/operations.md, "Under load").
+//
+//   responses   being built or unsent       1/2             reads wait (response-memory.ts)
+//   input       received, but not admitted  1/4, then 1/2   reading pauses (input-memory.ts)
+//   requests    in flight, for each API     1/4             THROTTLED, beyond a connection's allowance
+//   writes      admitted                    1/4 to 3/4      THROTTLED (admission.ts)
+//
+// The shares add up to more than the budget, because they are rarely all in use. Writes and read-ahead take only what
+// the others leave. The append backlog shares its bytes with the requests, so the broker's own proposals count only to
+// the extent that the backlog exceeds them. Caches have their own limits. So do subscriptions
+// (subscription-limiter.ts): they are long-lived, so waiting would not free their memory.
+
+import { heapLimitBytes } from '../../../loglets/ports/node-memory-limit.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { MemoryPool } from './memory-pool.ts'
+
+/** Memory cost of a request in addition to its payload. */
+export const requestOverheadBytes = 1024
+/** Default share of the process's memory. */
+const defaultShare = 0.25
+const softShare = 0.75
+const defaultBytesMin = 64 << 20
+const defaultBytesMax = 1 << 30
+/** More memory for uploads would not make them faster. */
+const uploadsBytesMax = 128 << 20
+/** The fraction of `outputBytesHigh` that each connection keeps, however full the send buffers are in total. */
+const outputShareMin = 1 / 16
+
+export const heldKinds = ['requests', 'partial', 'output', 'reserved', 'ahead'] as const
+export type HeldKind = (typeof heldKinds)[number]
+
+/** An API other than `produce`, the elements of Kafka's requests, ZooKeeper's queued requests, or SQL statements. */
+export type RequestClass = 'fetch' | 'group' | 'admin' | 'parsed' | 'queued' | 'prepared'
+
+export class MemoryBudget {
+  readonly softBytes: number
+  readonly hardBytes: number
+  /** A quarter of the budget. */
+  readonly shareBytes: number
+  readonly responses: MemoryPool
+  /** Reservations for requests that are being received. */
+  readonly uploads: MemoryPool
+  /** The input that connections hold without a reservation. */
+  unreservedInputBytes = 0
+  /** The in-flight requests of WebSockets (in-flight-memory.ts). Those of other protocols count as their input. */
+  readonly inFlightBytes = { produce: 0, fetch: 0, group: 0, admin: 0 }
+  /** Size of the broker's pending proposals. */
+  backlog: () => number = () => 0
+  private readonly held: Record<HeldKind, number> = {
+    requests: 0,
+    partial: 0,
+    output: 0,
+    reserved: 0,
+    ahead: 0,
+  }
+  /** The classes with a limit for the whole broker. */
+  private readonly requests = { parsed: 0, prepared: 0 }
+  /** The in-flight requests other than writes. */
+  private otherRequestBytes = 0
+
+  /** If `bytes` is 0, the budget is a quarter of the memory available to the process. */
+  constructor(bytes: number, clock: Clock) {
+    this.hardBytes = bytes === 0 ? defaultBudgetBytes() : bytes
+    this.softBytes = Math.floor(this.hardBytes * softShare)
+    this.shareBytes = Math.floor(this.hardBytes / 4)
+    this.responses = new MemoryPool(this.hardBytes / 2, clock)
+    this.uploads = new MemoryPool(Math.min(uploadsBytesMax, this.hardBytes / 2), clock)
+  }
+
+  /** Adds `bytes`, which is negative when memory is released. */
+  add(kind: HeldKind, bytes: number): void {
+    this.held[kind] += bytes
+  }
+
+  /** Like {@link add}, for an in-flight request. */
+  addRequest(kind: RequestClass | 'produce', bytes: number): void {
+    this.held.requests += bytes
+    if (kind !== 'produce') this.otherRequestBytes += bytes
+    if (kind === 'parsed' || kind === 'prepared') this.requests[kind] += bytes
+  }
+
+  heldOf(kind: HeldKind): number {
+    return this.held[kind]
+  }
+
+  requestBytes(kind: 'parsed' | 'prepared'): number {
+    return this.requests[kind]
+  }
+
+  /** The in-flight writes. */
+  get writeBytes(): number {
+    return Math.max(this.held.requests - this.otherRequestBytes, this.backlog())
+  }
+
+  get heldBytes(): number {
+    const { ahead, requests, partial, output, reserved } = this.held
+    return Math.max(requests, this.backlog()) + partial + output + reserved + ahead
+  }
+
+  /** Above the soft limit, nothing is read ahead. */
+  get isOverSoftLimit(): boolean {
+    return this.heldBytes > this.softBytes
+  }
+
+  /** Whether a write that is already counted may be admitted. A sixteenth of the budget is kept for small ones. */
+  hasWriteCapacity(bytes: number, isSmall: boolean): boolean {
+    const { writeBytes } = this
+    if (isSmall) return writeBytes <= this.softBytes
+    if (writeBytes <= this.shareBytes) return true
+    // A write above the share must not wait for the uploads that wait for its memory.
+    const isAlone = writeBytes - bytes <= this.shareBytes / 4
+    return (isAlone ? writeBytes : this.heldBytes) <= this.softBytes - this.shareBytes / 4
+  }
+
+  /**
+   * The fraction of `outputBytesHigh` that a connection may buffer. It shrinks as the total grows, so many stalled
+   * clients cost little more than a few.
+   */
+  get outputShare(): number {
+    return Math.max(outputShareMin, 1 - this.held.output / (this.softBytes / 2))
+  }
+}
+
+/** A quarter of the heap limit, which follows the container's memory limit. */
+export function defaultBudgetBytes(): number {
+  const limit = heapLimitBytes()
+  return Math.round(Math.min(defaultBytesMax, Math.max(defaultBytesMin, limit * defaultShare)))
+}

@@ -1,0 +1,43 @@
+// The tasks that run at a fixed interval on every broker.
+
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import type { BackgroundTasks } from '../host/background-tasks.ts'
+import {
+  abortOverdueOnce,
+  type GroupSweepOptions,
+  sweepGroupsOnce,
+  sweepProducersOnce,
+  sweepShareGroupsOnce,
+  sweepTokensOnce,
+} from './sweeps.ts'
+
+export interface PeriodicTasksOptions extends GroupSweepOptions {
+  readonly log: VirtualLog
+  /** Interval between group sweeps. */
+  readonly intervalMs: number
+  /** Producers that are idle for this long are removed. */
+  readonly producerIdleMs: () => number
+}
+
+const sweepMs = 10 * 60_000
+const transactionCheckMs = 1000
+
+/** Resolves when `tasks` is stopped. Never rejects. */
+export async function runPeriodicTasks(
+  tasks: BackgroundTasks,
+  options: PeriodicTasksOptions,
+): Promise<void> {
+  const { log, producerIdleMs, intervalMs } = options
+  await Promise.all([
+    tasks.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, producerIdleMs())),
+    tasks.every('group-sweep', intervalMs, async () => {
+      await sweepGroupsOnce(options)
+      await sweepShareGroupsOnce(options)
+    }),
+    tasks.every('token-sweep', sweepMs, () => sweepTokensOnce(options)),
+    tasks.every('transaction-timeouts', transactionCheckMs, () => abortOverdueOnce(options)),
+    // Deletes replaced or trimmed loglets that were left behind because their storage backend was down.
+    tasks.every('orphan-cleanup', sweepMs, () => log.collectOrphans()),
+    tasks.every('ownership-check', sweepMs, () => log.checkOwnership(), 0),
+  ])
+}

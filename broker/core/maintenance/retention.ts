@@ -1,0 +1,138 @@
+// Enforces topic retention on the maintenance leader. The cleaner then frees the disk space (cleaner/).
+
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import type { TaskReporter } from '../host/background-tasks.ts'
+import { integrityLevel, longRunLevel } from '../state/feature-level.ts'
+import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
+import type { TaskContext } from './task-context.ts'
+
+export interface RetentionOptions extends TaskContext {
+  readonly clock: Clock
+  readonly defaults: RetentionDefaults
+  readonly intervalMs: number
+  /** Writing this many bytes triggers a check before the interval ends. */
+  readonly growthBytes: number
+  readonly reporter: TaskReporter
+}
+
+/** Batches deleted per command, so that applying it blocks the event loop for only a few milliseconds. */
+export const retainBatchesMax = 4000
+/** The same until the index is migrated to blocks, since each batch then takes a store read. */
+export const retainSinglesMax = 500
+/** A command's fixed cost per partition, as a fraction of its limit. */
+const partitionCost = 1 / 100
+/** Interval between checks of the bytes written. */
+const growthCheckMs = 500
+const retentionRetryMs = 5000
+/** The scan cost of a non-empty partition, which may need a store read; see `scanLimits`. */
+const partitionScanCost = 100
+
+export class Retention {
+  private readonly options: RetentionOptions
+  private wake = new AbortController()
+  private hasFailed = false
+
+  constructor(options: RetentionOptions) {
+    this.options = options
+  }
+
+  /** Triggers an early check, for example after a topic's retention has changed. */
+  scheduleCheck(): void {
+    this.wake.abort()
+  }
+
+  /** Runs until the signal is aborted. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { isLeader, reporter } = this.options
+    while (!signal.aborted) {
+      await this.untilDue(signal, this.wake.signal)
+      // A request during the pass triggers another one.
+      this.wake = new AbortController()
+      try {
+        if (!signal.aborted && isLeader()) await this.retainAll(signal)
+        this.hasFailed = false
+        reporter.succeeded()
+      } catch (error) {
+        this.hasFailed = true
+        reporter.failed(error as Error)
+      }
+    }
+  }
+
+  /** Resolves when the interval ends, `growthBytes` have been written, or `scheduleCheck` is called. */
+  private async untilDue(...signals: readonly AbortSignal[]): Promise<void> {
+    const { clock, growthBytes, intervalMs, machine } = this.options
+    const due = clock.now() + (this.hasFailed ? Math.min(intervalMs, retentionRetryMs) : intervalMs)
+    const { total } = machine.meter
+    const isWoken = (): boolean => signals.some(({ aborted }) => aborted)
+    while (!isWoken() && clock.now() < due && machine.meter.total - total < growthBytes)
+      await sleepUnless(clock, Math.min(intervalMs, growthCheckMs), ...signals)
+  }
+
+  /** One pass over all partitions, with as many commands as it takes. */
+  private async retainAll(signal: AbortSignal): Promise<void> {
+    const { machine, clock, now } = this.options
+    const { defaults } = this
+    const { topics } = machine
+    // The command itself advances log time to this value.
+    const time = now()
+    const slicer = new TimeSlicer(clock, scanLimits)
+    let due: (readonly [topicId: number, partition: number])[] = []
+    const batchesMax = topics.isIndexMigrated ? retainBatchesMax : retainSinglesMax
+    let budget = batchesMax
+    for (const topic of topics.byName.values())
+      for (const partition of topic.partitions)
+        for (let hasMore = true; hasMore; ) {
+          if (slicer.step(partition.bytes === 0 ? 1 : partitionScanCost)) await slicer.next()
+          if (partition.bytes === 0) break
+          if (signal.aborted || machine.restores.holds.isActive(time)) return
+          const { start } = partition
+          const limit = machine.applications.trimLimit(topic, partition.partition)
+          const { from, batches } = retained(
+            topics,
+            topic,
+            partition,
+            defaults,
+            time,
+            budget,
+            limit,
+          )
+          if (from <= start) break
+          // Older brokers would count the downtime, so they get the result instead.
+          if (defaults.downtime !== undefined && machine.level < longRunLevel) {
+            const target = { topicId: topic.id, partition: partition.partition }
+            await this.options.propose({ type: 'deleteRecords', ...target, before: from })
+            hasMore = partition.start > start
+            continue
+          }
+          due.push([topic.id, partition.partition])
+          budget -= batches + Math.ceil(batchesMax * partitionCost)
+          if (budget > 0) break
+          await this.retain(due, batchesMax)
+          due = []
+          budget = batchesMax
+          hasMore = partition.start > start
+        }
+    if (due.length > 0) await this.retain(due, batchesMax)
+  }
+
+  private get defaults(): RetentionDefaults {
+    const downtime = this.options.downtime?.()
+    return {
+      ...this.options.defaults,
+      ...(downtime && { downtime: { after: downtime.after, ms: downtime.ms } }),
+    }
+  }
+
+  private async retain(
+    partitions: readonly (readonly [number, number])[],
+    batchesMax: number,
+  ): Promise<void> {
+    const { machine, clock, propose } = this.options
+    const bound = machine.level >= integrityLevel ? { batchesMax } : {}
+    await propose({ type: 'retain', partitions, ...this.defaults, ...bound })
+    await clock.sleep(0)
+  }
+}

@@ -1,0 +1,150 @@
+// The state store row of a consumer group, with its members and claims.
+
+import type { Frame } from '../../../../wire/frames/frame.ts'
+import type { Steps } from '../steps.ts'
+import { listOf, packLongRow } from '../store/long-row.ts'
+import { unpackTrusted } from '../trusted-frame.ts'
+import type { BalancedGroup } from './balance.ts'
+import { type Claim, claimKey } from './claim.ts'
+import { type ClassicMemberRow, membersFrom, rowOf } from './classic.ts'
+import type { Assignor, Member } from './group.ts'
+import { Holdings } from './holdings.ts'
+
+export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {
+  const { id, name, assignor, generation, emptySince, members, claims, classic } = group
+  const fields = {
+    id,
+    name,
+    a: assignor,
+    n: generation,
+    e: emptySince,
+    ...classicField(classic),
+    ...(group.hadKafkaMember ? { h: 1 } : {}),
+  }
+  return packLongRow(fields, { m: listOf(members, rowOfMember), c: listOf(claims, rowOfClaim) })
+}
+
+function classicField(classic: BalancedGroup['classic']): Frame {
+  if (classic === undefined) return {}
+  const { protocolType, protocol, leader, members } = classic
+  return { k: [protocolType, protocol, leader, [...members.values()].map(rowOf)] }
+}
+
+function rowOfMember(member: Member): MemberRow {
+  const row = [
+    member.id,
+    member.instanceId ?? null,
+    member.topics,
+    member.pattern ?? null,
+    member.sessionTimeoutMs,
+    member.rebalanceTimeoutMs,
+    member.session ?? null,
+    member.attachment,
+    member.detachedAt ?? null,
+    member.commitSequence,
+    member.former,
+  ] as const
+  const { client, epochFloor = null, hasLeft = false, isClassic = false, readsAtOnce } = member
+  if (client !== undefined || hasLeft) {
+    const origin = client === undefined ? null : ([client.id, client.host] as const)
+    return [...row, readsAtOnce ? 1 : null, epochFloor, origin, isClassic, hasLeft]
+  }
+  if (readsAtOnce === undefined) return row
+  return epochFloor === null ? [...row, 1] : [...row, 1, epochFloor]
+}
+
+const rowOfClaim = (claim: Claim): ClaimRow => [
+  claim.topicId,
+  claim.partition,
+  claim.owner ?? null,
+  claim.generation,
+  claim.target ?? null,
+  claim.revokedAt ?? null,
+]
+
+type MemberRow = readonly [
+  string,
+  string | null,
+  readonly string[],
+  string | null,
+  number,
+  number,
+  number | null,
+  number,
+  number | null,
+  number,
+  /** Absent in older rows. */
+  former?: readonly string[],
+  readsAtOnce?: 1 | null,
+  epochFloor?: number | null,
+  client?: readonly [id: string, host: string] | null,
+  isClassic?: boolean,
+  hasLeft?: boolean,
+]
+type ClassicRow = readonly [string, string, string, readonly ClassicMemberRow[]]
+type ClaimRow = readonly [number, number, string | null, number, string | null, number | null]
+
+export function decodeGroup(value: Uint8Array): BalancedGroup {
+  const row = unpackTrusted(value)
+  const members = (row.m as MemberRow[]).map(
+    ([id, instance, topics, pattern, sessionMs, rebalanceMs, session, ...rest]): [
+      string,
+      Member,
+    ] => [
+      id,
+      {
+        id,
+        instanceId: instance ?? undefined,
+        topics,
+        pattern: pattern ?? undefined,
+        sessionTimeoutMs: sessionMs,
+        rebalanceTimeoutMs: rebalanceMs,
+        session: session ?? undefined,
+        attachment: rest[0],
+        detachedAt: rest[1] ?? undefined,
+        commitSequence: rest[2],
+        former: rest[3] ?? [],
+        ...(rest[4] === 1 ? { readsAtOnce: true } : {}),
+        ...(typeof rest[5] === 'number' ? { epochFloor: rest[5] } : {}),
+        ...(rest[6] ? { client: { id: rest[6][0], host: rest[6][1] } } : {}),
+        ...(rest[7] === true ? { isClassic: true } : {}),
+        ...(rest[8] === true ? { hasLeft: true } : {}),
+      },
+    ],
+  )
+  const claims = (row.c as ClaimRow[]).map(
+    ([topicId, partition, owner, generation, target, revokedAt]): [string, Claim] => [
+      claimKey(topicId, partition),
+      {
+        topicId,
+        partition,
+        owner: owner ?? undefined,
+        generation,
+        target: target ?? undefined,
+        revokedAt: revokedAt ?? undefined,
+      },
+    ],
+  )
+  const byKey = new Map(claims)
+  // Only present for classic groups.
+  const classic = row.k as ClassicRow | undefined
+  return {
+    id: row.id as number,
+    name: row.name as string,
+    assignor: row.a as Assignor,
+    generation: row.n as number,
+    members: new Map(members),
+    claims: byKey,
+    offsets: new Map(),
+    emptySince: row.e as number,
+    holdings: new Holdings(byKey.values()),
+    balance: undefined,
+    hadKafkaMember: row.h !== undefined,
+    classic: classic && {
+      protocolType: classic[0],
+      protocol: classic[1],
+      leader: classic[2],
+      members: membersFrom(classic[3]),
+    },
+  }
+}

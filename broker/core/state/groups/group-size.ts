@@ -1,0 +1,37 @@
+// The heap that the parts of a consumer group take (heap-size.ts).
+
+import { getOrInsert } from '../../../../wire/get-or-insert.ts'
+import { heapWeights, sizeOf } from '../heap-size.ts'
+import type { ClassicArrangement, ClassicMemberRow } from './classic.ts'
+import { rowOf } from './classic.ts'
+import type { Group, Member } from './group.ts'
+
+const classicSizes = new WeakMap<ClassicArrangement, number>()
+
+export function offsetBytes(metadata: string): number {
+  return heapWeights.offset + sizeOf(metadata)
+}
+
+export function memberBytes({
+  topics,
+  pattern,
+  client,
+}: Pick<Member, 'topics' | 'client'> & { readonly pattern?: string | undefined }): number {
+  const strings = sizeOf(topics) + sizeOf(pattern) + sizeOf(client)
+  return heapWeights.member + topics.length * heapWeights.subscription + strings
+}
+
+/** The group's coordinator has a second copy. */
+export function classicMembersBytes(rows: readonly ClassicMemberRow[]): number {
+  return rows.length * heapWeights.member + (rows.length > 0 ? 2 * sizeOf(rows) : 0)
+}
+
+/** What a group has only while it has members, apart from {@link memberBytes}. */
+export function assignmentBytes({ claims, classic }: Group): number {
+  const classicBytes =
+    classic &&
+    getOrInsert(classicSizes, classic, () =>
+      classicMembersBytes([...classic.members.values()].map(rowOf)),
+    )
+  return claims.size * heapWeights.claim + (classicBytes ?? 0)
+}

@@ -1,0 +1,169 @@
+// A reverse index from log location to batches, in log order, so that the cleaner can find the oldest live batches
+// without scanning all topics (architecture.md 5.2 "Cleaning").
+//
+// A window (location-window.ts) only says that batches were once written there. The partition's index decides whether
+// they are still live, so nothing is written when a batch dies, and windows below the trim point are deleted in bulk.
+// They are not part of the state hash, and apply does not depend on them.
+
+import { Knob } from '../../../../loglets/knob.ts'
+import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
+import { locationKey, locationOfKey, prefixRange } from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import type { IndexEntry, PartitionState } from '../topics/topics.ts'
+import {
+  type BatchLocation,
+  compareLocations,
+  isWindow,
+  LocationWindow,
+  type LogLocation,
+  singleLocationRow,
+} from './location-window.ts'
+
+/** The cleaner holds the live batches of one window in memory. */
+const windowBatchesMax = new Knob('index.windowBatches', 32_768)
+/** Bounds the time for encoding and decoding a window. */
+const windowRangesMax = 4096
+/** Rows of single batches that are read as one window. */
+const singlesPerWindow = 250
+
+const allLocations = prefixRange(10)
+
+export class BatchLocations {
+  private readonly store: StateStore
+  private readonly isCompact: () => boolean
+  /** Not in the store yet, in log order. */
+  private windows: LocationWindow[] = []
+  /** The last of `windows`, while it accepts batches. */
+  private open: LocationWindow | undefined
+  private openBatches = 0
+  /** Batches that are in no window yet: they were held back, or applied below `compactStateLevel`. */
+  private singles: BatchLocation[] = []
+  /** The highest location so far. */
+  private readonly end = { lsn: -1, start: 0 }
+  /** The next commit deletes the rows below this position. */
+  private prunedTo = 0
+
+  constructor(store: StateStore, isCompact: () => boolean) {
+    this.store = store
+    this.isCompact = isCompact
+  }
+
+  load(): void {
+    const [last] = this.store.range({ ...allLocations, reverse: true, limit: 1 })
+    if (last !== undefined) Object.assign(this.end, locationOfKey(last[0]))
+  }
+
+  add({ topicId, partition }: PartitionState, entry: IndexEntry): void {
+    const { lsn, start, base, span } = entry
+    const isNewest = compareLocations(entry, this.end) > 0
+    if (isNewest) moveTo(this.end, entry)
+    if (!isNewest || !this.isCompact()) {
+      this.singles.push({ lsn, start, topicId, partition, base })
+      return
+    }
+    const window = this.open ?? this.openWindow()
+    window.addBatch(topicId, partition, base, span)
+    moveTo(window.last, entry)
+    if (windowBatchesMax.isReachedBy(++this.openBatches) || window.rangeCount === windowRangesMax)
+      this.open = undefined
+  }
+
+  /** The windows have all batches below this position. */
+  get completeBelow(): number {
+    return this.singles.reduce((lowest, { lsn }) => Math.min(lowest, lsn), Number.MAX_SAFE_INTEGER)
+  }
+
+  /** The window that contains the location, or else the next one. */
+  windowAt(location: LogLocation): LocationWindow | undefined {
+    const [first] = this.rowsFrom(location, 1)
+    if (first === undefined) return this.windows.find(window => reaches(window, location))
+    if (isWindow(first[1])) return LocationWindow.decode([first])
+    const rows = this.rowsFrom(location, singlesPerWindow)
+    const end = rows.findIndex(([, value]) => isWindow(value))
+    return LocationWindow.decode(end < 0 ? rows : rows.slice(0, end))
+  }
+
+  /** Removes the windows that end below `before`. */
+  prune(before: number): void {
+    this.singles = this.singles.filter(({ lsn }) => lsn >= before)
+    this.windows = this.windows.filter(({ last }) => last.lsn >= before)
+    if (this.windows.length === 0) this.open = undefined
+    this.prunedTo = Math.max(this.prunedTo, before)
+  }
+
+  takeChanges(): PendingCommit {
+    const { prunedTo } = this
+    const [windows, singles] = [new Set(this.windows), new Set(this.singles)]
+    const isCompact = this.isCompact()
+    this.open = undefined
+    this.prunedTo = 0
+    const merge = (): Steps<Iterable<LocationWindow>> => this.merge([...windows], singles)
+    return {
+      *encode(ops) {
+        if (prunedTo > 0) ops.push(deleteBelow(prunedTo))
+        if (isCompact)
+          for (const window of yield* merge()) {
+            ops.push(window.toRow())
+            yield
+          }
+        else
+          for (const single of singles)
+            if (ops.push(singleLocationRow(single)) % rowsPerStep === 0) yield
+      },
+      done: () => {
+        this.windows = this.windows.filter(window => !windows.has(window))
+        this.singles = this.singles.filter(single => !singles.has(single))
+      },
+    }
+  }
+
+  /** Adds each single batch to the window that contains it. @returns the windows to store */
+  private *merge(
+    unstored: readonly LocationWindow[],
+    singles: Iterable<BatchLocation>,
+  ): Steps<Iterable<LocationWindow>> {
+    const changed = new Set(unstored)
+    const sorted = [...singles].sort(compareLocations)
+    let window: LocationWindow | undefined
+    for (const single of sorted) {
+      if (window === undefined || !reaches(window, single)) {
+        const rows = this.rowsFrom(single, 1)
+        window =
+          rows.length > 0 ? LocationWindow.decode(rows) : unstored.find(w => reaches(w, single))
+        if (window === undefined) {
+          window = new LocationWindow()
+          moveTo(window.last, sorted.at(-1) as BatchLocation)
+        }
+        changed.add(window)
+        yield
+      }
+      window.addBatch(single.topicId, single.partition, single.base, 1)
+    }
+    // Readers can see part of a commit, and take a stored window to start right after the previous stored one.
+    return [...changed].sort((a, b) => compareLocations(a.last, b.last))
+  }
+
+  private openWindow(): LocationWindow {
+    this.open = new LocationWindow()
+    this.openBatches = 0
+    this.windows.push(this.open)
+    return this.open
+  }
+
+  private rowsFrom({ lsn, start }: LogLocation, limit: number): ReturnType<StateStore['range']> {
+    return this.store.range({ low: locationKey(lsn, start), high: allLocations.high, limit })
+  }
+}
+
+function reaches(window: LocationWindow, location: LogLocation): boolean {
+  return compareLocations(window.last, location) >= 0
+}
+
+function moveTo(location: { lsn: number; start: number }, { lsn, start }: LogLocation): void {
+  location.lsn = lsn
+  location.start = start
+}
+
+function deleteBelow(lsn: number): StoreOp {
+  return { type: 'deleteRange', low: allLocations.low, high: locationKey(lsn - 1, 2 ** 32 - 1) }
+}

@@ -1,0 +1,163 @@
+// The stored form of the batch index. A row holds consecutive entries of one partition, and its key has the first one's
+// base offset. From `compactStateLevel` on, a row is a block of about a hundred entries, in which each field is a
+// varint relative to the previous entry:
+//
+//   0xff, then per entry:
+//   count and flags  [hole before it]  [span − count]  Δ lsn  [Δ effect LSN]  start  Δ length  Δ time  Δ max time
+//
+// Below that level, a row is a single entry of fixed size. A store can have both kinds.
+
+import { Knob } from '../../../../loglets/knob.ts'
+import { getU32, putU32, putU64, readU64 } from '../../../../wire/bytes/u64.ts'
+import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer.ts'
+import { rowBytes, rowCopy } from '../store/row-bytes.ts'
+import { endOf, type IndexEntry } from '../topics/topics.ts'
+import { emptyEntry, type ReusedEntry } from './index-entries.ts'
+
+/** An encoded row, and the base offset for its key. */
+export type IndexRow = readonly [base: number, value: Uint8Array]
+
+/** A single entry starts with the top byte of a safe integer, which is 0. */
+const blockMarker = Uint8Array.of(0xff)
+/** Four blocks with their keys fill an LMDB page of 4 KiB. */
+const blockBytesMax = new Knob('index.blockBytes', 984)
+const singleEntryBytes = 52
+
+const flags = { hasHole: 1, isSparse: 2, isMoved: 4 } as const
+const flagValues = 8
+
+const writer = new VarintWriter()
+
+export function isBlock(value: Uint8Array): boolean {
+  return value[0] === blockMarker[0]
+}
+
+/** Packs entries, which must be in offset order, into full blocks. An entry may be reused for the next. */
+export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow> {
+  let base = 0
+  let previous: ReusedEntry | undefined
+  for (const entry of entries) {
+    const { length } = writer
+    if (previous !== undefined) writeEntry(entry, previous)
+    if (previous === undefined || blockBytesMax.isExceededBy(writer.length)) {
+      if (previous !== undefined) yield [base, rowCopy(writer.bytes.subarray(0, length))]
+      base = entry.base
+      writer.truncate()
+      writer.raw(blockMarker)
+      previous = emptyEntry(base)
+      writeEntry(entry, previous)
+    }
+  }
+  if (previous !== undefined) yield [base, rowCopy(writer.bytes)]
+}
+
+/**
+ * One row per entry:
+ *
+ *   0 u64 lsn  8 u32 start  12 u32 length  16 u32 count  20 u64 span
+ *   28 u64 effect LSN  36 u64 timestamp  44 u64 max timestamp
+ */
+export function* encodeSingles(entries: Iterable<IndexEntry>): Generator<IndexRow> {
+  for (const entry of entries) {
+    const bytes = rowBytes(singleEntryBytes)
+    putU64(bytes, 0, entry.lsn)
+    putU32(bytes, 8, entry.start)
+    putU32(bytes, 12, entry.length)
+    putU32(bytes, 16, entry.count)
+    putU64(bytes, 20, entry.span)
+    putU64(bytes, 28, entry.effectLsn)
+    putU64(bytes, 36, entry.timestamp)
+    putU64(bytes, 44, entry.maxTimestamp)
+    yield [entry.base, bytes]
+  }
+}
+
+/** Decodes a row of either kind without allocating: after each `next`, the reader's own fields are an entry. */
+export class IndexRowReader implements IndexEntry {
+  base: number
+  span = 0
+  count = 0
+  lsn = 0
+  start = 0
+  length = 0
+  effectLsn = 0
+  timestamp = 0
+  maxTimestamp = 0
+  private readonly value: Uint8Array
+  private readonly reader: VarintReader
+
+  constructor(base: number, value: Uint8Array) {
+    this.base = base
+    this.value = value
+    this.reader = new VarintReader(value, isBlock(value) ? blockMarker.length : 0)
+  }
+
+  /** @returns false at the end. A row has at least one entry. */
+  next(): boolean {
+    const { reader } = this
+    if (reader.isDone) return false
+    if (!isBlock(this.value)) {
+      this.readSingle(reader.raw(singleEntryBytes))
+      return true
+    }
+    const head = reader.unsigned()
+    this.count = Math.floor(head / flagValues)
+    this.base += this.span + (head & flags.hasHole ? reader.unsigned() : 0)
+    this.span = this.count + (head & flags.isSparse ? reader.signed() : 0)
+    this.lsn += reader.signed()
+    this.effectLsn = head & flags.isMoved ? this.effectLsn + reader.signed() : this.lsn
+    this.start = reader.unsigned()
+    this.length += reader.signed()
+    this.timestamp += reader.signed()
+    this.maxTimestamp += reader.signed()
+    return true
+  }
+
+  private readSingle(value: Uint8Array): void {
+    this.lsn = readU64(value, 0)
+    this.start = getU32(value, 8)
+    this.length = getU32(value, 12)
+    this.count = getU32(value, 16)
+    this.span = readU64(value, 20)
+    this.effectLsn = readU64(value, 28)
+    this.timestamp = readU64(value, 36)
+    this.maxTimestamp = readU64(value, 44)
+  }
+}
+
+export function copyEntry(entry: IndexEntry): IndexEntry {
+  const { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp } = entry
+  return { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp }
+}
+
+/** Writes the differences, and copies the entry into `previous`. */
+function writeEntry(entry: IndexEntry, previous: ReusedEntry): void {
+  const { count, effectLsn, lsn, span } = entry
+  const hole = entry.base - endOf(previous)
+  writer.unsigned(
+    count * flagValues +
+      (hole === 0 ? 0 : flags.hasHole) +
+      (span === count ? 0 : flags.isSparse) +
+      (effectLsn === lsn ? 0 : flags.isMoved),
+  )
+  if (hole !== 0) writer.unsigned(hole)
+  if (span !== count) writer.signed(span - count)
+  writer.signed(lsn - previous.lsn)
+  if (effectLsn !== lsn) writer.signed(effectLsn - previous.effectLsn)
+  writer.unsigned(entry.start)
+  writer.signed(entry.length - previous.length)
+  writer.signed(safeTime(entry.timestamp) - safeTime(previous.timestamp))
+  writer.signed(safeTime(entry.maxTimestamp) - safeTime(previous.maxTimestamp))
+  previous.base = entry.base
+  previous.span = span
+  previous.lsn = lsn
+  previous.effectLsn = effectLsn
+  previous.length = entry.length
+  previous.timestamp = entry.timestamp
+  previous.maxTimestamp = entry.maxTimestamp
+}
+
+/** A Kafka producer can send any int64 as a timestamp. */
+function safeTime(ms: number): number {
+  return Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER)
+}

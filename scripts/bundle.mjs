@@ -1,0 +1,34 @@
+// Writes dist/broker/bundle/, from which Node loads the package's entry points and the CLI (docs/design/package.md).
+// Run by `npm run build`. With `--if-stale`, it keeps a bundle that has the compiler's latest output.
+
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { copyName, isBundleStale, readInputs } from './bundle-inputs.cjs'
+
+const programs = {
+  broker: './dist/broker/index.js',
+  client: './dist/client/index.js',
+  cli: './dist/broker/cli/main.js',
+}
+const entryPoints = {
+  ...programs,
+  conformance: './dist/loglets/conformance/index.js',
+  loglets: './dist/loglets/index.js',
+  react: './dist/client/react/index.js',
+}
+// An application that bundles these files again may have no `__dirname`.
+const check = `if (typeof __dirname === 'string' && require('./inputs.cjs').isBundleStale(__dirname))
+  throw new Error('logloom: the bundle is older than the compiled modules; run \`npm run build\`')\n`
+
+const root = fileURLToPath(new URL('../', import.meta.url))
+const dir = join(root, 'dist/broker/bundle')
+
+if (!process.argv.includes('--if-stale') || isBundleStale(dir)) {
+  const { bundleForNode } = await import('./node-bundler.mjs')
+  const inputs = readInputs(dir)
+  await bundleForNode({ root, dir, entryPoints, programs, preamble: "import './check.cjs'\n" })
+  writeFileSync(join(dir, 'check.cjs'), check)
+  copyFileSync(join(root, 'scripts/bundle-inputs.cjs'), join(dir, 'inputs.cjs'))
+  writeFileSync(join(dir, copyName), inputs)
+}

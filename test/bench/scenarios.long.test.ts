@@ -1,0 +1,150 @@
+// Runs each scenario with `--tiny` and checks its section of the report.
+
+import { spawn } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, it } from 'vitest'
+import { argumentsOf } from '../../bench/arguments.ts'
+import { findSandboxProblem } from '../../bench/lab/sandbox.ts'
+import { scenarios } from '../../bench/scenarios.ts'
+import { sqlToolsDirectory } from '../broker/applications/sql/installed.ts'
+import { backendProgram } from '../support/backends/installed.ts'
+import { cliPath } from '../support/broker/cli/cli-process.ts'
+import { suiteDirectory } from '../support/test-directory.ts'
+
+const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
+const timeoutMs = 300_000
+const zookeeper = backendProgram('zookeeper')
+const minio = backendProgram('minio')
+const kafka = backendProgram('kafka')
+const kafkaHome = 'path' in kafka ? { KAFKA_HOME: kafka.path } : {}
+const zookeeperHome = 'path' in zookeeper ? { ZOOKEEPER_HOME: zookeeper.path } : {}
+
+async function bench(
+  root: string,
+  ...args: readonly string[]
+): Promise<{ code: number; stderr: string }> {
+  const where = ['--results', join(root, 'results'), '--docs', join(root, 'docs')]
+  const child = spawn(process.execPath, [main, ...args, ...where], {
+    env: {
+      ...process.env,
+      BENCH_DIR: root,
+      BENCH_CLI: cliPath,
+      // In runs this short, the optimizing compiler only costs CPU time.
+      JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
+      ...zookeeperHome,
+      ...(['kafka-loglet', 'sdk', 'scale-background'].some(name => args.includes(name))
+        ? kafkaHome
+        : {}),
+    },
+    stdio: ['ignore', 'ignore', 'pipe'],
+  })
+  let stderr = ''
+  child.stderr.on('data', text => {
+    stderr += text
+  })
+  const code = await new Promise<number>(resolve => child.once('close', c => resolve(c ?? -1)))
+  return { code, stderr }
+}
+
+describe('npm run bench', () => {
+  const root = suiteDirectory()
+
+  // `node dist/test/compatibility/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
+  const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka', 'import']
+  const isMissing = (name: string): boolean =>
+    (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
+    (name === 'kafka-loglet' && 'skip' in kafka) ||
+    (name === 'scale-background' && ('skip' in kafka || 'skip' in minio)) ||
+    (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
+    ((name.startsWith('storage') || name === 'one-partition') && 'skip' in minio)
+  const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
+  // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
+  const ordered = standalone.toSorted(
+    (a, b) => Number(a.name === a.group) - Number(b.name === b.group),
+  )
+  const lacksSandbox = process.env.CI !== 'true' && findSandboxProblem() !== undefined
+  for (const { group, name, title, needsRoot } of ordered)
+    it.skipIf(isMissing(name) || (needsRoot && lacksSandbox))(
+      `measures ${name} and shows it`,
+      async () => {
+        const { code, stderr } = await bench(root, '--tiny', '--resume', '--only', name)
+        expect(stderr).toContain(`${name}: done`)
+        expect(code).toBe(0)
+        const page = readFileSync(join(root, `docs/benchmarks/${group}.md`), 'utf8')
+        // CI has the other brokers installed; elsewhere the section reports them as missing.
+        if (name === 'peers' && process.env.CI === 'true')
+          expect(page).not.toContain('-server is not installed')
+        if (name === 'tables-calls' && process.env.CI === 'true')
+          expect(page).toContain('| put | etcd |')
+        const section = page.split('\n## ').find(part => part.startsWith(title)) ?? ''
+        expect(section).toContain('|')
+        if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
+        expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
+        for (const [, file = ''] of section.matchAll(/\(([^()]*\.svg)\)/g)) {
+          const svg = readFileSync(join(root, 'docs/benchmarks', file), 'utf8')
+          expect(svg).toMatch(/^<svg .*<\/svg>\n$/s)
+          expect(svg).not.toMatch(/NaN|undefined|Infinity/)
+        }
+        // Only the report is left.
+        expect(readdirSync(root).sort()).toEqual(['docs', 'results'])
+      },
+      timeoutMs,
+    )
+
+  it('regenerates the same page from the stored results', async () => {
+    const path = join(root, 'docs/benchmarks.md')
+    const before = readFileSync(path, 'utf8')
+    expect((await bench(root, '--page')).code).toBe(0)
+    expect(readFileSync(path, 'utf8')).toBe(before)
+  })
+
+  it('skips measured scenarios with --resume', async () => {
+    const again = ['--tiny', '--resume', '--only', 'limits-hardware']
+    await bench(root, ...again)
+    const { code, stderr } = await bench(root, ...again)
+    expect(code).toBe(0)
+    expect(stderr).not.toContain('limits-hardware')
+  })
+
+  it('rejects an unknown scenario and lists the known ones', async () => {
+    const { code, stderr } = await bench(root, '--only', 'nonsense')
+    expect(code).toBe(2)
+    expect(stderr).toContain('peers')
+  })
+})
+
+describe('its arguments', () => {
+  it('choose by name and by group', () => {
+    const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
+    expect(names('peers')).toEqual(['kafka', 'peers', 'import'])
+    expect(names('paper')).toHaveLength(3)
+    expect(names('paper,paper-striping')).toHaveLength(4)
+    expect(names('switch,scale-topics')).toEqual([
+      'switch',
+      'switch-saturated',
+      'switch-disks',
+      'scale-topics',
+    ])
+    expect(argumentsOf([], scenarios).chosen).toEqual(
+      scenarios.filter(s => !s.needsRoot && !s.isOptIn),
+    )
+    expect(argumentsOf(['--list'], scenarios).chosen).toHaveLength(scenarios.length)
+  })
+
+  it('override the parameters of the chosen mode', () => {
+    const args = ['--only', 'workloads', '--set', 'rounds=1', '--set', 'workloads=keyed:1000,tail']
+    const { params } = argumentsOf([...args, '--set', 'partitions=7'], scenarios).chosen[0] ?? {}
+    const workloads = ['keyed:1000', 'tail']
+    expect(params?.short).toMatchObject({ rounds: 1, workloads, partitions: [7], scale: 1 })
+    expect(params?.full).toMatchObject({ rounds: 15 })
+  })
+
+  it('are validated', () => {
+    expect(() => argumentsOf(['--set', 'what=1'], scenarios)).toThrow('no such parameter')
+    expect(() => argumentsOf(['--set', 'rounds=many'], scenarios)).toThrow('a value like 5')
+    expect(() => argumentsOf(['--full', '--tiny'], scenarios)).toThrow('not both')
+    expect(() => argumentsOf(['--what'], scenarios)).toThrow('--what')
+  })
+})

@@ -1,0 +1,217 @@
+// What the statements of PostgreSQL clients are translated to. differential.long.test.ts compares random ones.
+
+import { Client } from 'pg'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { type RunningBroker, startBroker } from '../../../../../broker/index.ts'
+import { connect } from '../../../../../client/index.ts'
+import { query as overHttp } from '../server.ts'
+import { describeStatement, parse, RawPostgres, sync } from './raw-client.ts'
+
+let broker: RunningBroker
+let db: Client
+let notices: unknown[] = []
+const hi = Buffer.from('hi')
+
+/** The cells of the last statement's result. */
+async function cells(text: string, values: unknown[] = []): Promise<unknown[]> {
+  notices = []
+  const results = [await db.query({ text, values, rowMode: 'array' })].flat()
+  return results.at(-1)?.rows.flat() ?? []
+}
+
+async function parameterTypesOf(text: string): Promise<number[]> {
+  const client = await RawPostgres.open(broker.port)
+  client.send(parse(text), describeStatement(), sync)
+  const body = (await client.replies()).find(({ type }) => type === 't')?.body ?? Buffer.alloc(2)
+  return Array.from({ length: body.readInt16BE() }, (_, i) => body.readInt32BE(2 + 4 * i))
+}
+
+beforeAll(async () => {
+  broker = await startBroker({ loglet: 'memory', port: 0, sql: true, sqlTimeoutMs: 600_000 })
+  db = new Client({ host: '127.0.0.1', port: broker.port, user: 'ann' })
+  await db.connect()
+  db.on('notice', ({ message }) => notices.push(message))
+  await db.query(`create table t (id int primary key, n smallint, price numeric(8,2), s text, data bytea,
+    day date, sold timestamptz, parts bytea[])`)
+})
+
+afterAll(async () => {
+  await db.end()
+  await broker.close()
+})
+
+describe('bytes', () => {
+  it.each([
+    "insert into t (id, data) values (1, '\\x6869')",
+    "insert into t (id, data) values (1, 'h\\151')",
+    "insert into t (id, data) values (1, '\\x68\\x69')",
+    "insert into t (id, data) select 1, '\\x6869' on conflict do nothing",
+    "insert into t (id, data) select 1, x::bytea from (values ('\\x6869')) v(x)",
+    "insert into t (id, data) values (1, '\\x68'::bytea || '\\x69')",
+    "insert into t (id, data) values (1, decode('6869', 'hex'))",
+    "insert into t (id, parts) values (1, array['\\x6869'])",
+    `insert into t (id, parts) values (1, '{"\\\\x6869"}')`,
+    "merge into t using (select 1 k) on id = k when not matched then insert (id, data) values (k, '\\x6869')",
+  ])('are stored by %s', async text => {
+    onTestFinished(async () => void (await db.query('rollback')))
+    expect(await cells(`begin; ${text}; select coalesce(data, parts[1]) from t`)).toEqual([hi])
+  })
+
+  it.each([
+    ["select '\\x686'::bytea", /invalid bytea/],
+    ["insert into t (id, data) select 1, x from (values ('\\x6869')) v(x)", /text or bytes/],
+  ])('are rejected in %s', async (text, message) => {
+    await expect(db.query(text)).rejects.toThrow(message)
+  })
+})
+
+it.each([
+  ['update t set n = n + $1, data = $2 where id = $3', [21, 17, 23]],
+  [
+    'select $1 * price, sold + $2, day + $3, sold - $4, data || $5, s || $6 from t',
+    [1700, 1186, 23, 1184, 17, 25],
+  ],
+  [
+    'from t where ($1 is null or n = $1) and day = any($2) and s like $3 limit $4',
+    [21, 1182, 25, 20],
+  ],
+  ['insert into t (id, data) select $1, $2 on conflict do update set n = t.n * $3', [23, 17, 21]],
+  ['update t set price = round(price, $1), data = $2 returning id', [23, 17]],
+  ['select sum(n - $1), max(parts || $2) from t having count(*) > $3', [21, 1001, 20]],
+])('describes the parameters of %s', async (text, oids) => {
+  expect(await parameterTypesOf(text)).toEqual(oids)
+})
+
+it("keeps the names of columns, and DuckDB's meaning on other protocols", async () => {
+  const text = String.raw`select *, 0.1::float, s like 'a\_' from (select 'a_' as s, E'\u00e9')`
+  const { fields, rows } = await db.query({ text, rowMode: 'array' })
+  const { columns = [], rows: [other = {}] = [] } = await overHttp(broker, text)
+  expect(fields.map(({ name }) => name)).toEqual(columns.map(({ name }) => name))
+  expect(rows).toEqual([['a_', 'é', 0.1, true]])
+  expect([columns[2]?.type, Object.values(other).at(-1)]).toEqual(['FLOAT', false])
+  expect(await cells('select 7 / 2, [1, 2][-1], 0.1::real::double > 0.1')).toEqual([3.5, 2, true])
+})
+
+it('gives a string the type of the other operand, also without a table', async () => {
+  const text =
+    "select decode('68', 'hex') || 'i', 1.5 = '1.54', '2026-01-02'::timestamp(0) = '2026-01-02 00:00:00.1'"
+  expect(await cells(text)).toEqual([hi, false, false])
+  const withNull = String.raw`select (array['a'::bytea || null, '\x6869'])[2], array(select 1) || null`
+  expect(await cells(withNull)).toEqual([hi, [1]])
+  expect(await cells("select (array['a'::bytea || null, 'hi'])[2], 'x'")).toEqual([hi, 'x'])
+  expect(await cells("select (array['a'::bytea || $1, 'hi'])[2]", [null])).toEqual([hi])
+  expect(await cells("select case when false then 1.5 else '19.99' end")).toEqual(['19.99'])
+})
+
+it('keeps a timestamp of lower precision without a time zone beside a string with a fraction', async () => {
+  const time = '1969-12-31 23:59:59.5'
+  const text = `select (case when false then '2026-01-02'::timestamp(3) else $1 end)::text,
+    coalesce('${time}', '2026-01-02'::timestamp(0))::text`
+  expect(await cells(text, [time])).toEqual([time, time])
+})
+
+it('translates a definition, or warns', async () => {
+  await cells(String.raw`create table d ("é" float, b float(24), c bytea default '\x6869',
+    l float[] default '{1.5}', s text default E'\u00e9' check (s not like 'a\_'))`)
+  expect(notices).toEqual([])
+  const insert = 'insert into d ("é", b) values (1234567.89, 1234567.89) returning *'
+  expect(await cells(insert)).toEqual([1234567.89, 1234567.9, hi, [1.5], 'é'])
+  await db.query("insert into d (s) values ('ab')")
+  await expect(db.query("insert into d (s) values ('a_')")).rejects.toMatchObject({ code: '23514' })
+  await cells('create table e (a struct(b float))')
+  expect(notices).toEqual([expect.stringContaining('float has 4 bytes')])
+  const deep = `create table f (a float check (a > 1${'+1'.repeat(8000)}))`
+  await expect(db.query(deep)).rejects.toMatchObject({ code: expect.stringMatching(/^42/) })
+})
+
+it('ignores a locking clause, unless the result depends on locks', async () => {
+  expect(await cells('select (select 1 for share) from (select 1) a for update of a')).toEqual([1])
+  expect(await cells("select 'for update'")).toEqual(['for update'])
+  for (const option of ['nowait', 'skip locked'])
+    await expect(db.query(`select 1 from t for update ${option}`)).rejects.toThrow(/syntax/)
+})
+
+it('creates no index, and says so', async () => {
+  await cells('create index on t (n)')
+  expect(notices).toEqual([expect.stringContaining('no index was created')])
+  await expect(db.query('create index on t (missing)')).rejects.toMatchObject({ code: '42703' })
+  await expect(db.query('create unique index on t (n)')).rejects.toMatchObject({ code: '0A000' })
+})
+
+it('reads inferred columns, and only the records that it needs', async () => {
+  const client = await connect(broker.url)
+  const producer = client.producer()
+  const values = [{ a: { n: 9, s: 'x_' }, l: [1] }, { a: { n: 10, s: 'xy' }, l: [2] }, { a: {} }]
+  for (const value of values) await producer.send('events', { value })
+  // Reading its first record would be an error.
+  await db.query('create table typed (n int)')
+  for (const n of ['x', 3, 2, 1]) await producer.send('typed', { value: { n } })
+  await client.close()
+  expect(await cells('select a.n from events order by a.n desc')).toEqual([null, '10', '9'])
+  const text = 'select a.n + $1 from events where a.s like $2 and a.n = any($3) and l[1] = $4'
+  expect(await parameterTypesOf(text)).toEqual([20, 25, 1016, 20])
+  expect(await cells(text, [1, 'x\\_', [9, 10], 1])).toEqual(['10'])
+  const repeated =
+    "select quote_ident(upper(a.s)) from events where (a.n + 1, a.s) > (10, 'x_') and 2 = any(l)"
+  expect(await cells(repeated)).toEqual(['"XY"'])
+  expect(await cells('select n from typed order by _offset desc limit 1')).toEqual([1])
+  expect(await cells('select n from typed where _offset = any($1)', [[3, 4]])).toEqual([1])
+})
+
+it('warns that the catalog lacks a table that the same query has created', async () => {
+  const listed = "select column_name from information_schema.columns where table_name = 'fresh'"
+  await cells(`create table fresh (a int); ${listed}`)
+  expect(notices).toEqual([expect.stringContaining('only after this query')])
+  expect(await cells(listed)).toEqual(['a'])
+})
+
+it('stores an interval that equals the old one, but has other fields', async () => {
+  await db.query(
+    "create table spans (id int primary key, span interval); insert into spans values (1, '30 days')",
+  )
+  expect(await cells("update spans set span = '1 month'; select span::text from spans")).toEqual([
+    '1 month',
+  ])
+  const upsert =
+    "insert into spans values (1, '720 hours') on conflict do update set span = excluded.span"
+  expect(await cells(`${upsert}; select span::text from spans`)).toEqual(['720:00:00'])
+})
+
+it('stores the local time of a driver in a TIMESTAMP, as PostgreSQL does', async () => {
+  await db.query('create table local (at_ timestamp)')
+  const insert = 'insert into local values ($1) returning at_::text'
+  expect(await cells(insert, ['2026-01-01T00:30:00.000+02:00'])).toEqual(['2026-01-01 00:30:00'])
+})
+
+describe('the operator ->', () => {
+  const from = `from (select '{"a":{"b":"x"},"l":[1,2]}'::json as doc)`
+
+  it.each([
+    "doc->'a'->>'b' = 'x' and true",
+    "doc->'a' is not null",
+    "doc->'a' = doc->'a'",
+    "not 'y' = doc->'a'->>'b'",
+    "'x' between doc->'a'->>'b' and 'z'",
+    "doc->'a'->>'b' || '->' in ('x->')",
+    "'{}' <> doc->'l'->-1",
+  ])('binds tightly in %s, which other protocols reject with a hint', async condition => {
+    const text = `select ${condition} ${from}`
+    expect(await cells(`select 1; ${text}`)).toEqual([true])
+    const client = await connect(broker.url)
+    onTestFinished(() => client.close())
+    await expect(client.sql(text)).rejects.toMatchObject({
+      hint: expect.stringContaining('parentheses'),
+    })
+  })
+
+  it('binds tightly in constraints, writes and with parameters', async () => {
+    await db.query("create table docs (id int primary key, doc json check (doc->'a'->>'b' <> 'y'))")
+    await db.query(`insert into docs select 1, doc ${from} where doc->'a' is not null`)
+    await expect(db.query(`insert into docs values (2, '{"a":{"b":"y"}}')`)).rejects.toMatchObject({
+      code: '23514',
+    })
+    await db.query("create table docs2 as from docs where doc->'a'->>'b' like 'x%'")
+    const text = "delete from docs using docs2 d where d.doc->$1->>'b' = $2 returning id"
+    expect(await cells(text, ['a', 'x'])).toEqual([1])
+  })
+})

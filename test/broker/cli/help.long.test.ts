@@ -1,0 +1,36 @@
+// The help screens of the built CLI. reference.test.ts compares their content with docs/reference/cli.md.
+
+import { describe, expect, it } from 'vitest'
+import { run } from '../../support/broker/cli/cli-process.ts'
+
+/** The subcommands that a help screen lists. */
+function commandsIn(help: string): readonly string[] {
+  const section = /^Commands:\n((?: .*\n)+)/m.exec(help)?.[1] ?? ''
+  const names = [...section.matchAll(/^ {2}(\S+)/gm)].map(match => match[1] ?? '')
+  return names.filter(name => name !== 'help')
+}
+
+/** Checks the help of a command and its subcommands. @returns the number of leaf commands */
+async function checkHelp(words: readonly string[]): Promise<number> {
+  const { code, stdout, stderr } = await run([...words, '--help'])
+  expect([code, stderr], words.join(' ')).toEqual([0, ''])
+  const names = commandsIn(stdout)
+  if (names.length === 0) {
+    expect(stdout, words.join(' ')).toContain('\nExamples:\n  $ ')
+    return 1
+  }
+  let leaves = 0
+  for (const name of names) leaves += await checkHelp([...words, name])
+  return leaves
+}
+
+describe('help', () => {
+  it('has examples for every command', async () => {
+    expect(await checkHelp([])).toBeGreaterThan(40)
+  })
+
+  it('has no colors', async () => {
+    const { stdout } = await run(['--help'], { env: { FORCE_COLOR: '1' } })
+    expect(stdout).not.toContain('\u001b')
+  })
+})

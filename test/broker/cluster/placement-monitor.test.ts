@@ -1,0 +1,183 @@
+// When a node is permanently lost, all its replicas are restored quickly, but only once the loss has persisted.
+// A `striped:auto` segment follows the number of log servers.
+
+import { expect, it } from 'vitest'
+import { monitorPlacement } from '../../../broker/cluster/placement-monitor.ts'
+import type { NodeDescription } from '../../../broker/cluster/roster.ts'
+import { type BrokerLogger, silentLogger } from '../../../broker/core/host/logger.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { nodeConditions } from '../../../wire/responses/links.ts'
+
+const sealed = 100
+const old = 'n1@i1;n1@d1,n2@d2,n3@d3'
+const fresh = 'n1@i1;n1@d1,n2@d2,n4@d4'
+
+it('relocates a hundred sealed segments in seconds once a node is lost', async () => {
+  const segments = Array.from({ length: sealed + 1 }, (_, index) => ({
+    index,
+    id: `s${index}`,
+    start: index,
+    ...(index < sealed ? { end: index + 1 } : {}),
+    spec: 'native',
+    placement: [index < sealed ? old : fresh],
+  }))
+  const stop = new AbortController()
+  let time = 0
+  const copiedAt: number[] = []
+  const clock: Clock = {
+    now: () => time,
+    wall: () => time,
+    sleep: async ms => {
+      time += ms
+    },
+  }
+  const log = {
+    chain: { segments },
+    modify: async (index: number) => {
+      ;(segments[index] as { placement: string[] }).placement = [fresh]
+      copiedAt.push(time)
+      if (copiedAt.length === sealed) stop.abort()
+      return { installed: true }
+    },
+  }
+  const up = ['n1', 'n2', 'n4'].map(node => ({ node, store: `d${node.slice(1)}`, url: 'ws://x' }))
+  await monitorPlacement(
+    {
+      log: log as unknown as VirtualLog,
+      clock,
+      self: 'n1',
+      members: () => up as unknown as readonly NodeDescription[],
+      nodes: () => new Set(['n1', 'n2', 'n4']),
+      place: () => [fresh],
+      topologyOf: node => ({ node }),
+      isRepaired: () => false,
+      unusableOn: () => [],
+      logger: { info: () => {}, warn: () => {} } as unknown as BrokerLogger,
+    },
+    stop.signal,
+  )
+  expect(copiedAt[0]).toBe(2000)
+  expect(copiedAt.at(-1)).toBeLessThan(5000)
+})
+
+const rotation = (nodes: readonly string[]): readonly string[] =>
+  nodes.map((node, i) => {
+    const servers = [...nodes, ...nodes].slice(i, i + Math.min(3, nodes.length))
+    return `${node}@i;${servers.map(server => `${server}@d`).join(',')}`
+  })
+
+/** What the monitor does in a minute with a sealed and an open segment that were placed on `placed`. */
+async function actionsOf(
+  placed: string,
+  up: string,
+  all: string,
+  partitioned = '',
+): Promise<readonly string[]> {
+  const spec = 'striped:auto:native'
+  const placement = rotation(placed.split(''))
+  const segments = [
+    { index: 0, id: 's0', spec, placement, end: 1 },
+    { index: 1, id: 's1', spec, placement },
+  ]
+  const place = (): readonly string[] => rotation(up.split(''))
+  const actions: string[] = []
+  const act = (verb: string) => async (index: number) => {
+    actions.push(`${verb} ${index}`)
+    segments[index] = { ...(segments[index] as (typeof segments)[number]), placement: place() }
+    return { installed: true }
+  }
+  const log = { chain: { segments }, reconfigure: act('reconfigure'), modify: act('copy') }
+  const stop = new AbortController()
+  let time = 0
+  const sleep = async (ms: number): Promise<void> => {
+    time += ms
+    if (time > 60_000) stop.abort()
+  }
+  const members = up
+    .split('')
+    .map(node => ({ node, store: 'd', url: 'ws://x', penalty: Number(partitioned.includes(node)) }))
+  await monitorPlacement(
+    {
+      log: log as unknown as VirtualLog,
+      clock: { now: () => time, wall: () => time, sleep },
+      self: 'a',
+      members: () => members as unknown as readonly NodeDescription[],
+      nodes: () => new Set(all),
+      place,
+      topologyOf: node => ({ node }),
+      isRepaired: () => false,
+      unusableOn: () => [],
+      logger: { info: () => {}, warn: () => {} } as unknown as BrokerLogger,
+    },
+    stop.signal,
+  )
+  return actions
+}
+
+it.each([
+  ['nothing changes', 'abcdef', 'abcdef', 'abcdef', []],
+  ['a node joins or returns', 'abcde', 'abcdef', 'abcdef', ['reconfigure 1']],
+  ['a node is down', 'abcdef', 'abcde', 'abcdef', ['reconfigure 1']],
+  ['a node is removed', 'abcdef', 'abcde', 'abcde', ['reconfigure 1', 'copy 0']],
+  ['the third of three nodes returns', 'ab', 'abc', 'abc', ['reconfigure 1', 'copy 0']],
+])('acts at most once on each striped:auto segment if %s', async (_, placed, up, all, actions) => {
+  expect(await actionsOf(placed, up, all)).toEqual(actions)
+})
+
+it('leaves the placement to a broker that reaches all nodes', async () => {
+  expect(await actionsOf('abcde', 'acde', 'abcde')).toEqual(['reconfigure 1'])
+  expect(await actionsOf('abcde', 'acde', 'abcde', 'a')).toEqual([])
+})
+
+it.each([
+  ['replaces a server that is down with a healthy one', 'abc', 'abd', 'abd', 'healthy', 2],
+  ['replaces it with a suspect one', 'abc', 'abd', 'abd', 'suspect', 2],
+  ['replaces it with a slow one', 'abc', 'abd', 'abd', 'slow', 2],
+  ['does not replace it with an isolated one', 'abc', 'abd', 'abd', 'isolated', undefined],
+  ['does not replace it with another that is down', 'abc', 'abd', 'ab', 'down', undefined],
+  ['completes a replica set with a server that is down', 'ab', 'abd', 'ab', 'down', 2],
+  ['moves a replica to a healthy server in another rack', 'aAb', 'abd', 'aAbd', 'healthy', 2],
+  ['waits before it moves it to a suspect one', 'aAb', 'abd', 'aAbd', 'suspect', 60],
+  ['waits before it moves it to a slow one', 'aAb', 'abd', 'aAbd', 'slow', 60],
+  ['does not move it to an isolated one', 'aAb', 'abd', 'aAbd', 'isolated', undefined],
+  ['does not move it to one that is down', 'aAb', 'abd', 'aAb', 'down', undefined],
+] as const)('%s', async (_, placed, next, up, conditionOfD, seconds) => {
+  // `A` is a second node in the rack of `a`.
+  const nodesOf = (letters: string): readonly string[] =>
+    letters.split('').map(letter => letter.replace('A', 'a2'))
+  const placementOf = (letters: string): readonly string[] => rotation(nodesOf(letters)).slice(0, 1)
+  const segments = [{ index: 0, id: 's0', spec: 'native', placement: placementOf(placed) }]
+  const reconfiguredAt: number[] = []
+  const log = { chain: { segments }, reconfigure: async () => reconfiguredAt.push(time / 1000) }
+  const stop = new AbortController()
+  let time = 0
+  const sleep = async (ms: number): Promise<void> => {
+    time += ms
+    if (time > 100_000) stop.abort()
+  }
+  const members = nodesOf(up).map(node => ({
+    node,
+    incarnation: 'i',
+    version: '',
+    store: 'd',
+    url: 'ws://x',
+    penalty: node === 'd' ? nodeConditions.indexOf(conditionOfD) : 0,
+  }))
+  await monitorPlacement(
+    {
+      log: log as unknown as VirtualLog,
+      clock: { now: () => time, wall: () => time, sleep },
+      self: 'a',
+      members: () => members,
+      nodes: () => new Set(nodesOf('aAbcd')),
+      place: () => placementOf(next),
+      topologyOf: node => ({ node, rack: node.charAt(0) }),
+      isRepaired: () => true,
+      unusableOn: () => [],
+      logger: silentLogger,
+    },
+    stop.signal,
+  )
+  expect(reconfiguredAt[0]).toBe(seconds)
+})

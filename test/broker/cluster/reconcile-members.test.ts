@@ -1,0 +1,46 @@
+// The reconciliation of the metastore's members, on a Paxos metastore whose node n3 has a new data directory.
+
+import { setImmediate } from 'node:timers/promises'
+import { expect, it, onTestFinished } from 'vitest'
+import { type Membership, reconcileMembers } from '../../../broker/cluster/membership.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { type PaxosNode, paxosNodes } from '../../loglets/paxos-nodes.ts'
+
+/** Runs the reconciliation on `node` until the test ends. @returns the warnings so far */
+function reconcile({ node, store }: PaxosNode): readonly string[] {
+  const warnings: string[] = []
+  const membership = {
+    config: { self: node },
+    metaStore: store,
+    peers: { joining: new Set(), follow: async () => [] },
+    members: () => [{ node }, { node: 'n3', directory: 'new' }],
+    logger: { info: () => {}, warn: ({ error }: { error: string }) => warnings.push(error) },
+  } as unknown as Membership
+  const stop = new AbortController()
+  const clock = { ...nodeClock, sleep: () => setImmediate() }
+  const done = reconcileMembers(membership, clock, () => {}, stop.signal)
+  onTestFinished(() => {
+    stop.abort()
+    return done
+  })
+  return warnings
+}
+
+it('retries without a warning after other writes overtake the change', async () => {
+  const [n1, n2] = paxosNodes(3) as [PaxosNode, PaxosNode]
+  n1.net.cut('n1')
+  await n2.store.write(Uint8Array.of(1), 0)
+  await n2.store.write(Uint8Array.of(2), 1)
+  await setImmediate()
+  n1.net.heal('n1')
+  const warnings = reconcile(n1)
+  await expect.poll(() => n1.store.members).toContain('n3@new')
+  expect(warnings).toEqual([])
+})
+
+it('warns if no quorum responds', async () => {
+  const [n1] = paxosNodes(3) as [PaxosNode]
+  n1.net.cut('n1')
+  const warnings = reconcile(n1)
+  await expect.poll(() => warnings).toEqual([expect.stringContaining('2 of 3 nodes are needed')])
+})

@@ -1,0 +1,43 @@
+// A node's membership view, as learned from the other nodes.
+
+import { expect, it } from 'vitest'
+import { type NodeDescription, Roster, type RosterOptions } from '../../../broker/cluster/roster.ts'
+import type { Handler } from '../../../loglets/ports/net.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+
+it('a node that announces its client URL is known by it immediately', async () => {
+  const describe = (node: string): NodeDescription => ({
+    node,
+    incarnation: `${node}-1`,
+    version: '1.0.0',
+    peers: {},
+  })
+  let handler: Handler | undefined
+  const net = {
+    self: 'n1',
+    handle: (_: string, given: Handler) => {
+      handler = given
+      return () => {}
+    },
+    call: () => Promise.reject(new Error('no response')),
+    peers: () => [{ node: 'n2', incarnation: 'n2-1', hasOutgoing: true, hasIncoming: true }],
+    onConnectionChange: () => () => {},
+  } as unknown as RosterOptions['net']
+  const roster = new Roster({
+    net,
+    clock: nodeClock,
+    isJoining: () => false,
+    fetchedBytes: () => 0,
+    sequencing: () => [],
+    nodes: () => ['n1', 'n2'],
+    self: () => describe('n1'),
+    onChange: () => {},
+  })
+  const url = 'ws://127.0.0.1:5641'
+  await handler?.('n2', { ...describe('n2'), peers: {}, url })
+  expect(roster.members().map(member => member.url)).toEqual([undefined, url])
+  // A node cannot describe another node.
+  await handler?.('n3', { ...describe('n2'), peers: {}, url: 'ws://127.0.0.1:1' })
+  expect(roster.members()[1]?.url).toBe(url)
+  await roster.close()
+})

@@ -1,0 +1,154 @@
+// The console's Log view in a cluster, with limited permissions, and connected to the last release.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { withRelease } from '../../compatibility/upgrade/releases.ts'
+import { rootDirectory } from '../../support/broker/cli/cli-process.ts'
+import { LocalNodes, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
+import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
+import {
+  type Browser,
+  chromiumPath,
+  hasChromium,
+  openBrowser,
+} from '../../support/browser/chromium.ts'
+import { until } from '../../support/until.ts'
+
+const isSkipped = !hasChromium && process.env['CI'] !== 'true'
+
+describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () => {
+  let browser: Browser
+  let oldCli: string
+
+  beforeAll(async () => {
+    oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
+    // Chromium treats a page that the test serves itself as public, and would block its connection to loopback.
+    browser = await openBrowser(['--disable-features=LocalNetworkAccessChecks'])
+  })
+
+  // Otherwise the page would keep reconnecting to the test's stopped broker.
+  afterEach(() => browser.page.goto('about:blank'))
+
+  afterAll(() => browser.close())
+
+  const open = (url = ''): Promise<unknown> =>
+    browser.page.goto(`${url.replace('ws:', 'http:')}/console/#/log`)
+
+  async function chooseSwitch(spec: string): Promise<void> {
+    await browser.page.getByRole('button', { name: spec, exact: true }).click()
+    await browser.page.getByRole('button', { name: 'Switch…' }).click()
+  }
+
+  it("compares the load of other nodes, and shows each stripe's replicas", async () => {
+    const { page } = browser
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    await nodes.startAll()
+    const client = await nodes.connect('n2')
+    const producer = client.producer()
+    const timer = setInterval(() => producer.enqueue('t', { value: 'x' }), 20)
+    onTestFinished(async () => {
+      clearInterval(timer)
+      await client.close()
+    })
+    const loadedSeconds = async (): Promise<number> =>
+      (await client.admin().describeLoad()).points.filter(({ records }) => records > 0).length
+    await open(nodes.running.get('n1')?.url)
+    await expect.poll(loadedSeconds).toBeGreaterThan(2)
+    await page.getByText(/^Bottleneck: (?!unknown)/).waitFor()
+    await chooseSwitch('striped:auto:native')
+    await page.getByRole('dialog').getByText('a majority of their log servers').waitFor()
+    expect(await page.getByText('Weaker durability').count()).toBe(0)
+    await page.getByRole('button', { name: 'Switch to striped:auto:native' }).click()
+    const comparison = page.getByRole('article').filter({ hasText: '→ striped:auto:native' })
+    await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
+    const row = page.getByRole('row', { name: /striped:auto:native/ })
+    expect(await row.getByText(/^nodes n\d, n\d, n\d \(sequencer n\d\)$/).count()).toBe(3)
+  })
+
+  it('suggests stripes to five nodes on `native`, until they have switched', async () => {
+    const { page } = browser
+    const nodes = await LocalNodes.prepare(['n1', 'n2', 'n3', 'n4', 'n5'])
+    onTestFinished(() => nodes.close())
+    await nodes.startAll(() => ({ loglet: 'native' }))
+    await open(nodes.running.get('n1')?.url)
+    const advice = page.getByText('5 nodes are no faster than 3')
+    await advice.getByRole('button', { name: 'striped:auto:native,replicas=5' }).click()
+    await page.getByRole('button', { name: 'Switch…' }).click()
+    await page.getByRole('button', { name: 'Switch to striped:auto:native,replicas=5' }).click()
+    await advice.waitFor({ state: 'detached' })
+    expect(await page.getByRole('row', { name: /striped:auto:native/ }).count()).toBe(1)
+  })
+
+  it('reconnects in a cluster, although its content security policy blocks the other nodes', async () => {
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    await nodes.startAll()
+    const client = await nodes.connect('n1')
+    onTestFinished(() => client.close())
+    const admin = client.admin()
+    const consoleAfter = (previous: number): Promise<number> =>
+      until(async () => {
+        const { connections } = await admin.listConnections()
+        return connections.find(each => each.client === 'console' && each.id > previous)?.id
+      })
+    await open(nodes.running.get('n1')?.url)
+    let id = await consoleAfter(-1)
+    await browser.page
+      .getByRole('row', { name: /native/ })
+      .first()
+      .waitFor()
+    // The page tries the other nodes only once they have been advertised to it.
+    const seen = browser.errors.length
+    await until(async () => {
+      await admin.closeConnection(id)
+      id = await consoleAfter(id)
+      return browser.errors.slice(seen).some(error => /'ws:.*connect-src/.test(error))
+    })
+  })
+
+  it('names the permission that is missing to see the log or to switch it', async () => {
+    const { page } = browser
+    const broker = await SecureBroker.start()
+    onTestFinished(() => broker.close())
+    const admin = (await broker.connect()).admin()
+    const { token } = await admin.createToken({ principal: 'User:ops' })
+    await open(broker.url)
+    await page.getByLabel('Token').fill(token)
+    await page.getByRole('button', { name: 'Sign in' }).click()
+    await page.getByText('User:ops needs the describe permission on the cluster').waitFor()
+    await admin.createAcls([{ principal: 'User:ops', resource: 'cluster', operation: 'describe' }])
+    await page.getByRole('row', { name: /memory.*broker memory/ }).waitFor()
+    expect(await page.getByRole('alert').count()).toBe(0)
+    const button = page.getByRole('button', { name: 'Switch…', disabled: true })
+    expect(await button.getAttribute('title')).toContain('alter permission')
+  })
+
+  it('switches the log of a broker that keeps no history, as during a rolling upgrade', async () => {
+    const { page } = browser
+    const args = [oldCli, 'start', '--port', '0', '--loglet', 'memory', '--format', 'json']
+    const old = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
+    onTestFinished(() => void old.kill('SIGKILL'))
+    const { url } = JSON.parse(String(await once(old.stdout, 'data'))) as { url: string }
+    // A load balancer can serve the page from an upgraded node, and connect it to one that is not.
+    await page.route('**/console/**', route => {
+      const name = route.request().url().split('/console/')[1] || 'index.html'
+      return route.fulfill({ path: join(rootDirectory, 'dist/broker/console-files', name) })
+    })
+    await open(url)
+    await page.getByText('This broker (0.4.0) keeps no load history').waitFor()
+    await chooseSwitch('memory')
+    await page.getByRole('dialog').getByText('too old to compare durability').waitFor()
+    await page.getByRole('button', { name: 'Switch to memory' }).click()
+    await page.getByText(/^Sealed segment 0 at/).waitFor()
+    expect(await page.getByRole('alert').count()).toBe(0)
+  })
+
+  it('logs no unexpected errors', () => {
+    // After a lost connection, the SDK tries the other nodes first.
+    const expected = /WebSocket|status of|connect-src|Refused to connect/
+    expect(browser.errors.filter(error => !expected.test(error))).toEqual([])
+  })
+})

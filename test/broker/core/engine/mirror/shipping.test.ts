@@ -1,0 +1,240 @@
+// The mirror of a running broker: its commands, outages, trims, and the logs that it must not accept.
+
+import { cp, rm } from 'node:fs/promises'
+import { expect, it } from 'vitest'
+import { disasterRecoveryLevel } from '../../../../../broker/core/state/feature-level.ts'
+import type { RunningBroker } from '../../../../../broker/index.ts'
+import {
+  copyPrefix,
+  readAll,
+  send,
+  storageBrokers,
+  withClient,
+} from '../../../../support/broker/cluster/storage-brokers.ts'
+import {
+  mirrored,
+  trimAll,
+  untilMirrored,
+  writeGarbage,
+} from '../../../../support/broker/start/mirrored.ts'
+import { takeOver } from '../../../../support/broker/start/take-over.ts'
+import { until } from '../../../../support/until.ts'
+
+const problemsOf = ({ broker }: RunningBroker): string => broker.health().problems.join('\n')
+
+it('starts on a trimmed log, and follows switches, fillers and restarts', async () => {
+  const { primary, start, startLocal } = await mirrored('primary', {}, trimAll)
+  expect(primary.broker.describeLog().trim).toBeGreaterThan(0)
+  const values = ['striped:4:file', 'file']
+  for (const spec of values) {
+    await primary.broker.switchLog(spec)
+    await send(primary, spec)
+  }
+  await primary.close()
+  const restarted = await startLocal({ data: primary.data })
+  await send(restarted, 'last')
+  // A graceful stop waits for the mirror.
+  await restarted.close()
+  expect(await readAll(await start({ promote: true }))).toEqual([...values, 'last'])
+})
+
+it('an outage delays no ack, shows in health, and ends by itself', async () => {
+  const { primary, setDown, start } = await mirrored('primary')
+  setDown(true)
+  await send(primary, 'a')
+  await until(() => primary.broker.health().status === 'degraded')
+  expect(problemsOf(primary)).toMatch(/the mirror s3:.* is \d+ s and \d+ B behind .*AccessDenied/)
+  setDown(false)
+  await untilMirrored(primary)
+  expect(primary.broker.health()).toMatchObject({ status: 'ok' })
+  expect(await readAll(await start({ readOnly: true }))).toEqual(['a'])
+})
+
+it('with acks=both, an outage stops acks and reads until the mirror is paused', async () => {
+  const { primary, setDown } = await mirrored('both', {}, broker => send(broker, 'a'))
+  await withClient(primary, async client => {
+    const producer = client.producer()
+    await producer.send('t', { value: 'b' })
+    setDown(true)
+    let isAcked = false
+    const sent = producer.send('t', { value: 'c' }).then(() => (isAcked = true))
+    await until(() => problemsOf(primary).includes('run `logloom log mirror pause`'))
+    expect(primary.broker.health().status).toBe('unavailable')
+    expect([isAcked, primary.broker.topicByName('t')?.partitions[0]?.next]).toEqual([false, 2])
+    await primary.broker.changeMirror({ action: 'pause' })
+    await sent
+  })
+  expect(problemsOf(primary)).toContain('logloom log mirror resume')
+  setDown(false)
+  await primary.broker.changeMirror({ action: 'resume' })
+  await untilMirrored(primary)
+})
+
+it('a broker whose replay waits for the mirror names the flag that removes it', async () => {
+  const { primary, setDown, startLocal, warnings } = await mirrored('both', {}, broker =>
+    send(broker, 'a'),
+  )
+  const { id = '' } = primary.broker.describeMirror() ?? {}
+  await primary.close()
+  setDown(true)
+  const waiting = startLocal({ data: primary.data })
+  await until(() => warnings.join().includes(`--remove-mirror ${id}`))
+  setDown(false)
+  await (await waiting).close()
+  setDown(true)
+  const without = await startLocal({ data: primary.data, removeMirror: id })
+  expect([await readAll(without), without.broker.describeMirror()]).toEqual([['a'], undefined])
+})
+
+it('holds back the cleaner, and is trimmed in turn', async () => {
+  const settings = { reclaimBytesMin: 100_000, retentionCheckIntervalMs: 50 }
+  const { primary, s3, warnings } = await mirrored('primary', settings)
+  const { broker } = primary
+  await broker.changeMirror({ action: 'pause' })
+  await writeGarbage(primary, 3_000_000)
+  await broker['engine'].trimmer.trimDeadPrefix()
+  expect(broker.logBytes.total).toBeGreaterThan(3_000_000)
+  await broker.changeMirror({ action: 'resume' })
+  await until(() => broker.logBytes.total < 500_000)
+  // Only whole blocks are deleted.
+  await writeGarbage(primary, 200_000)
+  await until(() => [...s3.objects.values()].reduce((sum, { length }) => sum + length, 0) < 500_000)
+  expect(warnings).toEqual([])
+})
+
+it('after a trim past it, it keeps its last copy until it is seeded again', async () => {
+  const { primary, s3, start } = await mirrored('primary', {}, broker => send(broker, 'old'))
+  await primary.broker.changeMirror({ action: 'pause' })
+  await trimAll(primary)
+  await send(primary, 'new')
+  s3.before = ({ key, method }) =>
+    method === 'PUT' && key.includes('checkpoint-') ? 'drop' : undefined
+  await primary.broker.changeMirror({ action: 'resume' })
+  await until(() => problemsOf(primary).includes('is being seeded again'))
+  // The entries have caught up, but are useless without the checkpoint.
+  await until(() => {
+    const { lagBytes, lagMs = 0 } = primary.broker.describeMirror() ?? {}
+    return lagBytes === 0 && lagMs > 300
+  })
+  expect(await readAll(await start({ readOnly: true }))).toEqual(['old'])
+  s3.before = () => undefined
+  await untilMirrored(primary)
+  expect(await readAll(await start({ readOnly: true }))).toEqual(['new'])
+})
+
+it('neither a copy of the directory nor a restored one overwrites it', async () => {
+  const { primary, root, s3, start, startLocal } = await mirrored('primary', {}, broker =>
+    send(broker, 'a'),
+  )
+  await primary.close()
+  const data = `${root}/backup`
+  await cp(primary.data, data, { recursive: true })
+  const original = await startLocal({ data: primary.data })
+  await send(original, 'b')
+  await original.close()
+  await rm(primary.data, { recursive: true })
+  s3.requests.length = 0
+  const copy = await startLocal({ data })
+  await until(() => problemsOf(copy).includes('logloom log takeover'))
+  for (let i = 0; i < 5; i++) await send(copy, 'other')
+  await copy.close()
+  await takeOver(data)
+  const restored = await startLocal({ data })
+  await until(() => restored.broker.describeMirror()?.state === 'diverged')
+  expect(problemsOf(restored)).toContain('has entries that this log lacks')
+  expect(s3.requests.filter(({ method }) => method !== 'GET')).toEqual([])
+  expect(await readAll(await start({ readOnly: true }))).toEqual(['a', 'b'])
+})
+
+it('a log that is restored from before a handover ends the synchronous mode', async () => {
+  const { primary, root, start, startLocal } = await mirrored('primary')
+  await primary.close()
+  const data = `${root}/backup`
+  await cp(primary.data, data, { recursive: true })
+  const original = await startLocal({ data: primary.data })
+  await withClient(original, client => client.admin().handOverToMirror())
+  await send(original, 'a')
+  await original.close()
+  await rm(primary.data, { recursive: true })
+  await takeOver(data)
+  const restored = await startLocal({ data })
+  await until(() => restored.broker.describeMirror()?.state === 'diverged')
+  const { broker } = await start({ promote: true })
+  expect(broker.topicByName('t')?.partitions[0]?.next).toBe(1 + 2 ** 32)
+})
+
+it('a removed mirror continues where it was, and a destroyed one is reported and replaced', async () => {
+  const { primary, s3, spec, start } = await mirrored('both', {}, broker => send(broker, 'a'))
+  const { broker } = primary
+  const { id } = broker.describeMirror() ?? {}
+  await broker.changeMirror({ action: 'remove' })
+  await send(primary, 'b')
+  await broker.changeMirror({ action: 'start', spec: spec() })
+  await untilMirrored(primary)
+  expect(broker.describeMirror()).toMatchObject({ id, acks: 'primary' })
+  s3.objects.clear()
+  await until(async () => {
+    await send(primary, 'c')
+    return problemsOf(primary).includes('went back from version')
+  })
+  await broker.changeMirror({ action: 'remove' })
+  await broker.changeMirror({ action: 'start', spec: spec('second') })
+  await untilMirrored(primary)
+  const drill = await start({ storage: spec('second'), readOnly: true })
+  expect(await readAll(drill)).toEqual(await readAll(primary))
+})
+
+it('rejects other addresses, other logs, and loglets that can lose entries', async () => {
+  const setup = await mirrored('primary')
+  const { primary, spec, start, startLocal } = setup
+  copyPrefix(setup, 'copy')
+  const failure = (code: string, text: string) => ({ code, message: expect.stringContaining(text) })
+  for (const weak of ['memory', 'file,sync=100ms'])
+    await expect(primary.broker.switchLog(weak)).rejects.toMatchObject(
+      failure('INVALID_SPEC', 'can lose'),
+    )
+  await expect(primary.broker.switchLog(spec())).rejects.toMatchObject(
+    failure('INVALID_SPEC', 'the mirror'),
+  )
+  const plain = await start({ storage: spec('plain') })
+  const [other, unsynced] = [await startLocal(), await startLocal({ loglet: 'file,sync=100ms' })]
+  await until(() => plain.broker.levels.has(disasterRecoveryLevel))
+  const cases = [
+    [primary, spec('second'), 'INVALID_REQUEST', 'has the mirror'],
+    [other, spec(), 'INVALID_REQUEST', 'holds another log'],
+    [other, spec('plain'), 'INVALID_REQUEST', 'holds another log'],
+    [other, spec('copy'), 'INVALID_REQUEST', 'a mirror that was written to'],
+    [other, 'file', 'INVALID_SPEC', 'not a bucket'],
+    [other, 's3://X', 'INVALID_SPEC', 'bucket name'],
+    [plain, spec('plain'), 'INVALID_REQUEST', 'the log itself uses'],
+    [unsynced, spec('second'), 'INVALID_REQUEST', 'can lose entries'],
+  ] as const
+  for (const [{ broker }, address, code, text] of cases)
+    await expect(broker.changeMirror({ action: 'start', spec: address })).rejects.toMatchObject(
+      failure(code, text),
+    )
+})
+
+it('mirrors a log that is in a bucket itself, whose copies have no mirror', async () => {
+  const setup = await storageBrokers()
+  const { spec, start } = setup
+  const primary = await start()
+  await until(() => primary.broker.levels.has(disasterRecoveryLevel))
+  await primary.broker.changeMirror({ action: 'start', spec: spec('second'), acks: 'both' })
+  await untilMirrored(primary)
+  await send(primary, 'a')
+  await primary.close()
+  copyPrefix(setup, 'copy')
+  for (const options of [{ readOnly: true }, { storage: spec('copy') }])
+    expect((await start(options)).broker.describeMirror()).toBeUndefined()
+  await send(await start(), 'b')
+  expect(await readAll(await start({ storage: spec('second'), promote: true }))).toEqual(['a', 'b'])
+})
+
+it('keeps the admission window as wide as for a bucket, but only while acks wait for the mirror', async () => {
+  const { primary } = await mirrored('both')
+  const { broker } = primary
+  expect(broker.saturatingBytes).toBeGreaterThanOrEqual(32 << 20)
+  await broker.changeMirror({ action: 'pause' })
+  expect(broker.saturatingBytes).toBe(0)
+})

@@ -1,0 +1,55 @@
+// A read-modify-write of a JSON row changes nothing that its function does not.
+
+import { expect, it } from 'vitest'
+import { errorWith } from '../../support/client/table/setup.ts'
+import { useMemoryBroker } from '../memory-broker.ts'
+
+const { client } = useMemoryBroker()
+
+async function rowWith(id: string) {
+  const one = await client()
+  await one.admin().createTable('t')
+  const text = one.table('t')
+  await text.put('k', `{"id":${id},"n":1}`)
+  return { one, text, json: one.table<{ id?: unknown; n: number }>('t', { as: 'json' }) }
+}
+
+it.each(['1234567890123456789', '1234567890123456768', '0.12345678901234567891'])(
+  'rejects a write that would round %s',
+  async id => {
+    const { one, text, json } = await rowWith(id)
+    const error = errorWith('INVALID_REQUEST', id)
+    await expect(json.update('k', row => ({ ...row, n: 2 }))).rejects.toMatchObject(error)
+    const changed = one.transaction(async tx =>
+      tx.put(json, 'k', { ...(await tx.get(json, 'k'))?.value, n: 2 }),
+    )
+    await expect(changed).rejects.toMatchObject(error)
+    expect((await text.get('k'))?.value).toContain(id)
+  },
+)
+
+it.each([
+  '9007199254740991',
+  '0.30000000000000004',
+  '0.10000000000000001',
+  '1.5000000000000000',
+  '1e300',
+  '"1234567890123456789"',
+])('accepts %s', async id => {
+  const { json } = await rowWith(id)
+  expect((await json.update('k', row => ({ ...row, n: 2 })))?.value).toEqual({
+    id: JSON.parse(id),
+    n: 2,
+  })
+})
+
+it('accepts a value without the number', async () => {
+  const { json } = await rowWith('1234567890123456789')
+  expect((await json.update('k', () => ({ n: 2 })))?.value).toEqual({ n: 2 })
+})
+
+it('returns the stored value if the function changes it in place and returns nothing', async () => {
+  const { json } = await rowWith('1')
+  const updated = await json.update('k', row => void Object.assign(row ?? {}, { n: 2 }))
+  expect(updated?.value).toEqual({ id: 1, n: 1 })
+})
