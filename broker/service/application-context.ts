@@ -1,4 +1,4 @@
-// What the service side of an application sees of the broker. The helpers in application-api.ts take it too.
+// What the service side of an application sees of the broker. The helpers of service/ take it too.
 
 import type { BrokerCore } from '../core/api.ts'
 import type { Settings } from '../core/config/settings.ts'

@@ -1,6 +1,6 @@
 // The audit log: one line for each attempted admin change, with its outcome. Denied requests are logged by
-// broker/core/security/denial-log.ts instead. Fields are allowlisted per operation, so no secret can be logged. A no-op has
-// its own outcome, and a rejected request never looks as if it had created something.
+// broker/core/security/denial-log.ts instead. Fields are allowlisted per operation, so no secret can be logged. A no-op
+// has its own outcome, and a rejected request never looks as if it had created something.
 
 import { redactSpec } from '../../loglets/spec.ts'
 import type { LogloomError } from '../../wire/errors.ts'

@@ -3,15 +3,12 @@
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { jobIdHeader, repeatHeader } from '../../../wire/jobs.ts'
-import {
-  type ApplicationBroker,
-  type ApplicationContext,
-  appendRecords,
-  commandOf,
-  type PartitionBatch,
-  type ProposalResult,
-  type WritePolicy,
-} from '../../application-api.ts'
+import type { ProposalResult } from '../../core/engine/proposal.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { ApplicationBroker, ApplicationContext } from '../../service/application-context.ts'
+import { appendRecords } from '../../service/write/append.ts'
+import type { WritePolicy } from '../../service/write/write-policy.ts'
 import type { JobPublishCommand } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'

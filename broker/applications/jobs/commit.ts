@@ -4,22 +4,19 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
-import {
-  type Access,
-  type ApplicationContext,
-  type Caller,
-  commandOf,
-  existingTopic,
-  type PartitionBatch,
-  type Rejection,
-  rejectionError,
-  rows,
-  sequenceReused,
-  type TopicState,
-  type TransactionPart,
-  type TransactionRequest,
-  type WriteAction,
-} from '../../application-api.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { Rejection } from '../../core/state/decisions.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import { rows } from '../../gateway/parse/fields.ts'
+import type { TransactionPart, TransactionRequest } from '../../gateway/transaction.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import type { WriteAction } from '../../service/write/append.ts'
+import { sequenceReused } from '../../service/write/duplicates.ts'
 import { rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
 import { firstRun } from './repeat.ts'

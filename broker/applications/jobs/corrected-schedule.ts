@@ -1,7 +1,9 @@
 // The due times of jobs after a correction of log time (docs/adr/0017-doubted-clocks.md). A job for a fixed time keeps
 // it.
 
-import { type ApplicationBroker, clockLeadMsMax, longRunLevel } from '../../application-api.ts'
+import { longRunLevel } from '../../core/state/feature-level.ts'
+import { clockLeadMsMax } from '../../core/state/time/corrections.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { nextRun } from './repeat.ts'
 import type { Schedule } from './state/rows.ts'
 

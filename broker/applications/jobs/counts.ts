@@ -9,13 +9,11 @@ import {
   workersGroupName,
 } from '../../../wire/jobs.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
-import {
-  type ApplicationBroker,
-  type SharePartition,
-  type TopicState,
-  topicPartitionKey,
-  unpackTrusted,
-} from '../../application-api.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import type { SharePartition } from '../../core/state/share/share-partition.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../core/state/trusted-frame.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { isFailedTopic } from './open.ts'
 import { resolvedFrom } from './state/failed-jobs.ts'
 import { readLimit } from './state/limit.ts'

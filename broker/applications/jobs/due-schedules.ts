@@ -4,13 +4,10 @@
 //   ── due ──┤ now - gap ──── held ────┤ the jump ── due if added since ──┤ now
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
-import {
-  type ApplicationBroker,
-  type ClockWait,
-  latin1Bytes,
-  skewMsMax,
-  unverifiedMs,
-} from '../../application-api.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
+import { skewMsMax } from '../../core/engine/time/clock-guard.ts'
+import { type ClockWait, unverifiedMs } from '../../core/state/time/clock-wait.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import type { JobStore, StoredRow } from './state/job-store.ts'
 import { dueKey, parseDueKey, sectionKey, sections, timeOfKey } from './state/rows.ts'
 

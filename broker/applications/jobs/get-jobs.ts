@@ -4,15 +4,12 @@ import { array, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isFinished, type JobDescription, type JobState } from '../../../wire/jobs.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
-import {
-  type ApplicationContext,
-  type ApplicationOperation,
-  appendOrTimeout,
-  existingTopic,
-  GroupWatch,
-  smallReadBytes,
-  topicRule,
-} from '../../application-api.ts'
+import { GroupWatch } from '../../core/engine/group-watch.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { topic as topicRule } from '../../service/permissions.ts'
+import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
+import { smallReadBytes } from '../../service/read/read-size.ts'
 import { checkJobLimit, parseId } from './requests.ts'
 import type { JobView } from './state/job-view.ts'
 import { jobState } from './state/machine.ts'

@@ -10,13 +10,11 @@ import {
   repeatHeader,
   workersGroupName,
 } from '../../../wire/jobs.ts'
-import {
-  type Application,
-  type ApplicationBroker,
-  afterCorrection,
-  rejectionError,
-  type ServiceRules,
-} from '../../application-api.ts'
+import { afterCorrection } from '../../core/engine/time/after-correction.ts'
+import type { Application } from '../../gateway/application.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import { rejectionError } from '../../service/propose.ts'
+import type { ServiceRules } from '../../service/topic-hooks.ts'
 import { jobsPart } from './commit.ts'
 import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'

@@ -14,15 +14,12 @@ import {
   workersGroupName,
 } from '../../../wire/jobs.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
-import {
-  type ApplicationBroker,
-  type ApplicationContext,
-  type ApplicationOperation,
-  existingTopic,
-  sumRows,
-  type TopicState,
-  unpackTrusted,
-} from '../../application-api.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../core/state/trusted-frame.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationBroker, ApplicationContext } from '../../service/application-context.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { sumRows } from '../../service/response-rows.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
 import { failureField, idOf, type JobPage, type JobRecord, readJobs } from './read-jobs.ts'
 import { parseId, timeMax } from './requests.ts'

@@ -2,12 +2,9 @@
 // counts.
 
 import { type JobQueueListing, listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
-import {
-  type ApplicationContext,
-  cappedSeries,
-  latencyBuckets,
-  type MetricRegistry,
-} from '../../application-api.ts'
+import { cappedSeries, type MetricRegistry } from '../../core/load/metric-registry.ts'
+import { latencyBuckets } from '../../core/load/stats.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
 import { describeQueue, jobTopics } from './counts.ts'
 import type { Scheduler } from './scheduler.ts'
 import { jobState } from './state/machine.ts'

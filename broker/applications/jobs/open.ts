@@ -5,17 +5,14 @@ import { optBool, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import {
-  type ApplicationContext,
-  type ApplicationOperation,
-  type Caller,
-  cleanupPolicy,
-  existingTopic,
-  numberOf,
-  proposeOrThrow,
-  type TopicState,
-  topicRule,
-} from '../../application-api.ts'
+import { cleanupPolicy, numberOf } from '../../core/state/topics/topic-policy.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { topic as topicRule } from '../../service/permissions.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import { jobsLevel } from './state/commands.ts'
 
 interface OpenJobsRequest {

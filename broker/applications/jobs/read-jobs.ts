@@ -2,12 +2,10 @@
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { failureHeaderPrefix, jobIdHeader } from '../../../wire/jobs.ts'
-import {
-  type ApplicationBroker,
-  headerMemoryBytes,
-  readPage,
-  walkStored,
-} from '../../application-api.ts'
+import { headerMemoryBytes } from '../../core/batches/batch-part.ts'
+import { walkStored } from '../../core/batches/stored-batch.ts'
+import { readPage } from '../../core/engine/read/read-range.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 
 export interface JobRecord extends BatchRecord {
   readonly offset: number

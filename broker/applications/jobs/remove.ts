@@ -6,18 +6,15 @@ import { invalidField } from '../../../wire/errors.ts'
 import { array, bin, optBool, optMap, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { workersGroupName } from '../../../wire/jobs.ts'
-import {
-  type ApplicationContext,
-  type ApplicationOperation,
-  commandOf,
-  existingTopic,
-  latin1Bytes,
-  openReservedGroup,
-  partitionsMax,
-  proposeOrThrow,
-  type TopicState,
-  topicRule,
-} from '../../application-api.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { partitionsMax, type TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { topic as topicRule } from '../../service/permissions.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { openReservedGroup } from '../../service/share/reserved-group.ts'
 import { rowsPerJob } from './batches.ts'
 import { countSkipped, describeQueue, releasedCancellations, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'

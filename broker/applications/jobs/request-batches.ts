@@ -4,13 +4,11 @@
 // number, and the request is proposed again with a batch per job.
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
-import {
-  type ApplicationContext,
-  type Caller,
-  type PartitionBatch,
-  type TopicState,
-  WritePolicy,
-} from '../../application-api.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { JobBatch, recordOf } from './batches.ts'
 import { requireJobTopic } from './open.ts'
 import type { Schedule } from './state/rows.ts'

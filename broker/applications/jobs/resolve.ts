@@ -11,17 +11,15 @@ import {
   jobLimits,
   repeatHeader,
 } from '../../../wire/jobs.ts'
-import {
-  type ApplicationContext,
-  type ApplicationOperation,
-  type Caller,
-  chargeQuota,
-  existingTopic,
-  type PartitionBatch,
-  rejectionError,
-  type TopicState,
-  WritePolicy,
-} from '../../application-api.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { chargeQuota } from '../../service/request-pipeline.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { headerOf, idOf, type JobRecord, readJobs } from './read-jobs.ts'

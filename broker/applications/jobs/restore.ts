@@ -7,12 +7,10 @@ import { array, bool, optMap, optStr, optUint, str, uint } from '../../../wire/f
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { jobLimits } from '../../../wire/jobs.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
-import {
-  type ApplicationContext,
-  commandOf,
-  mechanisms,
-  proposeOrThrow,
-} from '../../application-api.ts'
+import { mechanisms } from '../../core/security/principal.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
 import { checkedNextRun, parseRepeat } from './repeat.ts'
 import {
   boundedText,

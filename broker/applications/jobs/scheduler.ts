@@ -7,18 +7,16 @@ import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import {
-  type ApplicationContext,
-  chargeQuota,
-  commandOf,
-  Histogram,
-  latin1Bytes,
-  type Principal,
-  rejectionError,
-  type TopicState,
-  unpackTrusted,
-  WritePolicy,
-} from '../../application-api.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
+import { Histogram } from '../../core/load/stats.ts'
+import type { Principal } from '../../core/security/principal.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../core/state/trusted-frame.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { chargeQuota } from '../../service/request-pipeline.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
 import { correctedDueAt, delayedUntil } from './corrected-schedule.ts'
 import { DueSchedules } from './due-schedules.ts'

@@ -2,7 +2,8 @@
 // that is no longer maintained misses later changes to a zone's rules, and a job runs at the wrong hour.
 
 import type { JobRepeat } from '../../../wire/jobs.ts'
-import { type BrokerLogger, type Finding, finding } from '../../application-api.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
 
 /** The newest release of the IANA database that is known to change future times. */
 const currentVersion = '2026c'

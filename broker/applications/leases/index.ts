@@ -1,7 +1,9 @@
 // Leases: liveness that clients prove by renewing. Other applications tie their state to them through
 // `LeaseMachine.isLive` and `onEnd`.
 
-import type { Application, ApplicationBroker, Task } from '../../application-api.ts'
+import type { Task } from '../../core/host/background-tasks.ts'
+import type { Application } from '../../gateway/application.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
 import { leaseOperations } from './operations.ts'
 import { proposeLeaseCommand } from './propose.ts'

@@ -2,13 +2,11 @@
 //
 // Each broker applies all renewals, but only the one that has received the last renewal knows the holder's connection.
 
-import {
-  type ApplicationBroker,
-  type Caller,
-  type Clock,
-  ownerName,
-  type Principal,
-} from '../../application-api.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import type { Principal } from '../../core/security/principal.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { ownerName } from '../../service/write/producer-owner.ts'
 import { type LeaseMachine, leaseState } from './state/lease-machine.ts'
 
 export interface UnresponsiveHolder {

@@ -7,7 +7,7 @@
 // from a lost maintenance leader. After such an interruption a lease gets a whole TTL again, but only once per renewal:
 // a broker that is always slow must still end leases.
 
-import type { Clock } from '../../application-api.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import {
   type Lease,
   type LeaseCommand,

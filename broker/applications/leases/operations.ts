@@ -8,17 +8,14 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../wire/tables.ts'
-import {
-  type AnyOperation,
-  type ApplicationBroker,
-  type ApplicationOperation,
-  anyPrincipal,
-  applicationsLevel,
-  type Caller,
-  invalid,
-  ownerName,
-  type Principal,
-} from '../../application-api.ts'
+import type { Principal } from '../../core/security/principal.ts'
+import { applicationsLevel } from '../../core/state/feature-level.ts'
+import type { AnyOperation, ApplicationOperation } from '../../gateway/application.ts'
+import { invalid } from '../../gateway/parse/fields.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { anyPrincipal } from '../../service/permissions.ts'
+import { ownerName } from '../../service/write/producer-owner.ts'
 import { LeaseHolders } from './lease-holders.ts'
 import { proposeLeaseCommand } from './propose.ts'
 import { Renewals } from './renewals.ts'

@@ -1,11 +1,9 @@
 // Proposes the commands of the lease machine.
 
-import {
-  type ApplicationBroker,
-  acceptedOrThrow,
-  commandOf,
-  heapWeights,
-} from '../../application-api.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { heapWeights } from '../../core/state/heap-size.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
 import { type LeaseCommand, leaseState } from './state/lease-machine.ts'
 
 /** Resolves once the command is applied. @throws its rejection, or like {@link ApplicationBroker.propose} */

@@ -1,12 +1,14 @@
 // The broker's engine processes. Each runs one execution at a time, and only ever for one principal, so that nothing
 // left in its memory reaches another. They start on demand and end when idle.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import { type CancelTimer, runAfter } from '../../../loglets/ports/timers.ts'
 import { linkSignals, onFirstAbort } from '../../../wire/async/abortable.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Clock, MetricRegistry, Settings } from '../../application-api.ts'
+import type { Settings } from '../../core/config/settings.ts'
 import { count } from '../../core/load/count.ts'
+import type { MetricRegistry } from '../../core/load/metric-registry.ts'
 import { EngineProcess } from './session/engine-process.ts'
 import { sqlError } from './session/errors.ts'
 import type { Execution, ExecutionResult, ParentCalls, ResultEvent } from './session/messages.ts'

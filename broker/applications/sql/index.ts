@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../../wire/sql.ts'
-import type { Application } from '../../application-api.ts'
+import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'

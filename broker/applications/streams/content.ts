@@ -6,7 +6,9 @@ import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
-import type { ApplicationContext, PartitionBatch, TopicState } from '../../application-api.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
 import { streamKeys } from './state/stream-topics.ts'
 
 /** Strings are stored as UTF-8. */

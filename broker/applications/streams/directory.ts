@@ -2,12 +2,9 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkStreamName, streamNameOf } from '../../../wire/streams.ts'
-import {
-  type ApplicationContext,
-  type PartitionState,
-  type TopicState,
-  withoutStack,
-} from '../../application-api.ts'
+import { withoutStack } from '../../core/load/without-stack.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
 import { streamState } from './state/stream-machine.ts'
 import { streamKeys, streamStateOf } from './state/stream-topics.ts'
 

@@ -1,15 +1,12 @@
 // Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the maintenance
 // leader proposes the expiry. It also fails the streams of dead writers (writer-leases.ts).
 
-import {
-  type ApplicationBroker,
-  acceptedOrThrow,
-  type BrokerLogger,
-  commandOf,
-  logUnexpected,
-  type TopicState,
-  unavailableCodes,
-} from '../../application-api.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
+import type { BrokerLogger } from '../../core/host/logger.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
 import { rowsPerStream, type StreamCommand, streamsPerCommandMax } from './state/commands.ts'
 import { extendsAfter } from './state/deadlines.ts'
 import { streamState } from './state/stream-machine.ts'

@@ -2,7 +2,9 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'
-import type { Application, ApplicationBroker, TopicChange } from '../../application-api.ts'
+import type { TopicChange } from '../../core/state/application.ts'
+import type { Application } from '../../gateway/application.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { checkContentType, contentTypeOf } from './content.ts'
 import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'

@@ -2,7 +2,8 @@
 // the page: the names for a prefix with few streams, and the ids for one with many.
 
 import { type SlicerClock, TimeSlicer } from '../../../wire/async/time-slicer.ts'
-import type { ManagedTopicIndex, TopicState } from '../../application-api.ts'
+import type { ManagedTopicIndex } from '../../core/state/topics/managed-topics.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 
 export interface StreamQuery {
   /** Of the topic's name. */

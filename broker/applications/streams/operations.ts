@@ -13,13 +13,9 @@ import {
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { streamLimits, streamTopic } from '../../../wire/streams.ts'
-import {
-  type AnyOperation,
-  type ApplicationOperation,
-  anyPrincipal,
-  invalid,
-  topicRule,
-} from '../../application-api.ts'
+import type { AnyOperation, ApplicationOperation } from '../../gateway/application.ts'
+import { invalid } from '../../gateway/parse/fields.ts'
+import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
 import { buildBatches, checkKeyBytes, checkValues, defaultContentType } from './content.ts'
 import { currentStream, hasExpired, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'

@@ -1,6 +1,8 @@
 // Authorization rules for streams (protocol.md 18). A stream has the permissions of its topic, `/NAME`.
 
-import { type Access, type Rule, requireWrite } from '../../application-api.ts'
+import type { Access } from '../../core/security/authorizer.ts'
+import { requireWrite } from '../../core/security/record-key.ts'
+import type { Rule } from '../../service/permissions.ts'
 import type { Append, NewStream } from './service.ts'
 
 export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, request) => {

@@ -10,21 +10,17 @@ import {
   streamLimits,
   streamNameOf,
 } from '../../../wire/streams.ts'
-import {
-  type ApplicationContext,
-  appendRecords,
-  checkTopicQuota,
-  commandOf,
-  hashOf,
-  heapWeights,
-  ownerName,
-  ownership,
-  type Principal,
-  proposeOrThrow,
-  rejectionError,
-  type TopicState,
-  topicBytes,
-} from '../../application-api.ts'
+import type { Principal } from '../../core/security/principal.ts'
+import { hashOf } from '../../core/security/secrets.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { heapWeights } from '../../core/state/heap-size.ts'
+import { topicBytes } from '../../core/state/topics/topic-registry.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
+import { appendRecords } from '../../service/write/append.ts'
+import { ownerName } from '../../service/write/producer-owner.ts'
 import {
   type Batches,
   buildBatches,

@@ -4,14 +4,12 @@
 // Any input on the connection counts as a heartbeat, because on a slow link a real one waits behind large appends.
 
 import { streamLimits } from '../../../wire/streams.ts'
-import {
-  type ApplicationContext,
-  type Caller,
-  commandOf,
-  ownerName,
-  proposeOrThrow,
-  type TopicState,
-} from '../../application-api.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { ownerName } from '../../service/write/producer-owner.ts'
 import { proposeLeaseCommand } from '../leases/propose.ts'
 import { Renewals } from '../leases/renewals.ts'
 import { leaseState } from '../leases/state/lease-machine.ts'

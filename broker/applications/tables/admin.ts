@@ -4,14 +4,12 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import {
-  type ApplicationContext,
-  type ApplicationOperation,
-  allTopicRows,
-  anyPrincipal,
-  type Caller,
-} from '../../application-api.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { anyPrincipal } from '../../service/permissions.ts'
 import type { NoParams } from '../../service/requests.ts'
+import { allTopicRows } from '../../service/response-rows.ts'
 import { notATable } from './find-table.ts'
 import { type CreateTableRequest, parseCreateTable } from './requests.ts'
 import { tableState } from './state/table-machine.ts'

@@ -7,7 +7,9 @@ import {
   type RecordInput,
 } from '../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../wire/tables.ts'
-import { type AtomicWrite, conditionsOf, type PartitionBatch } from '../../application-api.ts'
+import { conditionsOf } from '../../core/state/application.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import type { AtomicWrite } from '../../service/write/append.ts'
 import { requireLimit } from './limits.ts'
 import type { Write } from './requests.ts'
 import type { Conditions } from './state/conditions.ts'

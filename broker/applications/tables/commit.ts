@@ -2,17 +2,13 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import {
-  type ApplicationContext,
-  conditionsOf,
-  type PartitionBatch,
-  type PartitionOffset,
-  type PreparedPart,
-  type TopicState,
-  type TransactionPart,
-  WritePolicy,
-} from '../../application-api.ts'
+import { conditionsOf } from '../../core/state/application.ts'
+import type { PartitionBatch, PartitionOffset } from '../../core/state/commands.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { PreparedPart, TransactionPart } from '../../gateway/transaction.ts'
 import { transactionOperation } from '../../gateway/transaction.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { tableBatch } from './build-batch.ts'
 import { tableNamed } from './find-table.ts'
 import { checkLease, checkWrite, requireLimit, throwIfRejected } from './limits.ts'

@@ -2,15 +2,12 @@
 // record, so the row is put again. The record's timestamp is the start of the TTL, by the clock that computed it.
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
-import {
-  type ApplicationBroker,
-  afterCorrection,
-  clockLeadMsMax,
-  isStep,
-  readPage,
-  type Task,
-} from '../../application-api.ts'
 import { readStoredHeader } from '../../core/batches/stored-batch.ts'
+import { readPage } from '../../core/engine/read/read-range.ts'
+import { afterCorrection } from '../../core/engine/time/after-correction.ts'
+import type { Task } from '../../core/host/background-tasks.ts'
+import { clockLeadMsMax, isStep } from '../../core/state/time/corrections.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { findEntry } from './held-rows.ts'
 import { tryPropose } from './repair.ts'

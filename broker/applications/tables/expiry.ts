@@ -6,15 +6,13 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import {
-  type ApplicationBroker,
-  appendRecords,
-  clockLeadMsMax,
-  rejectionError,
-  type Task,
-  unverifiedMs,
-} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import type { Task } from '../../core/host/background-tasks.ts'
+import { unverifiedMs } from '../../core/state/time/clock-wait.ts'
+import { clockLeadMsMax } from '../../core/state/time/corrections.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { appendRecords } from '../../service/write/append.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
 import { withoutHeld } from './held-rows.ts'

@@ -2,7 +2,8 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import type { ApplicationBroker, TopicState } from '../../application-api.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { isTable } from './state/topic-rules.ts'
 
 /**

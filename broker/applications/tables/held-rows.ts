@@ -1,7 +1,8 @@
 // A row that has expired only because the clock has jumped is *held*: reads skip it, but it is not deleted until the
 // wait ends, so it is back if the clock returns (docs/adr/0017-doubted-clocks.md).
 
-import type { ApplicationBroker, ClockWait } from '../../application-api.ts'
+import type { ClockWait } from '../../core/state/time/clock-wait.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import type { RowHead } from './state/row-format.ts'
 import { type Row, tableState } from './state/table-machine.ts'
 

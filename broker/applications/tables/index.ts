@@ -1,7 +1,7 @@
 // Tables: a transactional key-value store on compacted topics (docs/reference/tables.md, protocol.md 14).
 
 import { tableConfigKey } from '../../../wire/tables.ts'
-import type { Application } from '../../application-api.ts'
+import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { rowsPart } from './commit.ts'

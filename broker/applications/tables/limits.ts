@@ -2,7 +2,7 @@
 
 import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import type { KeyRange, tableLimits } from '../../../wire/tables.ts'
-import type { Rejection } from '../../application-api.ts'
+import type { Rejection } from '../../core/state/decisions.ts'
 import type { Write } from './requests.ts'
 import { boundBytes, checkLimit, isLeaseId } from './state/conditions.ts'
 

@@ -2,14 +2,11 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
-import type {
-  ApplicationContext,
-  ApplicationOperation,
-  Call,
-  Caller,
-  PartitionState,
-} from '../../application-api.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Call, Caller } from '../../service/caller.ts'
 import { checkListLimit } from '../../service/validation.ts'
 import { tableNamed } from './find-table.ts'
 import { checkKey, checkRange } from './limits.ts'

@@ -1,11 +1,8 @@
 // Table metrics (docs/reference/metrics.md). All brokers have the same rows, so only the maintenance leader reports
 // their size.
 
-import {
-  type ApplicationContext,
-  cappedSeries,
-  type MetricRegistry,
-} from '../../application-api.ts'
+import { cappedSeries, type MetricRegistry } from '../../core/load/metric-registry.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
 import { expiredRows } from './expiry.ts'
 import { usedBytes } from './size-limit.ts'
 import { tableState } from './state/table-machine.ts'

@@ -2,9 +2,10 @@
 // grants instead, which allow part of the key space and nothing on the topic.
 
 import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../wire/tables.ts'
-import type { Access, Rule } from '../../application-api.ts'
+import type { Access } from '../../core/security/authorizer.ts'
 import { type Grant, splitRowName } from '../../core/security/grant.ts'
 import { grantedKeys } from '../../core/security/record-key.ts'
+import type { Rule } from '../../service/permissions.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
 export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>

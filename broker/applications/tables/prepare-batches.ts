@@ -3,9 +3,10 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { tableLimits } from '../../../wire/tables.ts'
-import type { ApplicationContext, OwnedBatch } from '../../application-api.ts'
 import { decompressStored } from '../../core/batches/decompress-stored.ts'
 import { readStoredHeader } from '../../core/batches/stored-batch.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { OwnedBatch } from '../../service/topic-hooks.ts'
 import { checkTablesSize } from './size-limit.ts'
 import { checkTableBatchHeader, decodeTableBatch, type TableRecord } from './state/table-batch.ts'
 

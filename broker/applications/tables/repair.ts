@@ -11,20 +11,15 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
-import {
-  type ApplicationBroker,
-  type AtomicWrite,
-  acceptedOrThrow,
-  appendRecords,
-  type Command,
-  commandOf,
-  type Finding,
-  finding,
-  type PartitionState,
-  type Task,
-  type TopicState,
-} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import type { Task } from '../../core/host/background-tasks.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { Command } from '../../core/state/commands.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
+import { type AtomicWrite, appendRecords } from '../../service/write/append.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'

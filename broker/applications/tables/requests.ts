@@ -5,7 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { intersectRanges, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
-import { invalid, optRows, optStrings, producerOf, rows } from '../../application-api.ts'
+import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
 import type { CreateTopicRequest } from '../../service/requests.ts'
 import type { Check } from './state/conditions.ts'
 

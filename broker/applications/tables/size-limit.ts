@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyText } from '../../../wire/tables.ts'
-import type { ApplicationContext } from '../../application-api.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
 import { type TableMachine, tableState } from './state/table-machine.ts'
 
 /** A put, or a delete if it has no value. */

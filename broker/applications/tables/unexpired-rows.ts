@@ -6,7 +6,9 @@
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
-import type { ApplicationBroker, ClockWait, Rejection } from '../../application-api.ts'
+import type { Rejection } from '../../core/state/decisions.ts'
+import type { ClockWait } from '../../core/state/time/clock-wait.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { deleteOverdue } from './expiry.ts'
 import { withoutHeld } from './held-rows.ts'
 import {

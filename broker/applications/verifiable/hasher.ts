@@ -7,17 +7,17 @@
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { BrokerCore } from '../../core/api.ts'
+import { readPage } from '../../core/engine/read/read-range.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
 import {
-  acceptedOrThrow,
-  appendRecords,
   isHidden,
   lastStableOffset,
-  type PartitionBatch,
   type PartitionState,
-  readPage,
   type TopicState,
-} from '../../application-api.ts'
-import type { BrokerCore } from '../../core/api.ts'
+} from '../../core/state/topics/topics.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
+import { appendRecords } from '../../service/write/append.ts'
 import { durabilityProblem } from './durability.ts'
 import type { HashResult } from './extend-tree.ts'
 import type { HashExecutor } from './hash-thread.ts'

@@ -5,9 +5,11 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
-import { type Application, rejectionError, type ServiceRules } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { rejectionError } from '../../service/propose.ts'
+import type { ServiceRules } from '../../service/topic-hooks.ts'
 import { mayForget, requireDurableLog } from './durability.ts'
 import { type HashExecutor, HashThread } from './hash-thread.ts'
 import { Hasher } from './hasher.ts'

@@ -5,20 +5,18 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optUint, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { latin1Bytes } from '../../core/batches/latin1.ts'
 import {
-  anyPrincipal,
-  type Caller,
-  existingTopic,
-  invalid,
   lastStableOffset,
-  latin1Bytes,
   type PartitionState,
   type TopicState,
-  topicPartitionOf,
-  topicRule,
-} from '../../application-api.ts'
+} from '../../core/state/topics/topics.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
+import { invalid, topicPartitionOf } from '../../gateway/parse/fields.ts'
+import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import { requireDurableLog } from './durability.ts'
 import type { Hasher } from './hasher.ts'
 import type { Signing } from './signing.ts'

@@ -1,15 +1,10 @@
 // The HTTP API of c2sp.org/tlog-tiles, with the prefix /topics/T/partitions/P (docs/reference/http.md).
 
 import { hash } from 'node:crypto'
-import {
-  type ApplicationRequest,
-  type ApplicationRoute,
-  badRequest,
-  parseQuery,
-  parseUintParam,
-  percentDecode,
-  respond,
-} from '../../application-api.ts'
+import type { ApplicationRequest, ApplicationRoute } from '../../gateway/application.ts'
+import { invalid as badRequest } from '../../gateway/http/http-error.ts'
+import { respond } from '../../gateway/http/request.ts'
+import { parseQuery, parseUintParam, percentDecode } from '../../gateway/query.ts'
 import type { VerifiableOperations } from './operations.ts'
 import { parseTilePath } from './tlog/tiles.ts'
 

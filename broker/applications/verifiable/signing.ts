@@ -6,15 +6,13 @@
 import { createPrivateKey, hash, type KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  commandOf,
-  heapWeights,
-  invalidConfig,
-  proposeOrThrow,
-  type TopicState,
-} from '../../application-api.ts'
+import { invalidConfig } from '../../core/config/setting-value.ts'
 import { secretFile } from '../../core/security/secret-file.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { heapWeights } from '../../core/state/heap-size.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
 import { type Tree, treeLevels } from './state/tree.ts'
 import {
   type Signer,

@@ -1,15 +1,10 @@
 // The health findings and metrics of verifiable topics (docs/reference/metrics.md).
 
 import { LogloomError } from '../../../wire/errors.ts'
-import {
-  cappedSeries,
-  type Finding,
-  finding,
-  isHidden,
-  type MetricRegistry,
-  type TopicState,
-} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
+import { cappedSeries, type MetricRegistry } from '../../core/load/metric-registry.ts'
+import { isHidden, type TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { durabilityProblem, durableHint } from './durability.ts'
 import type { Hasher } from './hasher.ts'

@@ -2,9 +2,11 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { latin1Of, readRange, type TopicState } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { latin1Of } from '../../core/batches/latin1.ts'
 import { decodeStoredSync } from '../../core/batches/stored-batch.ts'
+import { readRange } from '../../core/engine/read/read-range.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
 import { type Frontier, leafHash } from './tlog/merkle.ts'
 import { frontierOf, type Tile, tileWidth } from './tlog/tiles.ts'

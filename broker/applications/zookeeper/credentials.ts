@@ -5,8 +5,8 @@
 
 import { createHash } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Principal } from '../../application-api.ts'
 import { clusterName } from '../../core/security/grant.ts'
+import type { Principal } from '../../core/security/principal.ts'
 import { kindOf } from '../../core/security/secrets.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'

@@ -8,9 +8,9 @@
 
 import type { LogloomError } from '../../../wire/errors.ts'
 import { JuteReader } from '../../../wire/zookeeper/jute.ts'
-import { hashOf } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { finalizeCheckMs } from '../../core/engine/level-gate.ts'
+import { hashOf } from '../../core/security/secrets.ts'
 import { propose } from './propose.ts'
 import { limits, zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'

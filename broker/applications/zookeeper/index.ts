@@ -2,15 +2,11 @@
 // is loaded with the first client.
 
 import { backendOf } from '../../../loglets/durability.ts'
-import {
-  type Application,
-  type ApplicationService,
-  type Finding,
-  finding,
-  invalidConfig,
-  type Task,
-} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { invalidConfig } from '../../core/config/setting-value.ts'
+import type { Task } from '../../core/host/background-tasks.ts'
+import { type Finding, finding } from '../../core/host/health.ts'
+import type { Application, ApplicationService } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'

@@ -1,8 +1,9 @@
 // Proposes the commands of the ZooKeeper machine.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { acceptedOrThrow, commandOf } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
 import { type ZooKeeperCommand, zookeeperState } from './state/machine.ts'
 
 /** Resolves with the command's result once it is applied. @throws its rejection, or like {@link BrokerCore.propose} */

@@ -6,9 +6,10 @@
 // A read therefore sees the session's earlier writes and none of its later ones. If a write's outcome is unknown,
 // the connection is closed, which clients report as ConnectionLoss.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
-import { type Clock, logUnexpected, unavailableCodes } from '../../application-api.ts'
+import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { count } from '../../core/load/count.ts'
 import type { Reservation, ResponseBudget } from '../../core/load/response-memory.ts'
 import { closeCode } from '../../gateway/connection.ts'

@@ -56,7 +56,7 @@ export const findingCodes = {
   UPGRADE_PENDING: {
     level: 'note',
     runbook:
-      'A feature is unavailable until all nodes support its feature level. Finish the [upgrade](../../../UPGRADING.md).',
+      'A feature is unavailable until all nodes support its feature level. Finish the [upgrade](../../UPGRADING.md).',
   },
   READ_ONLY: {
     level: 'note',

@@ -1,7 +1,7 @@
 // Tests the actions of a command against `jobsBytesMax`. Only growth counts, so a duplicate id, an unchanged repeating
 // job and a replacement that is no larger succeed at the limit.
 
-import { type Rejection, rejected } from '../../../application-api.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import type { JobAction } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { JobView } from './job-view.ts'

@@ -3,7 +3,7 @@
 // A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
 // It then becomes a skipped range (skipped-records.ts), in case the group is reset.
 
-import type { ApplicationHost } from '../../../application-api.ts'
+import type { ApplicationHost } from '../../../core/state/application.ts'
 import { maxDelayLevel, skippedRangesLevel } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { JobView } from './job-view.ts'

@@ -5,7 +5,7 @@
 //     |  resolved ········ |  failed  |  resolved  |  failed  |
 
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
-import { unpackTrusted } from '../../../application-api.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import type { JobStore } from './job-store.ts'
 import { type ResolvedRange, resolvedKey, sectionKey, sections } from './rows.ts'
 

@@ -5,13 +5,9 @@
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
 import { type Frame, packFrame, packFrameView } from '../../../../wire/frames/frame.ts'
-import {
-  type ApplicationHost,
-  latin1Bytes,
-  latin1Of,
-  type Rows,
-  unpackTrusted,
-} from '../../../application-api.ts'
+import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
+import type { ApplicationHost, Rows } from '../../../core/state/application.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { jobControlsLevel } from './commands.ts'
 import {
   type Counters,

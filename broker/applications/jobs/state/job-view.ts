@@ -2,12 +2,10 @@
 // apply.
 
 import { failedTopicName, workersGroupName } from '../../../../wire/jobs.ts'
-import {
-  type ApplicationHost,
-  type PartitionOffset,
-  type SharePartition,
-  topicPartitionKey,
-} from '../../../application-api.ts'
+import type { ApplicationHost } from '../../../core/state/application.ts'
+import type { PartitionOffset } from '../../../core/state/commands.ts'
+import { topicPartitionKey } from '../../../core/state/share/share-group.ts'
+import type { SharePartition } from '../../../core/state/share/share-partition.ts'
 import { jobControlsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'

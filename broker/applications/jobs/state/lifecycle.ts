@@ -9,8 +9,10 @@
 // names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
 
 import type { JobRepeat } from '../../../../wire/jobs.ts'
-import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
-import { type ClockWait, clockJumpsLevel } from '../../../application-api.ts'
+import type { ActionPublish, ApplicationHost } from '../../../core/state/application.ts'
+import type { PartitionOffset } from '../../../core/state/commands.ts'
+import { clockJumpsLevel } from '../../../core/state/feature-level.ts'
+import type { ClockWait } from '../../../core/state/time/clock-wait.ts'
 import { planReplacement } from './burst.ts'
 import { Cancellations } from './cancellations.ts'
 import {

@@ -1,7 +1,8 @@
 // The limit of a queue, which is stored in its topic's settings. The share group enforces it.
 
 import { type JobLimit, limitConfigKeys } from '../../../../wire/jobs.ts'
-import type { DeliveryLimit, TopicState } from '../../../application-api.ts'
+import type { DeliveryLimit } from '../../../core/state/share/delivery-limit.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 
 const perMsDefault = 1000
 

@@ -10,26 +10,26 @@ import {
   pausedConfigKey,
   workersGroupName,
 } from '../../../../wire/jobs.ts'
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  ApplicationSnapshot,
+  PreparedAction,
+  StateApplication,
+  TopicRules,
+} from '../../../core/state/application.ts'
 import {
-  type ApplicationHost,
-  type ApplicationMachine,
-  type ApplicationSnapshot,
   type ApplyContext,
   done,
-  isHidden,
-  isStep,
   type Outcome,
-  type PreparedAction,
   type Rejection,
   rejected,
   rejectedUnstored,
-  type StateApplication,
-  type TimeCorrection,
-  type TopicRules,
-  type TopicState,
   unknownTopic,
-  unpackTrusted,
-} from '../../../application-api.ts'
+} from '../../../core/state/decisions.ts'
+import { isStep, type TimeCorrection } from '../../../core/state/time/corrections.ts'
+import { isHidden, type TopicState } from '../../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { checkByteLimit } from './byte-limit.ts'
 import {
   type DueJob,

@@ -4,12 +4,10 @@
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { workersGroupName } from '../../../../wire/jobs.ts'
-import {
-  type ApplicationHost,
-  latin1Of,
-  unpackTrusted,
-  unverifiedMs,
-} from '../../../application-api.ts'
+import { latin1Of } from '../../../core/batches/latin1.ts'
+import type { ApplicationHost } from '../../../core/state/application.ts'
+import { unverifiedMs } from '../../../core/state/time/clock-wait.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { type RemovalFilter, skippedRangesLevel } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { Lifecycle } from './lifecycle.ts'

@@ -7,7 +7,8 @@
 // The rows are ranges, and adjacent ones are merged. A range is deleted once the partition starts after it, so there
 // are fewer of them than retained records.
 
-import { type TopicState, unpackTrusted } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import type { JobStore } from './job-store.ts'
 import { type SkippedRange, sectionKey, sections, skippedKey } from './rows.ts'
 

@@ -4,12 +4,9 @@
 
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import {
-  type ApplicationSnapshot,
-  latin1Bytes,
-  latin1Of,
-  SortedMap,
-} from '../../../application-api.ts'
+import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
+import type { ApplicationSnapshot } from '../../../core/state/application.ts'
+import { SortedMap } from '../../../core/state/sorted-map.ts'
 import type { JobStore, RowListener, StoredRow } from './job-store.ts'
 import { sectionKey, sections } from './rows.ts'
 

@@ -1,15 +1,10 @@
 // What `logloom.jobs` means for a topic: it is never compacted, and it keeps its unfinished jobs.
 
 import { jobsConfigKey, workersGroupName } from '../../../../wire/jobs.ts'
-import {
-  type ApplicationHost,
-  mergeConfig,
-  type Rejection,
-  rejected,
-  type TopicChange,
-  type TopicState,
-  topicPartitionKey,
-} from '../../../application-api.ts'
+import type { ApplicationHost, TopicChange } from '../../../core/state/application.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
+import { topicPartitionKey } from '../../../core/state/share/share-group.ts'
+import { mergeConfig, type TopicState } from '../../../core/state/topics/topics.ts'
 import { jobsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'

@@ -6,20 +6,18 @@
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { keyAfter, tableLimits } from '../../../../wire/tables.ts'
+import type { ApplicationMachine, Rows, StateApplication } from '../../../core/state/application.ts'
 import {
-  type ApplicationMachine,
-  applicationsLevel,
   done,
-  heapWeights,
   limitReached,
-  minterOwnerIn,
   type Outcome,
   type Rejection,
-  type Rows,
   rejected,
-  type StateApplication,
-  unpackTrusted,
-} from '../../../application-api.ts'
+} from '../../../core/state/decisions.ts'
+import { applicationsLevel } from '../../../core/state/feature-level.ts'
+import { heapWeights } from '../../../core/state/heap-size.ts'
+import { minterOwnerIn } from '../../../core/state/producers/subject-owner.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 
 export type Lease = {
   readonly ttlMs: number

@@ -1,14 +1,15 @@
 // One PostgreSQL connection: its authentication, timeouts, backpressure and closing. queries.ts runs the statements.
 
 import { randomBytes, timingSafeEqual } from 'node:crypto'
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { ConnectionDescription } from '../../../../wire/responses/broker.ts'
-import type { Clock, Principal } from '../../../application-api.ts'
 import { count } from '../../../core/load/count.ts'
 import { type Input, InputMemory } from '../../../core/load/input-memory.ts'
 import type { MemoryBudget } from '../../../core/load/memory-budget.ts'
+import type { Principal } from '../../../core/security/principal.ts'
 import { anonymous } from '../../../core/security/principal.ts'
 import { type ClientConnection, nextConnectionId } from '../../../gateway/client-connection.ts'
 import { closeCode } from '../../../gateway/connection.ts'

@@ -1,9 +1,9 @@
 // Runs a client's statements as commands or in the SQL session, and ends the transactions of both together.
 
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../../loglets/ports/timers.ts'
 import { mapSliced } from '../../../../wire/async/time-slice.ts'
 import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
-import type { Clock } from '../../../application-api.ts'
 import { parseControl } from '../session/control.ts'
 import { sqlError } from '../session/errors.ts'
 import { commandLengthMax, parsePostgres } from '../session/postgres-parser.ts'

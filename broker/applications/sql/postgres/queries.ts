@@ -4,8 +4,8 @@
 // Flush, so the next message can be read first. That saves most describe executions, since a result describes itself,
 // and lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { LogloomError } from '../../../../wire/errors.ts'
-import type { Clock } from '../../../application-api.ts'
 import type { MemoryBudget } from '../../../core/load/memory-budget.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'

@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { elementsOf } from '../../../../wire/text/json-text.ts'
-import type { ApplicationRequest } from '../../../application-api.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { decodeJson, isJson, type Values } from '../content.ts'
 import { textEnd } from './text-end.ts'
 

@@ -1,7 +1,8 @@
 // A catch-up response with more than one page. With `live: false`, the protocol's own client reads only one response,
 // even if that is not up to date. So it has all values if possible, and is sent page by page to bound its memory.
 
-import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { contentTypeOf, isJson } from '../content.ts'
 import { partitionOfStream } from '../directory.ts'
 import { contentOf, type Page, pageOf, readPage } from './pages.ts'

@@ -1,7 +1,8 @@
 // Decodes the pages of a text stream for server-sent events, which carry characters instead of bytes. The text does
 // not depend on where a page ends or a client resumes, even inside a UTF-8 sequence or between `\r` and `\n`.
 
-import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { partitionOfStream } from '../directory.ts'
 import { type Page, readPage } from './pages.ts'
 import { textEnd } from './text-end.ts'

@@ -5,7 +5,8 @@
 
 import { runSliced, scanChunkBytes } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { contentTypeOf, isJson, isText } from '../content.ts'
 import { streamKeys } from '../state/stream-topics.ts'
 import { EventText } from './event-text.ts'

@@ -4,7 +4,8 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { streamNameOf } from '../../../../wire/streams.ts'
-import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { partitionOfStream } from '../directory.ts'
 import { formatOffset } from './offsets.ts'
 

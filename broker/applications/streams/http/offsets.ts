@@ -5,7 +5,8 @@
 // A stream that continues on an older state of the log may reuse offsets, and the broker cannot always tell that from a
 // restart. So an offset names the timeline in which it was written, unless the stream was created in that one.
 
-import { type ApplicationRequest, badRequest } from '../../../application-api.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
+import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
 
 export interface StreamOffset {
   readonly topicId: number

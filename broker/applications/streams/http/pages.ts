@@ -2,12 +2,10 @@
 // unreadable values, and the next one fails. For offset jumps, see losses.ts.
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import {
-  type ApplicationRequest,
-  appendOrTimeout,
-  RecordBudget,
-  type TopicState,
-} from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
+import { appendOrTimeout } from '../../../service/read/fetch.ts'
+import { RecordBudget } from '../../../service/read/items.ts'
 import { contentTypeOf, isJson } from '../content.ts'
 import { partitionOfStream, unknownStream } from '../directory.ts'
 import { isClosedStream } from '../state/stream-topics.ts'

@@ -5,7 +5,8 @@
 // still checks each sequence number, so a request that stops waiting is rejected, and never appended out of order.
 
 import { getOrInsert } from '../../../../wire/get-or-insert.ts'
-import { type ApplicationRequest, appendOrTimeout } from '../../../application-api.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
+import { appendOrTimeout } from '../../../service/read/fetch.ts'
 import type { Writer } from '../state/commands.ts'
 import { streamState } from '../state/stream-machine.ts'
 import { isClosedStream } from '../state/stream-topics.ts'

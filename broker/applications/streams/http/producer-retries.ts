@@ -5,7 +5,8 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { retryAfterOf } from '../../../../wire/failure-kind.ts'
-import { type ApplicationRequest, appendOrTimeout } from '../../../application-api.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
+import { appendOrTimeout } from '../../../service/read/fetch.ts'
 import type { ProducerRequest } from './producer-order.ts'
 
 /** A full disk is left to the client, because it lasts until an operator acts. */

@@ -4,13 +4,10 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { streamNameOf, streamTopic } from '../../../../wire/streams.ts'
-import {
-  type ApplicationRequest,
-  badRequest,
-  percentDecode,
-  sendError,
-  type TopicState,
-} from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationRequest } from '../../../gateway/application.ts'
+import { invalid as badRequest, sendError } from '../../../gateway/http/http-error.ts'
+import { percentDecode } from '../../../gateway/query.ts'
 import { streamKeys, streamStateOf } from '../state/stream-topics.ts'
 import { formatOffset } from './offsets.ts'
 

@@ -1,15 +1,12 @@
 // HEAD and GET of the Durable Streams protocol: metadata, catch-up reads and long polls.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import {
-  type ApplicationOperation,
-  type ApplicationRequest,
-  badRequest,
-  beginningOf,
-  respond,
-  type TopicState,
-  topicRule,
-} from '../../../application-api.ts'
+import { beginningOf } from '../../../core/state/topics/managed-topics.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationOperation, ApplicationRequest } from '../../../gateway/application.ts'
+import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { respond } from '../../../gateway/http/request.ts'
+import { topic as topicRule } from '../../../service/permissions.ts'
 import { contentTypeOf, isText } from '../content.ts'
 import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'

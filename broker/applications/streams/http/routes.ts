@@ -1,7 +1,7 @@
 // The routes of the Durable Streams protocol (docs/reference/streams.md), without forks and subscriptions. Each path
 // names a stream, so no other topic can be reached.
 
-import type { ApplicationRequest, ApplicationRoute } from '../../../application-api.ts'
+import type { ApplicationRequest, ApplicationRoute } from '../../../gateway/application.ts'
 import { pathPrefix, securityHeaders, sendProtocolError, topicOfPath } from './protocol.ts'
 import { get, head } from './read.ts'
 import { type Producers, post, put, remove } from './write.ts'

@@ -4,13 +4,10 @@ import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../../wire/streams.ts'
 import { parseIsoTime } from '../../../../wire/text/iso-time.ts'
-import {
-  type ApplicationOperation,
-  type ApplicationRequest,
-  badRequest,
-  forwardedPrefixOf,
-  type TopicState,
-} from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationOperation, ApplicationRequest } from '../../../gateway/application.ts'
+import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { forwardedPrefixOf } from '../../../gateway/http/request.ts'
 import { buildBatches, contentTypeOf, defaultContentType, mediaTypeOf } from '../content.ts'
 import { currentStream, partitionOfStream, streamClosed } from '../directory.ts'
 import { deleteOperation } from '../operations.ts'

@@ -3,7 +3,7 @@
 // `now` is the proposer's clock. In an idle cluster log time advances only with heartbeats, which is too coarse for a
 // short TTL, so apply accepts a `now` that is slightly ahead of it.
 
-import type { TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 
 /** The feature level that added this application. */
 export const streamsLevel = 23

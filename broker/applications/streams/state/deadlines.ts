@@ -1,16 +1,15 @@
 // When a stream expires. A stream with a TTL expires between `ttlMs` and `ttlMs + slack` after its last use, so that a
 // busy one needs a new deadline only once per slack.
 
+import { type ClockWait, deletionWaitMs } from '../../../core/state/time/clock-wait.ts'
 import {
-  type ClockWait,
   clockLeadMsMax,
-  deletionWaitMs,
   hasMovedTimes,
   isStep,
-  numberOf,
   type TimeCorrection,
-  type TopicState,
-} from '../../../application-api.ts'
+} from '../../../core/state/time/corrections.ts'
+import { numberOf } from '../../../core/state/topics/topic-policy.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
 import { streamKeys, streamStateOf } from './stream-topics.ts'
 
 /** How long a stream waits for its initial content, in case its broker fails in between. */

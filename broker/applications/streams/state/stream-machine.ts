@@ -7,25 +7,26 @@
 // ends with its last stream.
 
 import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/streams.ts'
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  LimitUsage,
+  PreparedAction,
+  StateApplication,
+  TopicRules,
+} from '../../../core/state/application.ts'
 import {
-  type ApplicationHost,
-  type ApplicationMachine,
   type ApplyContext,
   done,
-  isHidden,
-  type LimitUsage,
   limitReached,
   type Outcome,
-  type PreparedAction,
   type Rejection,
   rejected,
-  type StateApplication,
-  type TimeCorrection,
-  type TopicRules,
-  type TopicState,
-  topicRestoring,
   unknownTopic,
-} from '../../../application-api.ts'
+} from '../../../core/state/decisions.ts'
+import { topicRestoring } from '../../../core/state/restore/restore-machine.ts'
+import type { TimeCorrection } from '../../../core/state/time/corrections.ts'
+import { isHidden, type TopicState } from '../../../core/state/topics/topics.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type AppendResult,

@@ -12,7 +12,9 @@
 import { getU32, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { streamLimits } from '../../../../wire/streams.ts'
-import { latin1Of, type Rows, unpackTrusted } from '../../../application-api.ts'
+import { latin1Of } from '../../../core/batches/latin1.ts'
+import type { Rows } from '../../../core/state/application.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 
 export type StreamRow = {
   /** Unix time in ms; null if it never expires. */

@@ -2,16 +2,15 @@
 //
 //   creating ─► open ─► ended or failed        any state ─► deleted, while a snapshot may still read it
 
+import { Knob } from '../../../../loglets/knob.ts'
 import { isStreamTopic, type StreamState } from '../../../../wire/streams.ts'
+import type { TopicView } from '../../../core/state/application.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import {
-  Knob,
   partitionsMax,
-  type Rejection,
-  rejected,
   type TopicState,
   type TopicStatus,
-  type TopicView,
-} from '../../../application-api.ts'
+} from '../../../core/state/topics/topics.ts'
 
 /** Streams leave some partitions and ids unused, so that topics can still be created. */
 export const streamsMax = new Knob('streams.count', partitionsMax - 10_000)

@@ -2,15 +2,15 @@
 
 import { type DecodedFields, schemaMembers } from '../../../../wire/schemas.ts'
 import { keyAfter } from '../../../../wire/tables.ts'
+import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
+import type { HttpRequest } from '../../../gateway/http/request.ts'
 import {
-  badRequest,
   parseBoolParam,
   parseQuery,
   parseUintParam,
   percentDecode,
-} from '../../../application-api.ts'
-import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
+} from '../../../gateway/query.ts'
 import { type ClientRow, type LookupResponse, lookupOperation } from '../lookup.ts'
 
 const keyNames = ['key', 'prefix', 'from', 'to'] as const

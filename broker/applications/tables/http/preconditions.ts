@@ -1,7 +1,7 @@
 // Entity tags, If-Match and If-None-Match (RFC 9110, 8.8.3 and 13).
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { badRequest } from '../../../application-api.ts'
+import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
 
 /** `*`, or entity tags with their quotes and any `W/`. */
 type Tags = readonly string[]

@@ -1,8 +1,8 @@
 // The HTTP routes of tables (docs/reference/http.md).
 
 import { tableLimits } from '../../../../wire/tables.ts'
-import { percentDecode } from '../../../application-api.ts'
 import { type Route, readJsonObject, rejectUnknownFields } from '../../../gateway/http/routes.ts'
+import { percentDecode } from '../../../gateway/query.ts'
 import { createTableOperation, listTablesOperation } from '../admin.ts'
 import { listRows } from './list-rows.ts'
 import { deleteRow, getRow, putRow } from './row.ts'

@@ -4,7 +4,7 @@
 // alone lower the count, so this detects every change, including phantoms, without versions or tombstones.
 
 import { type KeyRange, tableLimits } from '../../../../wire/tables.ts'
-import { type Rejection, rejected } from '../../../application-api.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import { leaseIdPattern } from '../../leases/state/lease-machine.ts'
 import type { RowHead } from './row-format.ts'
 

@@ -7,12 +7,13 @@ import { batchHeaderBytes } from '../../../../wire/batches/batch-builder.ts'
 import { type ErrorCode, LogloomError } from '../../../../wire/errors.ts'
 import type { StoredHeader } from '../../../../wire/kafka/kafka-batch.ts'
 import { expiresHeader, leaseHeader, tableLimits } from '../../../../wire/tables.ts'
-import { checkWholeBatch, type Rejection, rejected } from '../../../application-api.ts'
+import { checkWholeBatch } from '../../../core/batches/batch-part.ts'
 import {
   decodeStoredSync,
   readStoredHeader,
   storedHeaderBytes,
 } from '../../../core/batches/stored-batch.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import { leaseIdPattern } from '../../leases/state/lease-machine.ts'
 
 /** A put, or a delete if `value` is null. The key and the value are views of the batch. */

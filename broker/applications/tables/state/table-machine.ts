@@ -5,20 +5,22 @@
 // indexes such rows and fails checks that cover them. row-format.ts defines the layout in the store.
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/tables.ts'
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  Rows,
+  StateApplication,
+  TopicHooks,
+  TopicView,
+} from '../../../core/state/application.ts'
 import {
-  type ApplicationHost,
-  type ApplicationMachine,
-  applicationsLevel,
   done,
   type Outcome,
   type Rejection,
-  type Rows,
   rejected,
-  type StateApplication,
-  type TopicHooks,
-  type TopicView,
   unknownTopic,
-} from '../../../application-api.ts'
+} from '../../../core/state/decisions.ts'
+import { applicationsLevel } from '../../../core/state/feature-level.ts'
 import { type LeaseMachine, leaseExpired, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type Check,

@@ -2,13 +2,9 @@
 // only partition forever, and a topic cannot become one later, because apply cannot read its earlier batches.
 
 import { tableConfigKey } from '../../../../wire/tables.ts'
-import {
-  mergeConfig,
-  type Rejection,
-  rejected,
-  type TopicChange,
-  type TopicState,
-} from '../../../application-api.ts'
+import type { TopicChange } from '../../../core/state/application.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
+import { mergeConfig, type TopicState } from '../../../core/state/topics/topics.ts'
 import { noKafkaTransactions } from './table-batch.ts'
 
 type Config = TopicState['config']

@@ -7,12 +7,12 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import { parseQuery } from '../../../application-api.ts'
 import type { ResponseMemory } from '../../../core/load/response-memory.ts'
 import { errorBody } from '../../../gateway/http/http-error.ts'
 import { wantsJson } from '../../../gateway/http/read-records.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { PushScheduler } from '../../../gateway/push-scheduler.ts'
+import { parseQuery } from '../../../gateway/query.ts'
 import { tableNamed } from '../find-table.ts'
 import { keyParameters, rowText } from '../http/list-rows.ts'
 import { mayWatch, parseWatch } from './operation.ts'

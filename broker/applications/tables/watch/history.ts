@@ -2,8 +2,9 @@
 
 import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
-import { type PartitionState, readPage } from '../../../application-api.ts'
 import type { BrokerCore } from '../../../core/api.ts'
+import { readPage } from '../../../core/engine/read/read-range.ts'
+import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import type { PushScheduler } from '../../../gateway/push-scheduler.ts'
 import { openTableBatch } from '../state/table-batch.ts'
 import { type Change, changeOf } from './change.ts'

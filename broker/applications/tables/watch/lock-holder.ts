@@ -2,7 +2,9 @@
 //
 // The lock is not released early: the holder's function, or work that it has started, may still be running.
 
-import type { ApplicationContext, Caller, TopicState } from '../../../application-api.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../../service/application-context.ts'
+import type { Caller } from '../../../service/caller.ts'
 import { LeaseHolders } from '../../leases/lease-holders.ts'
 import { tableState } from '../state/table-machine.ts'
 

@@ -3,11 +3,11 @@
 
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
 import {
-  type ApplicationContext,
   formatTimelineToken,
   parseTimelineToken,
-  type TopicState,
-} from '../../../application-api.ts'
+} from '../../../core/state/history/timeline-token.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../../service/application-context.ts'
 
 type Broker = Pick<ApplicationContext['broker'], 'findDivergence' | 'findResumePoint' | 'history'>
 

@@ -3,13 +3,9 @@
 
 import { tableConfigKey } from '../../../../wire/tables.ts'
 import { verifiableConfigKey } from '../../../../wire/verifiable.ts'
-import {
-  mergeConfig,
-  type Rejection,
-  rejected,
-  type TopicChange,
-  type TopicState,
-} from '../../../application-api.ts'
+import type { TopicChange } from '../../../core/state/application.ts'
+import { type Rejection, rejected } from '../../../core/state/decisions.ts'
+import { mergeConfig, type TopicState } from '../../../core/state/topics/topics.ts'
 
 /** The feature level that added this application. */
 export const verifiableLevel = 20

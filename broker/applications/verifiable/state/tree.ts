@@ -6,7 +6,7 @@
 // A tile is therefore a range of offsets, and the state needs no index. A tree that cannot be extended is kept, and a
 // reset adds the next generation.
 
-import type { PartitionState, TopicState } from '../../../application-api.ts'
+import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
 
 /** Enough for 2^48 leaves. */
 export const treeLevels = 6

@@ -8,22 +8,24 @@
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { rangeOfPrefix } from '../../../../wire/tables.ts'
 import { isInternalTopicName } from '../../../../wire/topic-name.ts'
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  StateApplication,
+  TopicChange,
+  TopicRules,
+} from '../../../core/state/application.ts'
 import {
-  type ApplicationHost,
-  type ApplicationMachine,
   type ApplyContext,
   done,
   limitReached,
   type Outcome,
   type Rejection,
   rejected,
-  type StateApplication,
-  type TopicChange,
-  type TopicRules,
-  type TopicState,
   unknownTopic,
-  unpackTrusted,
-} from '../../../application-api.ts'
+} from '../../../core/state/decisions.ts'
+import type { TopicState } from '../../../core/state/topics/topics.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { checkConfigChange, isVerifiable, verifiableLevel } from './topic-rules.ts'
 import { hashedTo, type Tree, treeLevels } from './tree.ts'
 

@@ -9,7 +9,7 @@
 //   o session             → the number of its ephemeral nodes
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
-import { latin1Bytes } from '../../../application-api.ts'
+import { latin1Bytes } from '../../../core/batches/latin1.ts'
 import { rootPath } from './paths.ts'
 
 /** The name of a session in keys and in the id of its lease. */

@@ -5,17 +5,14 @@
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import {
-  type ApplicationMachine,
-  type ApplicationSnapshot,
-  done,
-  type Outcome,
-  type Rejection,
-  type Rows,
-  rejected,
-  type StateApplication,
-  unpackTrusted,
-} from '../../../application-api.ts'
+import type {
+  ApplicationMachine,
+  ApplicationSnapshot,
+  Rows,
+  StateApplication,
+} from '../../../core/state/application.ts'
+import { done, type Outcome, type Rejection, rejected } from '../../../core/state/decisions.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import { type Identities, openAcl } from './acl.ts'
 import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'

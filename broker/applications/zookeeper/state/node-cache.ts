@@ -3,7 +3,7 @@
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
-import { lowerBound } from '../../../application-api.ts'
+import { lowerBound } from '../../../core/state/sorted-map.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
 import { parentOf, rootPath } from './paths.ts'

@@ -6,7 +6,9 @@
 // they can be rolled back.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { latin1Bytes, latin1Of, type Rows, unpackTrusted } from '../../../application-api.ts'
+import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
+import type { Rows } from '../../../core/state/application.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import {
   childrenPrefix,
   containerPrefix,

@@ -1,7 +1,8 @@
 // The replicated part of sessions. Each is a lease, which decides when it expires.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { type Rows, unpackTrusted } from '../../../application-api.ts'
+import type { Rows } from '../../../core/state/application.ts'
+import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { sessionName, sessionPrefix } from './keys.ts'
 
 export type Session = {

@@ -4,12 +4,9 @@
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { JuteError } from '../../../../wire/zookeeper/jute.ts'
-import {
-  type ApplicationSnapshot,
-  latin1Bytes,
-  latin1Of,
-  SortedMap,
-} from '../../../application-api.ts'
+import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
+import type { ApplicationSnapshot } from '../../../core/state/application.ts'
+import { SortedMap } from '../../../core/state/sorted-map.ts'
 import { openAcl, resolveAcl } from './acl.ts'
 import { nodeKey, nodePrefix, pathOfNodeKey } from './keys.ts'
 import { limits } from './limits.ts'

@@ -1,19 +1,17 @@
 // A complete application in one file: named counters with a command, an operation, a route, a task and a metric.
 
+import { finding } from '../../../../broker/core/host/health.ts'
 import {
-  type Application,
-  type ApplicationOperation,
-  anyPrincipal,
-  applicationsLevel,
   commandOf,
-  finding,
-  type Outcome,
-  producerOf,
-  proposeOrThrow,
   type Rows,
-  rejected,
   type StateApplication,
-} from '../../../../broker/application-api.ts'
+} from '../../../../broker/core/state/application.ts'
+import { type Outcome, rejected } from '../../../../broker/core/state/decisions.ts'
+import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
+import type { Application, ApplicationOperation } from '../../../../broker/gateway/application.ts'
+import { producerOf } from '../../../../broker/gateway/parse/fields.ts'
+import { anyPrincipal } from '../../../../broker/service/permissions.ts'
+import { proposeOrThrow } from '../../../../broker/service/propose.ts'
 import { str, uint } from '../../../../wire/frames/fields.ts'
 
 export const countMax = 1_000_000
