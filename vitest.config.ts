@@ -1,9 +1,20 @@
+// `npx vitest run PATH` runs any test file. `--project short` leaves out the long ones, and `npm test` adds
+// `--mode quick` for the fastest of them.
+
 import { devNull } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { configDefaults, defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig, type ViteUserConfig } from 'vitest/config'
+import { nodeEnv, nodeFlags } from './broker/cli/start/node-flags.ts'
+import { quickFiles } from './test/ci/results.ts'
 
-// Tests run on the TypeScript sources. The aliases mirror the Node conditions in package.json.
-export default defineConfig({
+const longTests = 'test/**/*.long.test.ts'
+/** It needs the broker's heap flags and malloc settings: with Node's defaults, a GC pause is about twice as long. */
+const eventLoopTest = 'test/chaos/event-loop/commands.long.test.ts'
+/** Only detects hangs. Tests share the CPU, so one that takes 45 s alone can take several minutes on a slow machine. */
+const longTimeoutMs = 600_000
+
+/** Tests run on the TypeScript sources. The aliases mirror the Node conditions in package.json. */
+export const short = {
   resolve: {
     alias: {
       '#hints': fileURLToPath(new URL('./wire/hints/all-hints.ts', import.meta.url)),
@@ -16,9 +27,9 @@ export default defineConfig({
     },
   },
   test: {
+    name: 'short',
     include: ['test/**/*.test.ts'],
-    // Slow tests (load, chaos, fuzzing, browsers) run with `npm run test:all`.
-    exclude: [...configDefaults.exclude, 'test/**/*.long.test.ts'],
+    exclude: [...configDefaults.exclude, longTests],
     testTimeout: 60_000,
     hookTimeout: 60_000,
     // As in test/support/until.ts. The default of one second is too short for a loaded machine.
@@ -51,4 +62,50 @@ export default defineConfig({
     server: { deps: { external: [/\/dist\/(broker\/bundle|test\/simulation)\//] } },
     setupFiles: ['test/support/setup.ts'],
   },
-})
+} satisfies ViteUserConfig
+
+const long = {
+  ...short.test,
+  testTimeout: longTimeoutMs,
+  hookTimeout: longTimeoutMs,
+  // Long tests start clusters, JVMs and browsers, so more would overload two cores.
+  maxWorkers: 2,
+  isolate: true,
+  sequence: { groupOrder: 1 },
+}
+
+const projects: ViteUserConfig[] = [
+  short,
+  {
+    ...short,
+    test: {
+      ...long,
+      name: 'long',
+      include: [longTests],
+      exclude: [...configDefaults.exclude, eventLoopTest],
+      // CI's runner does this once for all its processes.
+      globalSetup:
+        process.env['LOGLOOM_TEST_PREPARED'] === undefined
+          ? ['test/support/broker/cli/one-file.ts', 'test/support/packages.ts']
+          : [],
+    },
+  },
+  {
+    ...short,
+    test: {
+      ...long,
+      name: 'pauses',
+      include: [eventLoopTest],
+      exclude: configDefaults.exclude,
+      execArgv: [...nodeFlags],
+      env: { ...short.test.env, ...nodeEnv },
+      sequence: { groupOrder: 2 },
+    },
+  },
+]
+
+export default defineConfig(({ mode }) =>
+  mode === 'quick'
+    ? { ...short, test: { ...short.test, include: [...quickFiles()] } }
+    : { test: { projects } },
+)

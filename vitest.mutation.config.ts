@@ -2,13 +2,13 @@ import { join } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { plantedBug } from './test/simulation/mutations/bugs.ts'
 import { mutate, root } from './test/simulation/mutations/plant.ts'
-import quick from './vitest.config.ts'
+import { short } from './vitest.config.ts'
 
 const bug = plantedBug(process.env['LOGLOOM_TEST_BUG'] ?? '')
 
 // Runs tests with one planted bug, for test/simulation/mutations/run-test.ts.
 export default defineConfig({
-  ...quick,
+  ...short,
   plugins: [
     { name: 'plant', load: path => (path === join(root, bug.file) ? mutate(bug) : undefined) },
   ],

@@ -1,4 +1,6 @@
 // Runs each scenario with `--tiny` and checks its section of the report.
+//
+// CI: timing
 
 import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'

@@ -1,44 +1,81 @@
-// Runs the stages of a test list, in the root of a checkout that `.ci/setup` has prepared. The last line is
-// `N passed, N failed, N skipped`. Exits with 1 if a test failed or was skipped.
-// Usage: node dist/test/ci/main.js run|full [STAGE…]
+// The program behind `.ci/run` and `.ci/full` (docs/contributing/tests.md), in a checkout that `.ci/setup` has prepared.
+// The last line is `N passed, N failed, N skipped`. It exits with 1 if a test failed or was skipped.
 
-import { fullList } from './full-list.ts'
-import { runList } from './run-list.ts'
-import { type Counts, runStage, scheduleStages, sumCounts } from './steps.ts'
+import { formatCounts, isGreen } from './counts.ts'
+import { findTargets } from './discover.ts'
+import { History } from './history.ts'
+import { type Plan, parsePlan, usage } from './plan.ts'
+import { landingRow, readResults, resultsFile, writeResults } from './results.ts'
+import { Runner } from './runner.ts'
+import { estimateSeconds } from './select.ts'
+import type { Target } from './target.ts'
 
-const [listName, ...names] = process.argv.slice(2)
-const list = listName === 'full' ? fullList() : runList
-const unknown = names.filter(name => !Object.hasOwn(list, name))
-if (unknown.length > 0) {
-  console.error(`unknown: ${unknown.join(', ')}; choose from ${Object.keys(list).join(', ')}`)
-  process.exit(2)
+const targets = await findTargets()
+const history = new History()
+const known = new Set([landingRow, ...targets.map(({ name }) => name)])
+const results = new Map([...readResults()].filter(([name]) => known.has(name)))
+
+const plan = parsePlanOrExit()
+if (plan.isListOnly) {
+  printTargets('always', plan.required)
+  printTargets(plan.optionalTitle, plan.optional)
+} else {
+  await run(plan)
 }
 
-const format = ({ passed, failed, skipped }: Counts): string =>
-  `${passed} passed, ${failed.length} failed, ${skipped.length} skipped`
-
-const selected = Object.entries(list).filter(([name]) => names.length === 0 || names.includes(name))
-const results = await scheduleStages(Object.fromEntries(selected), async (name, stage) => {
-  console.log(`== ${name}`)
-  const startMs = performance.now()
-  const counts = await runStage(stage)
-  const seconds = Math.round((performance.now() - startMs) / 1000)
-  const note = stage.schedule === 'background' ? ', in the background' : ''
-  return { counts, summary: `== ${name}: ${format(counts)} in ${seconds} s${note}` }
-})
-
-// Failures come last, where a truncated log still shows them.
-const total = sumCounts(results.map(({ counts }) => counts))
-for (const { summary } of results) console.log(summary)
-if (list === runList) {
-  const parts = Object.values(fullList())
-  const count = (kind: 'files' | 'programs'): number =>
-    parts.reduce((sum, part) => sum + (part[kind]?.length ?? 0), 0)
-  console.log(
-    `not run: the ${count('files')} test files and ${count('programs')} programs of .ci/full`,
-  )
+function parsePlanOrExit(): Plan {
+  try {
+    return parsePlan(process.argv.slice(2), targets, { results, history })
+  } catch (error) {
+    console.error(`${(error as Error).message}\n${usage}`)
+    return process.exit(2)
+  }
 }
-for (const test of total.skipped) console.log(`SKIPPED: ${test}`)
-for (const failure of total.failed) console.log(`FAILED: ${failure.slice(0, 1000)}`)
-console.log(format(total))
-process.exitCode = total.failed.length + total.skipped.length === 0 ? 0 : 1
+
+async function run({ isLanding, required, optional, optionalTitle, minutes }: Plan): Promise<void> {
+  const interrupt = new AbortController()
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => interrupt.abort())
+  const runner = new Runner(results, history, interrupt.signal)
+  const setupSeconds = Number(process.env['LOGLOOM_TEST_SETUP_SECONDS'] ?? 0)
+  const elapsed = (): string => `${((setupSeconds + process.uptime()) / 60).toFixed(1)} minutes`
+
+  const done = new Set(isLanding ? await runner.runNpmTest() : [])
+  await runner.runAll(required.filter(({ name }) => !done.has(name)))
+  if (isLanding) console.log(`== the gate: ${formatCounts(runner.counts)} after ${elapsed()}`)
+
+  if (optional.length > 0) console.log(`== ${optionalTitle}: ${summarize(optional)}`)
+  if (minutes === undefined) await runner.runAll(optional)
+  else printTargets('left out', await runner.runUntil(optional, minutes * 60 - setupSeconds))
+
+  const { counts } = runner
+  const hasPassed = isGreen(counts) && !interrupt.signal.aborted
+  if (isLanding && hasPassed) {
+    runner.record(landingRow, setupSeconds + process.uptime(), true)
+    writeResults(results)
+  }
+  const ending = interrupt.signal.aborted ? 'interrupted' : 'finished'
+  console.log(`== ${ending} after ${elapsed()}; commit ${resultsFile} to keep the results`)
+  // Failures come last, where a truncated log still shows them.
+  for (const test of counts.skipped) console.log(`SKIPPED: ${test}`)
+  for (const failure of counts.failed) console.log(`FAILED: ${failure.slice(0, 1000)}`)
+  console.log(formatCounts(counts))
+  process.exitCode = hasPassed ? 0 : 1
+}
+
+function summarize(list: readonly Target[]): string {
+  const seconds = list.reduce((sum, target) => sum + estimateSeconds(target, results), 0)
+  return `${list.length} targets, ${Math.ceil(seconds / 60)} minutes if run one at a time`
+}
+
+function printTargets(title: string, list: readonly Target[]): void {
+  if (list.length === 0) return
+  console.log(`== ${title}: ${summarize(list)}`)
+  for (const { name } of list) {
+    const result = results.get(name)
+    const passed =
+      result?.passedAt === undefined ? 'has not passed' : `passed at ${result.passedAt}`
+    console.log(
+      `   ${name} (${result === undefined ? 'never run' : `${Math.ceil(result.seconds)} s, ${passed}`})`,
+    )
+  }
+}

@@ -1,4 +1,6 @@
 // `close` finishes within `timeoutMs`, whatever the broker does.
+//
+// CI: timing
 
 import { describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'

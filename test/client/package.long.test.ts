@@ -1,4 +1,6 @@
 // The package `logloom-client` as users get it: packed, and installed by npm in an empty project.
+//
+// Areas: scripts, package.json
 
 import { execFile } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,6 @@
 // Runs the samples of docs/guides/kafka-tests.md as they are written, in a project that has logloom installed.
+//
+// Areas: docs/guides, broker/kafka
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

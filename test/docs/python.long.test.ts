@@ -1,4 +1,6 @@
 // Runs the Python programs of the guide for plain WebSocket clients, across rebalances and restarts of the broker.
+//
+// Areas: docs/guides, broker/kafka
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -7,6 +7,8 @@
 //
 // A sample that imports neither logloom nor kafkajs continues the first sample of its page. One with a file name is
 // only type-checked here: sessions.long.test.ts runs it with the page's commands.
+//
+// CI: gate
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -4,6 +4,8 @@
 // `$ ` starts a command, `\` continues it, and the following lines are its output. Values that vary between runs are
 // masked, and `…` matches anything. Background commands may print more than the page shows. ```sh blocks are for
 // commands that cannot run here (root, systemd, other machines); only their syntax is checked.
+//
+// CI: gate, timing
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,5 +1,7 @@
 // examples/chat in Chromium, against three broker processes with authentication. Ann is the moderator, Bob becomes a
 // member of her rooms, and the user "an", whose name is a prefix of hers, is the one who tries what is forbidden.
+//
+// Areas: client/react
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

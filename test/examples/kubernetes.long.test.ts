@@ -1,5 +1,7 @@
 // Runs three local processes with the flags of examples/kubernetes; only addresses and paths differ. They must form a
 // cluster, pass the probes, and survive the loss of one node, or of all if they use a bucket.
+//
+// Areas: broker/start
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'

@@ -1,5 +1,7 @@
 // examples/postgres-loglet on a real PostgreSQL. The example imports `logloom/loglets` from dist/, so for the
 // conformance suite its errors come from another copy of the package.
+//
+// Areas: loglets/conformance, loglets/contract.ts
 
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
 // Runs the examples that use tables, as their READMEs describe.
+//
+// Areas: client/table
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,4 +1,6 @@
 // Runs every panel and rule query against real brokers and a real Prometheus.
+//
+// Areas: broker/metrics
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

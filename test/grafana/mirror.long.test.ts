@@ -1,4 +1,6 @@
 // The mirror's panels and alerts during an outage of its bucket, with a real Prometheus.
+//
+// Areas: broker/metrics
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

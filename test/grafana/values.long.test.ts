@@ -1,5 +1,7 @@
 // Checks what the panels show after known events on a standalone broker. The tests are steps of one scenario.
 // Its job is not named `logloom` and also has another program, and a second job has another broker.
+//
+// Areas: broker/metrics
 
 import { realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
 // The first seeds of the scenarios that test the commands. A new command fails this file until one of them applies it.
+//
+// CI: gate
 
 import { expect, it } from 'vitest'
 import { commandTypes } from './applied-commands.ts'

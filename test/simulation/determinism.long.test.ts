@@ -1,4 +1,6 @@
 // The first seeds of the scenarios that commands.long.test.ts does not run, and slow seeds that have found bugs.
+//
+// CI: gate
 
 import { expect, it } from 'vitest'
 import { commandSeeds, otherSeeds } from './first-seeds.ts'

@@ -1,4 +1,6 @@
 // Lowering a limit that no seed reaches would prove nothing.
+//
+// Areas: loglets, broker/core/state, broker/core/engine
 
 import { expect, it } from 'vitest'
 import { knobs } from '../../loglets/knob.ts'

@@ -19,10 +19,13 @@ export interface Packed {
   readonly files: readonly { readonly path: string }[]
 }
 
-/** Vitest's global setup: creates the directory in which one run shares its tarball. @returns the teardown function */
-export function setup(): () => void {
+/** Vitest's global setup. */
+export const setup = (): (() => void) => sharePackages(process.env)
+
+/** Creates the directory in which one run shares its tarball, and names it in `env`. @returns the teardown function */
+export function sharePackages(env: NodeJS.ProcessEnv): () => void {
   const directory = createDirectory()
-  process.env['LOGLOOM_TEST_PACKAGES'] = directory
+  env['LOGLOOM_TEST_PACKAGES'] = directory
   return () => removeDirectorySync(directory)
 }
 

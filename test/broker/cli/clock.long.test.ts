@@ -1,4 +1,6 @@
 // A broker process with a wrong clock follows it, but deletes nothing until the wait ends.
+//
+// Areas: broker/core/engine/time, broker/core/state/time
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

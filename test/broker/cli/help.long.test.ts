@@ -1,4 +1,6 @@
 // The help screens of the built CLI. reference.test.ts compares their content with docs/reference/cli.md.
+//
+// Areas: broker/core/config
 
 import { describe, expect, it } from 'vitest'
 import { run } from '../../support/broker/cli/cli-process.ts'

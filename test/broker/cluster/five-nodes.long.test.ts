@@ -1,4 +1,6 @@
 // The log's spec in a cluster that starts with five nodes, and in one that grows to five.
+//
+// Areas: loglets/native
 
 import { expect, it, onTestFinished } from 'vitest'
 import { readAll, send } from '../../support/broker/cluster/storage-brokers.ts'

@@ -1,4 +1,6 @@
 // Real nodes and clients, where the others reach n3 through a proxy.
+//
+// Areas: loglets/native
 
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'

@@ -1,4 +1,6 @@
 // Brokers that keep everything in a bucket (docs/reference/storage.md).
+//
+// Areas: loglets/native
 
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'

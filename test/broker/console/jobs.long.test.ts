@@ -1,4 +1,6 @@
 // The console's job views in a real browser. LOGLOOM_TEST_SCREENSHOTS names a directory for screenshots.
+//
+// Areas: broker/applications/jobs
 
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

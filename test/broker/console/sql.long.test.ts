@@ -1,4 +1,6 @@
 // The console's SQL page in a real browser.
+//
+// Areas: broker/applications/sql
 
 import { readFile } from 'node:fs/promises'
 import type { Locator } from 'playwright-core'

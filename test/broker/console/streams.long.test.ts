@@ -1,4 +1,6 @@
 // The console's stream views in a real browser.
+//
+// Areas: broker/applications/streams
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client, Stream } from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // The console's table views in a real browser.
+//
+// Areas: broker/applications/tables
 
 import type { Locator } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

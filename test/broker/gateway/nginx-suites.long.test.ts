@@ -1,5 +1,7 @@
 // Repeats the tests of the HTTP API and of streams through the manual's nginx configuration. They address their brokers
 // directly, so `fetch` and Node's default agent send each request to that broker's proxy instead.
+//
+// Areas: broker/applications/streams
 
 import http, { Agent, type ClientRequest } from 'node:http'
 import { connect, type Socket } from 'node:net'

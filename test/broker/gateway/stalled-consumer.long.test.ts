@@ -1,4 +1,6 @@
 // Clients that stop reading: the broker's buffers stay bounded, and clients that reconnect lose nothing.
+//
+// CI: timing
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'

@@ -1,4 +1,6 @@
 // A slow or stalled event stream client does not exhaust the broker's memory.
+//
+// CI: timing
 
 import { get, type IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'

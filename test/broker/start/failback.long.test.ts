@@ -1,4 +1,6 @@
 // What `fromStorage` keeps: its secrets, and its independence of the former bucket.
+//
+// Areas: broker/core/engine/mirror
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
 // Short runs of the acceptance programs, with real processes. For the long runs, see each program's usage line.
+//
+// Areas: broker/core/engine, broker/kafka, broker/applications/jobs, client, loglets/file
+// CI: timing
 
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'

@@ -1,5 +1,7 @@
 // Runs all applications at once on three nodes while their log moves from ZooKeeper to etcd to `native` to a striped
 // loglet. Each workload must make progress on each loglet and keep its invariant, and no client may see an error.
+//
+// Areas: broker/applications
 
 import { generateKeyPairSync } from 'node:crypto'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
 // Producers fill a small tmpfs (needs root) or a bucket with a quota. Deleting a topic must restore writes.
+//
+// Areas: broker/core/engine/space, broker/core/maintenance
+// CI: timing
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

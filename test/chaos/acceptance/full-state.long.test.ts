@@ -1,4 +1,7 @@
 // A small tmpfs (needs root) fills up while the state is larger than the watermark. Deletions must restore writes.
+//
+// Areas: broker/core/engine/space, broker/core/state/store
+// CI: timing
 
 import { randomBytes } from 'node:crypto'
 import { rmSync, statSync } from 'node:fs'

@@ -1,5 +1,8 @@
 // Four HTTP writers retry each request with its Idempotency-Key until it succeeds, while the broker is killed
 // repeatedly.
+//
+// Areas: broker/gateway/http
+// CI: timing
 
 import { expect, it } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'

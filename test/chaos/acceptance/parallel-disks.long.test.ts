@@ -1,4 +1,7 @@
 // Slow disks must not wait for each other, which takes a thread for each blocked fsync.
+//
+// Areas: broker/core/host, loglets/striped
+// CI: timing
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

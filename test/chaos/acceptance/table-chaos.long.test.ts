@@ -1,4 +1,7 @@
 // Shows that the checks of table-chaos.ts can fail. CI runs the program itself on the unchanged build.
+//
+// Areas: broker/applications/tables, client/table
+// CI: timing
 
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,7 @@
 // One round of zookeeper-chaos.ts.
+//
+// Areas: broker/applications/zookeeper
+// CI: timing
 
 import { spawnSync } from 'node:child_process'
 import { expect, it } from 'vitest'

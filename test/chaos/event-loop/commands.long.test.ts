@@ -1,6 +1,9 @@
 // No single request may block the event loop for long, including applying and storing its changes. Each operation runs
 // at its maximum size on a broker with a large state. Limits are relative to a reference workload on this machine.
 // `LOGLOOM_EVENT_LOOP=full` uses the largest sizes; measure.ts prints the figures.
+//
+// Areas: broker/core/state, broker/service, broker/gateway, broker/kafka, broker/applications
+// CI: timing
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runQuery } from '../../../broker/applications/sql/query.ts'

@@ -1,4 +1,7 @@
 // Runs each fuzzer briefly, replays the corpus, and checks that the fuzzer finds planted bugs. Long runs: run.ts.
+//
+// Areas: wire, broker/core/batches, broker/core/state/entry, broker/gateway, loglets/file
+// CI: timing
 
 import { describe, expect, it } from 'vitest'
 import { LogloomError } from '../../../wire/errors.ts'

@@ -1,4 +1,4 @@
-// The cases of `.ci/full network`, and what must hold after each. Their faults are in bench/network/faults.ts.
+// The cases of main.ts, and what must hold after each. Their faults are in bench/network/faults.ts.
 
 import { fullLinkBytesPerSecond, isOverload } from '../../../bench/network/faults.ts'
 import type { Trial, TrialResult } from '../../../bench/network/trial.ts'

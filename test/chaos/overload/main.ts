@@ -1,10 +1,9 @@
 // Tests each protocol against each overload, on a broker with a memory limit of 512 MiB (docs/reliability.md).
 //
-//   node dist/test/chaos/overload/main.js [--checkout DIR] [--match REGEXP] [--operations REGEXP] [--short] [--verbose]
+//   node dist/test/chaos/overload/main.js [--checkout DIR] [--match REGEXP] [--operations REGEXP] [--verbose]
 //
 // `--checkout` tests the broker of another built checkout. `--match` selects cases by name, and `--operations` the
-// operations within them. `--short` runs the selection of short-form.ts, and `--verbose` prints each step. It exits with
-// 1 if a case is wrong.
+// operations within them. `--verbose` prints each step. It exits with 1 if a case is wrong.
 
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -13,7 +12,6 @@ import { withDirectory } from '../../support/temp-directory.ts'
 import { type Case, listCases } from './cases.ts'
 import { Deployment } from './deployment.ts'
 import { formatResult } from './report.ts'
-import { shortForm } from './short-form.ts'
 import { type Result, Trial } from './trial.ts'
 
 const { values: options } = parseArgs({
@@ -21,7 +19,6 @@ const { values: options } = parseArgs({
     checkout: { type: 'string' },
     match: { type: 'string', default: '' },
     operations: { type: 'string', default: '' },
-    short: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
 })
@@ -33,11 +30,8 @@ function print(line: string): void {
 const { checkout } = options
 const cli = checkout === undefined ? cliPath : join(resolve(checkout), 'broker/cli/logloom.cjs')
 const match = new RegExp(options.match)
-const selection = options.short ? shortForm : { cases: /./, operations: /./ }
 const operations = new RegExp(options.operations)
-const cases = listCases(name => operations.test(name) && selection.operations.test(name)).filter(
-  ({ name }) => match.test(name) && selection.cases.test(name),
-)
+const cases = listCases(name => operations.test(name)).filter(({ name }) => match.test(name))
 if (cases.length === 0) throw new Error(`no case matches ${match}`)
 
 const sharedRssMbMax = 300

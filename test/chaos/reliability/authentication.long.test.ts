@@ -1,4 +1,6 @@
 // The short run of the authentication suite.
+//
+// Areas: broker/core/security
 
 import { expect, it } from 'vitest'
 import { run } from './authentication.ts'

@@ -1,4 +1,7 @@
 // The short run of hostile-frames.ts: each attack once, and the quick ones twice.
+//
+// Areas: wire, broker/gateway, broker/kafka
+// CI: timing
 
 import { expect, it } from 'vitest'
 import { run } from './hostile-frames.ts'

@@ -1,4 +1,7 @@
 // Short runs of the load suites, with real processes. Each suite compares measurements from the same run.
+//
+// Areas: broker/core/load, broker/gateway
+// CI: timing
 
 import { describe, expect, it } from 'vitest'
 import { run as fairness } from './fairness.ts'

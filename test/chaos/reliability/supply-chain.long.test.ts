@@ -1,4 +1,6 @@
 // The short form of supply-chain.ts: checks the lockfile, and runs the package from an empty folder.
+//
+// Areas: scripts, package.json, package-lock.json
 
 import { describe, expect, it } from 'vitest'
 import {

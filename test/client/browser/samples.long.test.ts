@@ -1,4 +1,6 @@
 // Each browser sample of the manual, as it is, in Chromium: one user's values must not break another user's page.
+//
+// Areas: docs
 
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'

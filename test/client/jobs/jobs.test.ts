@@ -1,3 +1,5 @@
+// Areas: broker/applications/jobs
+
 import { getEventListeners } from 'node:events'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'

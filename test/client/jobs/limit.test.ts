@@ -1,3 +1,5 @@
+// Areas: broker/applications/jobs
+
 import { describe, expect, it, vi } from 'vitest'
 import { jobControlsLevel } from '../../../broker/applications/jobs/state/commands.ts'
 import { expectCounts, hourMs, listed } from '../../support/broker/applications/jobs/helpers.ts'

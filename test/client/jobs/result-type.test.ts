@@ -1,4 +1,6 @@
 // The result type of a queue. `tsc` checks the types.
+//
+// Areas: broker/applications/jobs
 
 import { expect, expectTypeOf, it } from 'vitest'
 import type { Job, JobHandler, Jobs, Transaction } from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // client.sql against a broker.
+//
+// Areas: broker/applications/sql
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'

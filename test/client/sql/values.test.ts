@@ -1,4 +1,6 @@
 // Parameters and rows of client.sql, without a broker.
+//
+// Areas: broker/applications/sql
 
 import { describe, expect, it } from 'vitest'
 import { checkSqlPage } from '../../../client/connection/validate-response.ts'

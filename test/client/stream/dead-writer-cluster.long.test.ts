@@ -1,4 +1,6 @@
 // A writer dies together with its broker, which may also be the maintenance leader or have the sequencer.
+//
+// Areas: broker/applications/streams
 
 import { expect, it } from 'vitest'
 import { connect } from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // A stream fails when the writer that pipes into it dies, and only then. The tests mostly wait, so they run together.
+//
+// Areas: broker/applications/streams
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

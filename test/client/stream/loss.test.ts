@@ -1,4 +1,6 @@
 // Streams that are open when the log loses its latest writes.
+//
+// Areas: broker/applications/streams
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'

@@ -1,3 +1,5 @@
+// Areas: broker/applications/streams
+
 import { Readable } from 'node:stream'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

@@ -1,3 +1,5 @@
+// Areas: broker/applications/tables
+
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { proposeLeaseCommand } from '../../../broker/applications/leases/propose.ts'
 import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'

@@ -1,3 +1,5 @@
+// Areas: broker/applications/tables
+
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'

@@ -1,4 +1,6 @@
 // Table calls over connections that break, so that requests and responses are lost.
+//
+// Areas: broker/applications/tables
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client } from '../../../client/index.ts'

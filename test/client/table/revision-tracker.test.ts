@@ -1,3 +1,5 @@
+// Areas: broker/applications/tables
+
 import { expect, it } from 'vitest'
 import { RevisionTracker } from '../../../client/table/revision-tracker.ts'
 import { LogloomError } from '../../../wire/errors.ts'

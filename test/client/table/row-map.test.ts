@@ -1,3 +1,5 @@
+// Areas: broker/applications/tables
+
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { RowMap } from '../../../client/table/row-map.ts'

@@ -1,4 +1,6 @@
 // Table handles on a real broker.
+//
+// Areas: broker/applications/tables
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { topic } from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // Transactions over tables on a real broker. Conflicts are caused on purpose, by a write inside the first attempt.
+//
+// Areas: broker/applications/tables
 
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'

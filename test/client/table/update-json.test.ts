@@ -1,4 +1,6 @@
 // A read-modify-write of a JSON row changes nothing that its function does not.
+//
+// Areas: broker/applications/tables
 
 import { expect, it } from 'vitest'
 import { errorWith } from '../../support/client/table/setup.ts'

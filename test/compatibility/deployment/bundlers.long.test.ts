@@ -1,5 +1,7 @@
 // webpack and esbuild with their defaults, for each target. The bundles run outside the project, so they cannot load
 // anything from its node_modules.
+//
+// Areas: scripts, package.json, client/package, wire/transport
 
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -2,7 +2,6 @@
 
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { toolsDirectory } from '../../ci/stage.ts'
 import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
 import { framings, topicWith } from '../../support/client/reader/kafka-batches.ts'
@@ -11,6 +10,7 @@ import { projectPathOf } from '../../support/docs/samples.ts'
 import { lacksNginx, type Nginx, prefix, startNginx } from '../../support/nginx.ts'
 import { npm, packClient, packLogloom } from '../../support/packages.ts'
 import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
+import { toolsDirectory } from '../../support/tools-directory.ts'
 
 export type PackageName = 'logloom' | 'logloom-client'
 

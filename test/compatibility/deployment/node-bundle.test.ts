@@ -1,4 +1,6 @@
 // The bundle that Node loads (docs/design/package.md).
+//
+// Areas: scripts
 
 import { execFile } from 'node:child_process'
 import {

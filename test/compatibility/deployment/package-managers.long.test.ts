@@ -1,5 +1,7 @@
 // The tarball with current package managers and their defaults, installed with the commands of README.md. They run on
 // Node 24, which npm 12 supports.
+//
+// Areas: scripts, package.json, broker/cli/logloom.cjs
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,10 +10,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../../client/index.ts'
-import { toolsDirectory } from '../../ci/stage.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { packLogloom } from '../../support/packages.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
+import { toolsDirectory } from '../../support/tools-directory.ts'
 
 const pins = 'npm@12.2.3 pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0 bun@1.5.0'
 const managers = [

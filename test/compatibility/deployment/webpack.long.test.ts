@@ -1,3 +1,5 @@
+// Areas: scripts, package.json, client/react, wire/transport
+
 import { describe } from 'vitest'
 import { openChromium, openFirefox } from './browsers.ts'
 import { lacksTools } from './deployment.ts'

@@ -1,4 +1,6 @@
 // Each shape of a large batch, in each format, against each reader. The broker has a heap of 256 MB.
+//
+// Areas: broker/core/batches, wire/batches, broker/service/write
 
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'

@@ -1,5 +1,7 @@
 // The tree of a verifiable topic commits to the records as they were written, for each writer and kind of record. This
 // is not a row of the table, whose broker uses `sync=` and whose steps compact and cut the power.
+//
+// Areas: broker/applications/verifiable
 
 import { expect, it, onTestFinished } from 'vitest'
 import { RemoteTree } from '../../../broker/cli/proof/remote-tree.ts'

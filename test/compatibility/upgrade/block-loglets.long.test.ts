@@ -1,4 +1,6 @@
 // A block loglet that this release and 0.4.0 share, on the simulator's clock.
+//
+// Areas: loglets/block
 
 import { resolve } from 'node:path'
 import { expect, it } from 'vitest'

@@ -1,5 +1,7 @@
 // Nodes of this release and the last one trim the log together, and start from each other's checkpoints. Once the level
 // is finalized, checkpoints become incremental.
+//
+// Areas: broker/core/state/checkpoints, broker/core/engine/checkpoints
 
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

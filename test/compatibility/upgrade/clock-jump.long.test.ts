@@ -1,4 +1,6 @@
 // Release 0.16.0 would delete by a time that has jumped, so log time follows the clocks only at feature level 30.
+//
+// Areas: broker/core/state/time, broker/core/engine/time
 
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'

@@ -1,4 +1,6 @@
 // Segments with fillers that 0.10.0 wrote. That release lists a copy's fillers in the chain, and has no filler markers.
+//
+// Areas: loglets/virtual-log, loglets/native
 
 import { join } from 'node:path'
 import { expect, it } from 'vitest'

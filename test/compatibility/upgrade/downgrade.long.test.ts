@@ -1,5 +1,7 @@
 // New formats are enabled only when all members run this release, including those that are down. From then on an older
 // release rejects the data without modifying it.
+//
+// Areas: broker/core/state, broker/core/host
 
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,6 @@
 // Rolling upgrades from the releases before the last one, whose missing features wait for the last node.
+//
+// Areas: broker/core/state, broker/applications
 
 import { it } from 'vitest'
 import { checkRollingUpgrade } from './rolling-upgrade.ts'

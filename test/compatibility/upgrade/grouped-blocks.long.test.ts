@@ -1,4 +1,6 @@
 // Blocks that are grouped by partition, and 0.13.0, which cannot read them.
+//
+// Areas: loglets/block
 
 import { join } from 'node:path'
 import { expect, it } from 'vitest'

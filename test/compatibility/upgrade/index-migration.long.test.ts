@@ -1,4 +1,6 @@
 // A directory of the last release with many small batches is migrated while the broker serves clients and is killed.
+//
+// Areas: broker/core/state/index, broker/core/state/store
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

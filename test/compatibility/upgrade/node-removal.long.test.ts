@@ -1,4 +1,6 @@
 // Removing a node while brokers or clients still run 0.9.1, which cannot drain.
+//
+// Areas: broker/cluster
 
 import { join } from 'node:path'
 import { expect, it } from 'vitest'

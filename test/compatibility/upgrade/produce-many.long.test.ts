@@ -1,4 +1,6 @@
 // Producers write to many partitions between this build and 0.9.1, which has no `produceMany`.
+//
+// Areas: client/producer, broker/gateway
 
 import { expect, it } from 'vitest'
 import * as current from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // Logs that release 0.15.0 has recovered replay to the same state in this build, although a recovery now does more.
+//
+// Areas: broker/core/state/history
 
 import { execFile } from 'node:child_process'
 import { cpSync, rmSync } from 'node:fs'

@@ -1,4 +1,6 @@
 // Applications store resume tokens, so processes of different releases read each other's during a deployment.
+//
+// Areas: client/reader, broker/core/state/history
 
 import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'

@@ -1,4 +1,6 @@
 // The rolling upgrade from the last release. feature-gates.long.test.ts has the earlier ones.
+//
+// CI: gate
 
 import { it } from 'vitest'
 import { lastRelease } from './releases.ts'

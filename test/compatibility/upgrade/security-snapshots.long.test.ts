@@ -1,4 +1,6 @@
 // Release 0.6.0 rejects a snapshot with security entries that it would misread.
+//
+// Areas: broker/core/security, broker/core/snapshot
 
 import { join } from 'node:path'
 import { expect, it } from 'vitest'

@@ -1,5 +1,7 @@
 // The bucket that a release wrote with `--storage` opens intact from an empty directory. write-bucket-fixture.ts wrote
 // the fixtures. The mock has another port each time, so the broker opens them as copies.
+//
+// Areas: loglets/s3, loglets/block, broker/start
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'

@@ -1,5 +1,7 @@
 // What a release stored in several log directories, standalone and as a cluster node, opens intact at other paths.
 // write-layout-fixtures.ts wrote the fixtures.
+//
+// Areas: broker/core/host, broker/start, loglets/file
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'

@@ -1,5 +1,7 @@
 // Logs that a release stored on S3, etcd, ZooKeeper and with `sync=` open intact and accept appends.
 // write-loglet-fixtures.ts wrote the fixtures.
+//
+// Areas: loglets
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'

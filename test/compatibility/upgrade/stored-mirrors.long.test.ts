@@ -1,4 +1,6 @@
 // A release's mirror can be promoted, and its primary opens. write-mirror-fixture.ts wrote the fixtures.
+//
+// Areas: loglets/mirror, broker/core/engine/mirror
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'

@@ -1,5 +1,7 @@
 // What a release stored after a drain and after an accepted loss opens intact. write-recovery-fixtures.ts wrote the
 // fixtures.
+//
+// Areas: broker/core/state, broker/start
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'

@@ -1,4 +1,6 @@
 // Releases before 0.18.0 open a segment on only the nodes that are up, and cannot seal it without half of them.
+//
+// Areas: broker/start
 
 import { expect, it } from 'vitest'
 import { nativePlacements } from '../../../loglets/native/placement.ts'

@@ -1,4 +1,6 @@
 // Consumers and readers move between this build and 0.9.1, which has no `subscribeMany`.
+//
+// Areas: client/reader, broker/gateway
 
 import { expect, it } from 'vitest'
 import * as current from '../../../client/index.ts'

@@ -1,4 +1,6 @@
 // Runs the short aging test once, with all planted leaks. It needs `npm run build:all`.
+//
+// Areas: broker/core/state, broker/core/maintenance
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

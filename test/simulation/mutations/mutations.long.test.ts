@@ -1,3 +1,5 @@
+// Areas: loglets, broker/core/state
+
 import { describe, expect, it } from 'vitest'
 import { plantedBug } from './bugs.ts'
 import { hunt } from './plant.ts'

@@ -1,6 +1,7 @@
 // Plants each bug and reports how many seeds it takes to detect it. Exits with 1 if a bug is not detected.
-// Usage: node dist/test/simulation/mutations/run.js [--seeds 1000] [--only WORD]
+// Usage: node dist/test/simulation/mutations/run.js [--seeds 1000] [--only WORD] [--folder FOLDER] [--jobs 2]
 
+import { dirname } from 'node:path'
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { plantedBugs } from './bugs.ts'
 import { hunt } from './plant.ts'
@@ -17,10 +18,14 @@ function option(name: string): string | undefined {
 const seeds = Number(option('seeds') ?? 1000)
 const only = option('only') ?? ''
 let missed = 0
-const bugs = plantedBugs.filter(bug => bug.name.includes(only))
-if (bugs.length === 0) throw new Error(`no planted bug has "${only}" in its name`)
+const folder = option('folder')
+const bugs = plantedBugs.filter(
+  ({ name, file }) => name.includes(only) && (folder === undefined || dirname(file) === folder),
+)
+if (bugs.length === 0)
+  throw new Error(`no planted bug has "${only}" in its name, in ${folder ?? 'any folder'}`)
 
-await forEachConcurrent(bugs, 2, async bug => {
+await forEachConcurrent(bugs, Number(option('jobs') ?? 2), async bug => {
   const { test, scenario, name } = bug
   const verdict = await (test === undefined ? hunt(bug, seeds, timeoutS) : runTest(bug, test))
   if (verdict.outcome !== 'found') missed++

@@ -1,4 +1,6 @@
 // What a successor does about a disconnected predecessor. The simulated processes share one PID, so none has exited.
+//
+// Areas: client/consumer
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client, Consumer, ConsumerOptions } from '../../../client/index.ts'

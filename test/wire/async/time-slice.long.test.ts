@@ -1,4 +1,6 @@
 // Time slicing lets other work run, and each task sees all of its input in order.
+//
+// CI: timing
 
 import { describe, expect, it } from 'vitest'
 import { forEachChunkSliced, scanChunkBytes, sliceMsMax } from '../../../wire/async/time-slice.ts'

@@ -1,4 +1,6 @@
 // `logloom health`: requests, output and exit codes.
+//
+// Areas: broker/core/host/health.ts, broker/core/host/finding-codes.ts
 
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'

@@ -1,4 +1,6 @@
 // `logloom log mirror`, against an in-process broker that requires authentication.
+//
+// Areas: broker/core/engine/mirror
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

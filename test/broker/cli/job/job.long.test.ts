@@ -1,4 +1,6 @@
 // `logloom job`, as a script and a terminal use it.
+//
+// Areas: broker/applications/jobs
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'

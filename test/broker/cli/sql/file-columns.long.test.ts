@@ -1,5 +1,7 @@
 // Whether a statement gets the text or the value of a file's cell. test/broker/applications/sql/differential/ has random
 // imports.
+//
+// Areas: broker/applications/sql
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

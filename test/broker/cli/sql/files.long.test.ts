@@ -1,4 +1,6 @@
 // Reads files as spreadsheets save them, with one engine.
+//
+// Areas: broker/applications/sql
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

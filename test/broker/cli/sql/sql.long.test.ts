@@ -1,4 +1,6 @@
 // Runs `logloom sql` as a process, against a broker without --sql.
+//
+// Areas: broker/applications/sql
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,4 +1,6 @@
 // `logloom start --help` and `--help-all`.
+//
+// Areas: broker/core/config
 
 import { expect, it } from 'vitest'
 import { settingsByCategory, settingsTable } from '../../../../broker/applications/settings.ts'

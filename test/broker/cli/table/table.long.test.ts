@@ -1,4 +1,6 @@
 // `logloom table`, as a script and a terminal use it.
+//
+// Areas: broker/applications/tables
 
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

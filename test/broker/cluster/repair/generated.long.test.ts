@@ -1,4 +1,6 @@
 // Random faults, trims, copies and drains. Whenever a node reports that all replicas are in sync, the disks must agree.
+//
+// Areas: loglets/native
 
 import { expect, it } from 'vitest'
 import { nativeLeaves } from '../../../../broker/cluster/repair/leaves.ts'

@@ -1,4 +1,6 @@
 // Replicas that are missing, behind or corrupt are reported, and repaired by copying only what they lack.
+//
+// Areas: loglets/native
 
 import { describe, expect, it } from 'vitest'
 import type { LeafSurvey } from '../../../../broker/cluster/repair/inventories.ts'

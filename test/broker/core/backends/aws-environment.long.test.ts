@@ -1,4 +1,6 @@
 // Each source of AWS credentials through the real SDK, against loopback mocks.
+//
+// Areas: loglets/s3
 
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'

@@ -1,5 +1,7 @@
 // Converts a standalone broker into a cluster node on a real ZooKeeper. The broker is killed during the handover of its
 // log, restarted standalone by mistake, and then joined by other nodes.
+//
+// Areas: broker/start
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

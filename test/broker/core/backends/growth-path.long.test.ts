@@ -1,5 +1,7 @@
 // Migrates one log while a producer writes: standalone broker → ZooKeeper → three brokers → `native` → tiering to S3.
 // Afterwards each broker has exactly the acknowledged records, at their offsets.
+//
+// Areas: broker/start
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

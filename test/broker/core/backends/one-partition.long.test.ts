@@ -1,4 +1,6 @@
 // What a broker with default settings downloads from a bucket to serve one partition of a hundred.
+//
+// Areas: loglets
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'

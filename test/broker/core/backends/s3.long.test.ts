@@ -1,4 +1,6 @@
 // A broker on the S3 mock: write options and request metrics.
+//
+// Areas: loglets/s3
 
 import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

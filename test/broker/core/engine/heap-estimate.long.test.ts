@@ -1,5 +1,7 @@
 // The estimate of the state's heap is close to what a broker retains, for each kind of item, and is the same after a
 // restart. If this fails after a change of the state's objects, adjust `heapWeights`.
+//
+// CI: timing
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

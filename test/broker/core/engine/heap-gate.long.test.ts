@@ -1,5 +1,7 @@
 // A broker whose state has reached its share of the heap rejects new items through each protocol, keeps serving the
 // existing ones, restarts, and accepts new items again after a deletion.
+//
+// CI: timing
 
 import { expect, it, onTestFinished } from 'vitest'
 import { type HeapGate, stateBytesMax } from '../../../../broker/core/engine/space/heap-gate.ts'

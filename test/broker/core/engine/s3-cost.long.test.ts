@@ -1,5 +1,7 @@
 // What brokers with default settings request from a store that has the sizes of S3 and takes 50 ms per request. The
 // clock is simulated, so the counts and rates are exact, and no CPU or bandwidth limits them.
+//
+// Areas: loglets/s3, loglets/block
 
 import { describe, expect, it } from 'vitest'
 import { Broker } from '../../../../broker/broker.ts'

@@ -1,4 +1,6 @@
 // The bottleneck and the advice on running brokers. `npm run bench -- --only advise` measures their accuracy.
+//
+// CI: timing
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'

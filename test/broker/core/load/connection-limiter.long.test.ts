@@ -1,4 +1,6 @@
 // Sockets with a pending handshake are limited in number and lifetime, and never block legitimate clients.
+//
+// CI: timing
 
 import { request as httpRequest } from 'node:http'
 import { type Socket, connect as tcpConnect } from 'node:net'

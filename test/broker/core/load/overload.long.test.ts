@@ -1,4 +1,6 @@
 // A broker over its memory budget or a client over its quota: which requests wait, fail or are unaffected.
+//
+// CI: timing
 
 import { afterEach, describe, expect, it } from 'vitest'
 import { PoolClient } from '../../../../broker/core/load/memory-pool.ts'

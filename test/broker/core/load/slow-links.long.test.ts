@@ -1,5 +1,7 @@
 // While memory is short, the broker closes the clients that read nothing, but not one on a slow link, whose progress
 // only the kernel sees.
+//
+// CI: timing
 
 import { connect as connectTcp, type Socket } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'

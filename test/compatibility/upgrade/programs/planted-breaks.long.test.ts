@@ -1,5 +1,7 @@
 // The guard fails for breaks that are planted in a copy of this build. That also shows that the release's tests use the
 // SDK, the broker and the CLI of the checkout under test.
+//
+// Areas: scripts
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 // The results of the guard's checks, and their comparison with the accepted differences.
 
-import type { Counts } from '../../../ci/steps.ts'
+import type { Counts } from '../../../ci/counts.ts'
 
 /** Absolute paths without symbolic links. */
 export interface Folders {

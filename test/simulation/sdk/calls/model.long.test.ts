@@ -1,3 +1,5 @@
+// Areas: client/connection, client/commit, client/producer
+
 import { describe, it } from 'vitest'
 import { testSeed } from '../../../support/seed.ts'
 import { conditionNames } from './conditions.ts'

@@ -1,3 +1,5 @@
+// Areas: client/consumer, client/queue
+
 import { it } from 'vitest'
 import { testSeed } from '../../../support/seed.ts'
 import { runConsumerModel } from './model.ts'

@@ -1,3 +1,5 @@
+// Areas: client, broker/core/state/history
+
 import { it } from 'vitest'
 import { testSeed } from '../../../support/seed.ts'
 import { runHistoryModel } from './model.ts'

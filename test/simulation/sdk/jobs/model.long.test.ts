@@ -1,4 +1,6 @@
 // The model test of queues and jobs. Each value of LOGLOOM_TEST_SEED selects another range of seeds.
+//
+// Areas: client/jobs, broker/applications/jobs
 
 import { it } from 'vitest'
 import { testSeed } from '../../../support/seed.ts'

@@ -1,3 +1,5 @@
+// Areas: client/connection
+
 import { describe, it } from 'vitest'
 import { testSeed } from '../../../support/seed.ts'
 import { runNetworkModel, workloadNames } from './model.ts'

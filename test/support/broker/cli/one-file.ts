@@ -29,8 +29,11 @@ const external = [
   'pino',
 ]
 
-/** Builds the bundle and publishes its path to the tests. @returns the teardown function */
-export async function setup(): Promise<() => void> {
+/** Vitest's global setup. */
+export const setup = (): Promise<() => void> => bundleCli(process.env)
+
+/** Builds the bundle, and puts its path in `env`. @returns the teardown function */
+export async function bundleCli(env: NodeJS.ProcessEnv): Promise<() => void> {
   execFileSync(process.execPath, [join(root, 'scripts/bundle.mjs'), '--if-stale'])
   // The tests report a missing build themselves.
   if (!existsSync(main)) return () => {}
@@ -56,7 +59,7 @@ export async function setup(): Promise<() => void> {
   if (head === undefined || tail === undefined) throw new Error(`${launcher} has changed`)
   writeFileSync(command, `${head}\n${loader(modules)}`)
   for (const flags of [[], nodeFlags]) await warmCache(flags, command, join(folder, 'data'))
-  process.env['LOGLOOM_TEST_CLI'] = command
+  env['LOGLOOM_TEST_CLI'] = command
   return () => removeDirectorySync(folder)
 }
 

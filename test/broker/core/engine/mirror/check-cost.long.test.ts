@@ -1,4 +1,6 @@
 // Counts the requests of the mirror's background check, for the table in docs/reference/mirroring.md.
+//
+// Areas: loglets/mirror, broker/start
 
 import { expect, it } from 'vitest'
 import { CheckSchedule } from '../../../../../broker/core/engine/mirror/check-schedule.ts'

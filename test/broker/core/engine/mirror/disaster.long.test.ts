@@ -1,5 +1,7 @@
 // Real processes and MinIO: kill -9 under load, all disks deleted, and the commands of the guide. The clients keep
 // running, and reach the promoted broker at the old address.
+//
+// Areas: loglets/mirror, broker/start
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
 // Types the commands of docs/guides/disaster.md, with authentication and MinIO. Only addresses and ports are replaced.
+//
+// Areas: loglets/mirror, broker/start
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

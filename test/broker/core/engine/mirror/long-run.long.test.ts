@@ -1,4 +1,6 @@
 // A mirror after minutes of a broker's life: with tiered storage, in a long outage, and after a restore.
+//
+// Areas: loglets/mirror, broker/start
 
 import { cp, rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'

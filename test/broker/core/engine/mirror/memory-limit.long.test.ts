@@ -1,5 +1,7 @@
 // A broker under load stays within a container's memory limit. The limit is imitated, so that the test needs no root:
 // the broker sees it, and the test compares the peak resident size with it, including pages that the kernel could drop.
+//
+// Areas: loglets/mirror, broker/start
 
 import { randomBytes } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'

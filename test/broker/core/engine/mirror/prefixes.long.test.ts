@@ -1,4 +1,6 @@
 // Which prefixes a mirror may use, and how the prefix that a log has left is retired.
+//
+// Areas: loglets/mirror, broker/start
 
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'

@@ -1,4 +1,6 @@
 // Objects of a mirror are deleted, as by a lifecycle rule. The primary reports that, and copies them again.
+//
+// Areas: loglets/mirror, broker/start
 
 import { cp, readdir, rm } from 'node:fs/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'

@@ -1,4 +1,6 @@
 // Provokes each finding code, and checks what health and the metrics report.
+//
+// Areas: broker/cluster, broker/core/engine
 
 import { expect, it } from 'vitest'
 import { type FindingCode, findingCodes } from '../../../../../broker/core/host/finding-codes.ts'
