@@ -58,8 +58,13 @@ export class Broker extends StateView implements BrokerCore {
     return this.lifecycle.close(options)
   }
 
-  startJob(task: Task): void {
+  startTask(task: Task): void {
     this.lifecycle.startTask(task)
+  }
+
+  /** The earlier name of {@link startTask}. */
+  startJob(task: Task): void {
+    this.startTask(task)
   }
 
   setWithdrawal(reason: 'stalled' | 'removed' | undefined): void {
@@ -86,8 +91,13 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.proposeBatches(commands)
   }
 
+  get isLeader(): boolean {
+    return this.engine.isLeader
+  }
+
+  /** The earlier name of {@link isLeader}. */
   get isOldest(): boolean {
-    return this.engine.isOldest
+    return this.isLeader
   }
 
   get logBytes(): { readonly live: number; readonly total: number } {
@@ -160,8 +170,13 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.maintenance.cleaner.stats
   }
 
-  get jobFailures(): ReadonlyMap<string, number> {
+  get taskFailures(): ReadonlyMap<string, number> {
     return this.engine.tasks.failures
+  }
+
+  /** The earlier name of {@link taskFailures}. */
+  get jobFailures(): ReadonlyMap<string, number> {
+    return this.taskFailures
   }
 
   get tieringState(): TieringState | undefined {

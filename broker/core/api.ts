@@ -4,7 +4,6 @@ import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import type { ReadBarrier } from './engine/read-barrier.ts'
 import type { HeapGate } from './engine/space/heap-gate.ts'
 import type { Engine } from './engine.ts'
-import type { Task } from './host/background-tasks.ts'
 import type { BrokerHealth } from './host/health.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { LogAdmin } from './log-admin.ts'
@@ -18,10 +17,10 @@ export type { StateView }
 export interface EngineApi
   extends Pick<
       Engine,
-      'settings' | 'levels' | 'clockGuard' | 'propose' | 'proposeBatches' | 'isOldest'
+      'settings' | 'levels' | 'clockGuard' | 'propose' | 'proposeBatches' | 'isLeader'
     >,
     Pick<ReadBarrier, 'sync' | 'fresh'>,
-    Pick<Lifecycle, 'setWithdrawal' | 'endSessions'> {
+    Pick<Lifecycle, 'setWithdrawal' | 'endSessions' | 'startTask'> {
   readonly isReadOnly: boolean
   /** Applications use this clock and {@link random}, so that they can be simulated. */
   readonly clock: Clock
@@ -36,8 +35,6 @@ export interface EngineApi
   readonly doubtMs: number
   /** Schedules a retention and compaction check, for example after a topic's configuration has changed. */
   enforceRetention(): void
-  /** See {@link Lifecycle.startTask}. */
-  startJob(task: Task): void
 }
 
 /** For health checks, load control and metrics. */
@@ -59,7 +56,7 @@ export interface EngineStatus extends Pick<Engine, 'logBytes'> {
   readonly tail: number
   readonly cleaning: Readonly<CleaningStats>
   /** Failures per maintenance task since startup. */
-  readonly jobFailures: ReadonlyMap<string, number>
+  readonly taskFailures: ReadonlyMap<string, number>
   /** Tiering status; undefined without `tierTo`. */
   readonly tieringState: TieringState | undefined
   /** Number of corrupt or lost ranges found since startup. */

@@ -318,8 +318,8 @@ export class Engine {
       trimmer: this.trimmer,
       logOperations: this.logOperations,
       now: () => this.clockGuard.now,
-      isLeader: () => this.isOldest,
-      canClean: () => this.isOldest && lowestLevel(this.peers()) >= cleaningLevel,
+      isLeader: () => this.isLeader,
+      canClean: () => this.isLeader && lowestLevel(this.peers()) >= cleaningLevel,
     })
     const fenced = options.fence?.signal
     const { signal } = this.stopping
@@ -389,7 +389,7 @@ export class Engine {
    * True on the maintenance leader, which has the oldest session, runs the cluster-wide tasks and reports their
    * metrics.
    */
-  get isOldest(): boolean {
+  get isLeader(): boolean {
     return this.machine.sessions.isOldest(this.proposer.sessionId)
   }
 

@@ -56,7 +56,7 @@ export interface ApplicationService extends Restorer {
   readonly protocols?: readonly SocketProtocol[]
   /** Wire protocols with a port of their own. */
   readonly listeners?: readonly ProtocolListener[]
-  /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
+  /** They run on each broker that is not read-only. Check `broker.isLeader` for cluster-wide work. */
   readonly tasks?: readonly Task[]
   /** For `health`. */
   findings?(): readonly Finding[]

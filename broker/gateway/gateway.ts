@@ -317,7 +317,7 @@ export class Gateway {
   /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
     for (const task of [...this.services.tasks, this.keyIndexes.task])
-      this.options.broker.startJob(task)
+      this.options.broker.startTask(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     const check = (): void => this.checkConnections()
     this.intervals.push(runEvery(this.clock, connectionCheckMs, check, { unref: true }))

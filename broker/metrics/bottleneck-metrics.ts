@@ -15,7 +15,7 @@ export function bottleneckMetrics(
     ['resource', 'node', 'path'],
     () => {
       const monitor = gateway.history?.monitor
-      if (monitor === undefined || !broker.isOldest) return []
+      if (monitor === undefined || !broker.isLeader) return []
       const { resource, node = '', directory: path = '' } = monitor.assess().bottleneck
       return [[{ resource, node, path }, 1]]
     },

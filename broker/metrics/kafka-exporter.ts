@@ -35,7 +35,7 @@ export function* kafkaExporterPage(
   sources: MetricSources & LogSources,
 ): Steps<readonly Uint8Array[]> {
   const { broker } = sources
-  if (!broker.isOldest) return [Buffer.from('\n')]
+  if (!broker.isLeader) return [Buffer.from('\n')]
   const brokers = new Gauge('kafka_brokers', 'Number of brokers')
   brokers.add('', broker.liveSessions)
   // Committed offsets are read before end offsets, so that a query that subtracts them gets no negative lag.

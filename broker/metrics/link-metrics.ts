@@ -21,7 +21,7 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
     links?.view.describe(from).links?.map(link => ({ ...link, node: from })) ?? []
   // A node without a broker has no metrics of its own.
   const reported = (): readonly Link[] =>
-    [{ node }, ...(broker.isOldest ? logServers() : [])].flatMap(each => linksFrom(each.node))
+    [{ node }, ...(broker.isLeader ? logServers() : [])].flatMap(each => linksFrom(each.node))
   const seconds = (field: 'roundTripMs' | 'latencyMs') => (): Series<'node' | 'peer'> =>
     reported().flatMap(({ node, to: peer, [field]: ms }) =>
       ms === undefined ? [] : [[{ node, peer }, ms / 1000]],

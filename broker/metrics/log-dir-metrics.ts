@@ -23,7 +23,7 @@ type Row = readonly [Record<(typeof labels)[number], string>, number]
 export function logDirMetrics(families: Families, sources: LogDirSources): void {
   const { nodeId, broker, logDirs = () => [], logServers = () => [] } = sources
   const rows = (valueOf: (dir: LogDirStatus) => number | undefined) => (): readonly Row[] =>
-    [{ node: nodeId, logDirs: logDirs() }, ...(broker.isOldest ? logServers() : [])].flatMap(
+    [{ node: nodeId, logDirs: logDirs() }, ...(broker.isLeader ? logServers() : [])].flatMap(
       ({ node, logDirs: dirs = [] }) =>
         dirs.flatMap((dir): Row[] => {
           const value = valueOf(dir)

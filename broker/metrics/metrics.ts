@@ -122,7 +122,7 @@ function nodeMetrics(families: Families, options: MetricsOptions): void {
     'logloom_background_job_failures_total',
     'Failed maintenance task runs',
     'name',
-    () => options.broker.jobFailures,
+    () => options.broker.taskFailures,
   )
   if (canary !== undefined) {
     families.histogram(

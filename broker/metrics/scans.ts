@@ -65,7 +65,7 @@ function* exported<T extends { readonly name: string }>(
   items: Iterable<T>,
   find: (name: string) => T | undefined,
 ): Generator<T> {
-  if (!broker.isOldest) return
+  if (!broker.isLeader) return
   const names: string[] = []
   for (const { name } of items) {
     if (names.length >= gateway.topicsMax) break

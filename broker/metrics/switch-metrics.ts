@@ -16,7 +16,7 @@ export function switchMetrics(families: Families, broker: BrokerCore, gateway: G
       setImmediate(() => {
         cached = undefined
       })
-    cached ??= broker.isOldest ? (gateway.history?.comparisons() ?? []) : []
+    cached ??= broker.isLeader ? (gateway.history?.comparisons() ?? []) : []
     return cached
   }
   const gauge = (name: string, help: string, pick: (load: LoadWindow) => number | null): void =>

@@ -9,7 +9,7 @@ import { exportedTopics } from './scans.ts'
 export function topicMetrics(families: Families, options: MetricSources): void {
   const { broker, perPartition } = options
   const { topicsMax } = options.gateway
-  const topics = (): Iterable<TopicState> => (broker.isOldest ? broker.topics() : [])
+  const topics = (): Iterable<TopicState> => (broker.isLeader ? broker.topics() : [])
   const sums = (pick: (topic: TopicState) => number): Series<'topic'> =>
     cappedSeries('topic', topics(), topicsMax, pick)
   families.scalarGauge('logloom_topics', 'Number of topics', () => countOf(broker.topics()))

@@ -7,7 +7,7 @@ import type { Families } from './families.ts'
 
 export function transactionMetrics(families: Families, broker: BrokerCore): void {
   families.scalarGauge('logloom_transactions_open', 'Open transactions', () =>
-    broker.isOldest ? broker.transactions.openCount : undefined,
+    broker.isLeader ? broker.transactions.openCount : undefined,
   )
   families.gauge(
     'logloom_transaction_oldest_age_seconds',
@@ -15,7 +15,7 @@ export function transactionMetrics(families: Families, broker: BrokerCore): void
     ['transactional_id'],
     () => {
       const [oldest] = broker.transactions.open()
-      if (!broker.isOldest || oldest === undefined) return []
+      if (!broker.isLeader || oldest === undefined) return []
       const age = Math.max(0, broker.now - oldest.startedAt) / 1000
       return [[{ transactional_id: clientTransactionalId(oldest.transactionalId) }, age]]
     },

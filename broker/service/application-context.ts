@@ -14,7 +14,7 @@ import type { HandlerResponse } from './responses.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
 
-type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isOldest' | 'isReadOnly'
+type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isLeader' | 'isReadOnly'
 type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now'
 type TopicMember = 'topics' | 'topicById' | 'topicByName' | 'managedTopic' | 'managedTopics'
 type StateMember =

@@ -132,9 +132,9 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
     logger,
   )
   resources.transfer([log, store], broker)
-  for (const each of modules?.monitors ?? []) broker.startJob(each.task(() => log.chain))
+  for (const each of modules?.monitors ?? []) broker.startTask(each.task(() => log.chain))
   if (cluster !== undefined) {
-    broker.startJob(backendCheck(broker, backends))
+    broker.startTask(backendCheck(broker, backends))
     await cluster.finishImport(broker)
     void cluster.membership.endDeadSessions(broker, cluster.roster)
   }

@@ -41,8 +41,8 @@ describe('the core', () => {
     const streams =
       /wire\/streams|logloom\.stream|[sS]tream(Topic|Name|Keys|State|ByName|sLevel)|broker\.streams/
     expect(naming(streams)).toEqual([])
-    // These call a background task a job, and are public: two members of `Broker`, a metric and a log field.
-    const publicNames = /startJob|jobFailures|background_job_failures|job: task/g
+    // These call a background task a job, and are public: a metric and a log field.
+    const publicNames = /background_job_failures|job: task/g
     const textOf = (file: string): string => readFileSync(join(rootDirectory, file), 'utf8')
     expect(core.filter(file => /job/i.test(textOf(file).replace(publicNames, '')))).toEqual([])
   })

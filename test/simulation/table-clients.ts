@@ -73,7 +73,7 @@ export class TableClients {
     this.contexts.set(broker, context)
     for (const application of applications)
       for (const task of application.start(context).tasks ?? [])
-        broker.startJob({ ...task, intervalMs: Math.min(task.intervalMs, taskIntervalMsMax) })
+        broker.startTask({ ...task, intervalMs: Math.min(task.intervalMs, taskIntervalMsMax) })
   }
 
   async run(): Promise<void> {

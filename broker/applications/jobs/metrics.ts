@@ -15,7 +15,7 @@ export function jobMetrics(
   scheduler: Scheduler,
 ): void {
   const { store } = broker.machineOf(jobState)
-  const reportedTopics = () => (broker.isOldest ? [...jobTopics(broker)] : [])
+  const reportedTopics = () => (broker.isLeader ? [...jobTopics(broker)] : [])
   registry.gauge(
     'logloom_jobs',
     'Jobs that are scheduled, waiting, running or failed',
@@ -54,7 +54,7 @@ export function jobMetrics(
   registry.scalarGauge(
     'logloom_jobs_overdue_seconds',
     'Longest time that a scheduled job is overdue: due, but not yet appended to its topic',
-    () => (broker.isOldest ? scheduler.overdueMs / 1000 : undefined),
+    () => (broker.isLeader ? scheduler.overdueMs / 1000 : undefined),
   )
   registry.histogram(
     'logloom_jobs_lateness_seconds',

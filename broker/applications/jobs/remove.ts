@@ -126,7 +126,7 @@ export function sweepDropped(context: ApplicationContext): (signal: AbortSignal)
   return async signal => {
     const { doubtMs, now, wait } = broker.clockGuard
     const isPaused = doubtMs > 0 && wait.kind !== 'ahead'
-    if (!broker.isOldest || isPaused || Math.abs(now - sweptAt) < recheckMs) return
+    if (!broker.isLeader || isPaused || Math.abs(now - sweptAt) < recheckMs) return
     const slicer = new TimeSlicer(broker.clock)
     for (const topicId of store.topicIds()) {
       const [topic, { unindexed = 0 }] = [broker.topicById(topicId), store.counters(topicId)]

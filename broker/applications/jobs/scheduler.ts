@@ -83,7 +83,7 @@ export class Scheduler {
       if (timeOfKey(latin1Bytes(key)) < sleep.until) sleep.wake.abort()
     })
     machine.onTopicDeleted = (topic, scheduled) => {
-      if (broker.isOldest) this.report('deleted', topic, { jobs: scheduled }, scheduled)
+      if (broker.isLeader) this.report('deleted', topic, { jobs: scheduled }, scheduled)
     }
   }
 
@@ -93,7 +93,7 @@ export class Scheduler {
     const endsAt = broker.clock.now() + sleepMsMax
     while (!signal.aborted && broker.clock.now() < endsAt) {
       const now = this.now
-      const { due, nextAt } = broker.isOldest
+      const { due, nextAt } = broker.isLeader
         ? this.findTopics(now, id => this.schedules.nextTime(id, now + sleepMsMax))
         : { due: [], nextAt: Infinity }
       if (due.length > 0) await this.deliverRound(due, now, signal)
@@ -107,7 +107,7 @@ export class Scheduler {
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
     const { doubtMs, now, wait } = broker.clockGuard
     // Apply knows only of the wait after a jump.
-    if (!broker.isOldest || (doubtMs > 0 && wait.kind !== 'ahead')) return
+    if (!broker.isLeader || (doubtMs > 0 && wait.kind !== 'ahead')) return
     const { lifecycle } = broker.machineOf(jobState)
     const hasExpired = (id: number): boolean =>
       this.store.firstTime(id, sections.expiry) <= now &&

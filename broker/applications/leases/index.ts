@@ -16,7 +16,7 @@ export const leases: Application = {
     tasks: [leaseExpiryTask(broker)],
     metrics: registry =>
       registry.scalarGauge('logloom_leases', 'Live leases, including ZooKeeper sessions', () =>
-        broker.isOldest ? broker.machineOf(leaseState).size : undefined,
+        broker.isLeader ? broker.machineOf(leaseState).size : undefined,
       ),
   }),
 }
@@ -25,7 +25,7 @@ function leaseExpiryTask(broker: ApplicationBroker): Task {
   const timer = new LeaseTimer({
     machine: broker.machineOf(leaseState),
     clock: broker.clock,
-    isLeader: () => broker.isOldest,
+    isLeader: () => broker.isLeader,
     propose: command => proposeLeaseCommand(broker, command),
   })
   return {

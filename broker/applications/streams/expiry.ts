@@ -65,7 +65,7 @@ export class StreamExpiry {
   async failAbandoned(signal: AbortSignal): Promise<void> {
     const { broker } = this
     const { rows } = broker.machineOf(streamState)
-    while (!signal.aborted && broker.isOldest && rows.firstExpiredLease() !== undefined)
+    while (!signal.aborted && broker.isLeader && rows.firstExpiredLease() !== undefined)
       await this.propose({ type: 'failAbandonedStreams', now: broker.now }, streamsPerCommandMax)
   }
 
@@ -83,8 +83,8 @@ export class StreamExpiry {
   }
 
   private mayExpire(): boolean {
-    const { clock, clockGuard, isOldest, managedTopics } = this.broker
-    if (isOldest && !clockGuard.isLogAhead)
+    const { clock, clockGuard, isLeader, managedTopics } = this.broker
+    if (isLeader && !clockGuard.isLogAhead)
       this.startsAt ??= clock.now() + (managedTopics.byName.size > 0 ? reconnectMs : 0)
     else this.startsAt = undefined
     return this.startsAt !== undefined && clock.now() >= this.startsAt

@@ -55,7 +55,7 @@ export const streams: Application = {
       ],
       metrics: registry => {
         registry.scalarGauge('logloom_streams', 'Streams, open or closed', () =>
-          broker.isOldest ? broker.managedTopics.byName.size : undefined,
+          broker.isLeader ? broker.managedTopics.byName.size : undefined,
         )
         registry.scalarCounter(
           'logloom_streams_expired_total',

@@ -39,7 +39,7 @@ export function rowExpiryTask(broker: BrokerCore): Task {
     run: async signal => {
       let hasMore = true
       try {
-        while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker, cursors)
+        while (hasMore && broker.isLeader && !signal.aborted) hasMore = await sweep(broker, cursors)
       } catch (error) {
         // Backpressure is not a failure: the next run continues.
         if ((error as LogloomError).code !== 'THROTTLED') throw error

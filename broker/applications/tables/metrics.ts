@@ -17,7 +17,7 @@ export function tableMetrics(
   const machine = broker.machineOf(tableState)
   const perTable = (name: string, help: string, field: 'rows' | 'bytes'): void =>
     registry.gauge(name, help, ['table'], () => {
-      const tables = broker.isOldest ? [...broker.topics()].filter(isTable) : []
+      const tables = broker.isLeader ? [...broker.topics()].filter(isTable) : []
       return cappedSeries(
         'table',
         tables,

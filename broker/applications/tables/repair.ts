@@ -42,7 +42,7 @@ export function repairTask(broker: BrokerCore): Task {
         for (const topic of [...broker.topics()].filter(isTable))
           await trimVolatileLoss(broker, topic, signal)
       isFirstRun = false
-      if (broker.isOldest)
+      if (broker.isLeader)
         for (const topic of incomplete(broker)) await rewrite(broker, topic, signal)
     },
   }
@@ -114,7 +114,7 @@ async function rewrite(broker: BrokerCore, topic: TopicState, signal: AbortSigna
   const { start } = topic.partitions[0] as PartitionState
   for (let from: Uint8Array | undefined = new Uint8Array(); from !== undefined; ) {
     await broker.clock.sleep(0, signal)
-    if (!broker.isOldest || broker.topicById(topic.id) === undefined) return
+    if (!broker.isLeader || broker.topicById(topic.id) === undefined) return
     const { rows, more } = machine.range(topic.id, { from }, page)
     const trimmed = rows.filter(({ revision }) => revision < start)
     if (trimmed.length > 0) {

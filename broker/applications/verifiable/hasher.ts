@@ -67,7 +67,7 @@ export class Hasher {
     const errors: unknown[] = []
     let hasMore = true
     // Each pass covers all partitions, so that a busy one cannot starve the others.
-    while (hasMore && errors.length === 0 && broker.isOldest && !signal.aborted) {
+    while (hasMore && errors.length === 0 && broker.isLeader && !signal.aborted) {
       if (durabilityProblem(broker) !== undefined) return
       hasMore = false
       const { hasKey } = this.signing

@@ -45,7 +45,7 @@ export function verifiableFindings(
   }
   const reasonOf = (tree: Tree): string | undefined => {
     if (hasLostTail(tree)) return 'a part of the log was lost'
-    return broker.isOldest ? hasher.problems.get(tree.store) : undefined
+    return broker.isLeader ? hasher.problems.get(tree.store) : undefined
   }
   const [first, ...others] = trees.filter(reasonOf)
   if (first === undefined) return findings
@@ -82,7 +82,7 @@ export function verifiableMetrics(
     'Records of a verifiable topic that no signed checkpoint covers yet',
     ['topic'],
     () => {
-      const sources = broker.isOldest
+      const sources = broker.isLeader
         ? [...machine.sources].filter(source => !isHidden(source))
         : []
       return cappedSeries('topic', sources, settings.metricsTopicsMax, lagOf)

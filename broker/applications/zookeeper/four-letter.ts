@@ -43,7 +43,7 @@ function report(command: string, context: ServiceContext, stats: Stats): readonl
   const version = `${protocolRelease}-logloom-${context.version}`
   // All brokers accept writes. Monitoring tools expect one leader, so the maintenance leader reports that role.
   const mode =
-    context.brokers().length === 0 ? 'standalone' : broker.isOldest ? 'leader' : 'follower'
+    context.brokers().length === 0 ? 'standalone' : broker.isLeader ? 'leader' : 'follower'
   const averageMs = (stats.latencyMsTotal / Math.max(1, stats.responses)).toFixed(4)
   const [minMs, maxMs] = [stats.latencyMsMin, stats.latencyMsMax].map(ms =>
     stats.responses === 0 ? 0 : Math.floor(ms),

@@ -211,7 +211,7 @@ describe('a standalone broker that becomes a cluster node', () => {
     await startCluster()
     const { broker } = nodes.running.get('n1') as RunningBroker
     // The standalone broker's session has ended, so it is no longer the maintenance leader.
-    expect(broker.isOldest).toBe(true)
+    expect(broker.isLeader).toBe(true)
     const client = await nodes.connect('n3')
     expect(await readAll(client)).toEqual(['a'])
     await client.close()

@@ -85,7 +85,7 @@ it('a broker with a new name takes over the tasks of killed ones, and can remove
 
   const running = await brokers.start({ node: 'three', clusterSecret })
   const { broker } = running
-  await until(() => broker.isOldest)
+  await until(() => broker.isLeader)
   expect([broker.liveSessions, broker.coordinator('group')?.node]).toEqual([1, 'three'])
   await expect.poll(() => broker.health().status).toBe('ok')
   expect(await readAll(running)).toEqual(['acked', 'acked'])

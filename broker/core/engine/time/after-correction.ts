@@ -9,7 +9,7 @@ type Task = (signal: AbortSignal) => Promise<void>
  * jump back, `mustWait` can postpone it. A new process repeats a recent scan, because the last one may have failed.
  */
 export function afterCorrection(
-  broker: { readonly clockGuard: ClockGuard; readonly isOldest: boolean },
+  broker: { readonly clockGuard: ClockGuard; readonly isLeader: boolean },
   mustWait: (guard: ClockGuard) => boolean,
   scan: Task,
 ): Task {
@@ -22,7 +22,7 @@ export function afterCorrection(
   return async signal => {
     const { all, epoch } = corrections
     const last = all.findLast(each => each.lsn > scannedEpoch && hasMovedTimes(each))
-    if (!broker.isOldest || last === undefined || clockGuard.isLogAhead) return
+    if (!broker.isLeader || last === undefined || clockGuard.isLogAhead) return
     if (last.to < last.from && mustWait(clockGuard)) return
     await scan(signal)
     scannedEpoch = epoch

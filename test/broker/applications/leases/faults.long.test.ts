@@ -104,7 +104,7 @@ it('after the loss of the maintenance leader, a renewed lease keeps its lock and
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => ({ drainMs: 100 }))
   const jobLeader = (): [NodeName, RunningBroker] | undefined =>
-    [...nodes.running].find(([, { broker }]) => broker.isOldest)
+    [...nodes.running].find(([, { broker }]) => broker.isLeader)
   for (const { broker, url } of nodes.running.values()) {
     await until(() => broker.levels.has(applicationsLevel))
     // The client learns the other brokers from the one that it connects to.

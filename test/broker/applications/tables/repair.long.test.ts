@@ -42,7 +42,7 @@ async function repaired(started: Started): Promise<void> {
 
 /** Keeps the brokers that start from now on from running the repair. The result runs that of the newest one once. */
 function manualRepair(): () => Promise<unknown> {
-  const spy = vi.spyOn(Broker.prototype, 'startJob').mockImplementation(() => {})
+  const spy = vi.spyOn(Broker.prototype, 'startTask').mockImplementation(() => {})
   onTestFinished(() => spy.mockRestore())
   return async () => {
     const task = spy.mock.calls.flat().findLast(({ name }) => name === 'table-repair')

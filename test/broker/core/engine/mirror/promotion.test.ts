@@ -183,7 +183,7 @@ it.each(['storage', 'fromStorage'])(
     }
     for (const other of [start, () => startLocal({ fromStorage: spec() })])
       await expect(other()).rejects.toMatchObject({ code: 'DATA_DIR_FOREIGN' })
-    expect(first.broker.isOldest).toBe(true)
+    expect(first.broker.isLeader).toBe(true)
     for (const { index } of first.broker.describeLog().segments.slice(0, -1))
       await first.broker.moveSegment(index, first.loglet)
     await first.broker.changeMirror({ action: 'start', spec: spec('second'), acks: 'both' })

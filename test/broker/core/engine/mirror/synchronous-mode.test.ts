@@ -30,7 +30,7 @@ it('a promotion keeps the offsets and the positions that clients saw, and ends t
   for (let i = 0; i < 20; i++) await primary.broker.propose({ type: 'stamp' })
   const position = await withClient(primary, client => client.snapshot())
   const promoted = await start({ promote: true })
-  expect([endOffset(promoted), promoted.broker.isOldest]).toEqual([1, true])
+  expect([endOffset(promoted), promoted.broker.isLeader]).toEqual([1, true])
   const { promotion } = promoted.broker['engine'].options.log.chain
   expect(position).toBeLessThanOrEqual(promotion?.position ?? 0)
 })
