@@ -104,8 +104,11 @@ interface CheckedLog extends OpenLog {
   readonly needsStoreCheck: boolean
 }
 
-export interface Core extends Host, OpenLog {
+export interface Core extends Omit<Host, 'disk' | 'observer'> {
   readonly broker: Broker
+  readonly log: VirtualLog
+  readonly cordon: OpenLog['cordon']
+  readonly monitor: OpenLog['monitor']
 }
 
 /** Sealed segments of a volatile loglet are copied to a loglet of this spec. */
@@ -138,7 +141,20 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
     await cluster.finishImport(broker)
     void cluster.membership.endDeadSessions(broker, cluster.roster)
   }
-  const core = { ...host, ...opened, broker }
+  const { nodeId, logDirStatus, logStats, gatewayStats } = host
+  const { cordon, monitor } = opened
+  const core = {
+    broker,
+    log,
+    cordon,
+    monitor,
+    cluster,
+    nodeId,
+    logDirs,
+    logDirStatus,
+    logStats,
+    gatewayStats,
+  }
   await steps.finish?.(core, options)
   return core
 }
@@ -191,14 +207,20 @@ async function openCheckedLog(
   host: Host,
   options: CoreOptions,
 ): Promise<CheckedLog> {
-  const { backends, resources, logger } = options
-  const { cluster, logDirs } = host
+  const { settings, directory, backends, resources, logger, onFatal } = options
+  const { cluster, disk, logDirs, observer } = host
   const isStoreComplete = objects?.kind === 'complete'
   let needsStoreCheck = isStoreComplete && objects.isPartial
   let hasAcceptedLoss = false
   const logOptions: OpenLogOptions = {
-    ...options,
-    ...host,
+    settings,
+    directory,
+    logDirs,
+    disk,
+    cluster,
+    observer,
+    logger,
+    onFatal,
     backendLoglets: backends.createLogletProviders(cluster && sequencingIn(cluster)),
     applied: logDirs === undefined ? 0 : await statePosition(logDirs.dirs.data),
     isStoreComplete,
@@ -242,8 +264,9 @@ function createBrokerOptions(
   { cluster, nodeId, disk, logDirs, logDirStatus, logStats, gatewayStats }: Host,
   { log, probe, readOnly, space, needsStoreCheck }: CheckedLog,
   store: StateStore,
-  { settings, directory, backends, findings, logger, onFatal, ...more }: CoreOptions,
+  options: CoreOptions,
 ): BrokerOptions {
+  const { settings, directory, backends, findings, logger, onFatal } = options
   const fence = cluster?.fence
   return {
     disk,
@@ -253,7 +276,7 @@ function createBrokerOptions(
     defer: fn => setImmediate(fn),
     log,
     store,
-    applications: (more.applications ?? registered).flatMap(({ state }) => state ?? []),
+    applications: (options.applications ?? registered).flatMap(({ state }) => state ?? []),
     checkpointsDir,
     ...(cluster && clusterOptionsOf(cluster)),
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
@@ -261,7 +284,7 @@ function createBrokerOptions(
     nodeId,
     // With `storage`, the directory is only a cache.
     directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
-    firstTopicId: more.randomTopicIds === true ? randomInt(2 ** 14, 2 ** 20) : 1,
+    firstTopicId: options.randomTopicIds === true ? randomInt(2 ** 14, 2 ** 20) : 1,
     settings: {
       ...settings,
       shared: cluster !== undefined,
@@ -276,7 +299,7 @@ function createBrokerOptions(
     dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,
-    onAssumeLossUnused: reason => more.onFlagChecked?.('assumeLoss', reason),
+    onAssumeLossUnused: reason => options.onFlagChecked?.('assumeLoss', reason),
     mirror: {
       openMetaStore: spec => openMirrorMetaStore(spec, backends),
       buckets: backends.buckets,
@@ -288,7 +311,7 @@ function createBrokerOptions(
       cluster: cluster && mirrorPeersOf(cluster),
     },
     prove: async spec => {
-      more.modules?.rejectSecrets(spec)
+      options.modules?.rejectSecrets(spec)
       await probe(spec)
     },
     findings: () => [

@@ -35,7 +35,8 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
   const { broker, log, cluster, nodeId, logDirStatus, cordon, gatewayStats } = core
   const { settings, config, directory, applications, secrets, certificate, logger } = parts
   const authenticator = new Authenticator({
-    ...secrets,
+    adminToken: secrets.adminToken,
+    scopedTokens: secrets.scopedTokens,
     settings,
     keys: broker.security,
     catchUp: () => broker.sync(),

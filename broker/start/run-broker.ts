@@ -42,7 +42,11 @@ export interface RunningBroker {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-export interface RunOptions extends GatewayParts {
+export interface RunOptions
+  extends Pick<
+    GatewayParts,
+    'settings' | 'config' | 'directory' | 'certificate' | 'canary' | 'logger'
+  > {
   readonly resources: ResourceStack
   readonly reloadCertificates: () => void
   readonly onFatal: (error: Error) => void

@@ -142,12 +142,22 @@ async function startOnce(
     ...given
   } = options
   const onFatal = (error: Error): void => report(toLogloomError(error) as Error)
-  const common = { logger, engines, onFatal, onCertificates, onRemoved, randomTopicIds }
   for (;;) {
     const flags = lastRun.node ? { ...given, node: lastRun.node } : given
     const resources = new ResourceStack(logger)
     try {
-      return await planAndRun({ ...common, flags, applications, lastRun, resources })
+      return await planAndRun({
+        flags,
+        applications,
+        engines,
+        randomTopicIds,
+        lastRun,
+        resources,
+        logger,
+        onFatal,
+        onCertificates,
+        onRemoved,
+      })
     } catch (error) {
       await resources.closeAfterFailure()
       if (error instanceof BallastReleasedError || error instanceof DirectoryChangedError) continue
@@ -182,18 +192,21 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
   directory = start.directory && (await openPlannedDirectory(start, executor.owner, onFatal))
   logPlan(describePlan(start), logger)
 
-  const moduleMonitors = modules.monitors
-  const backends = resources.use(openBackends({ ...access, settings, directory, moduleMonitors }))
+  const { custom, aws } = access
+  const backends = resources.use(
+    openBackends({ settings, directory, custom, aws, moduleMonitors: modules.monitors, logger }),
+  )
   try {
-    const parts = { ...attempt, ...checked, directory, backends, certificates, releasePorts }
-    return await execute(start, executor, parts)
+    const opened = { directory, backends, certificates, releasePorts }
+    return await execute(start, executor, attempt, checked, opened)
   } catch (error) {
     const bucket = isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
     throw bucket && (await releaseBallast(bucket)) > 0 ? new BallastReleasedError() : error
   }
 }
 
-interface OpenParts extends Attempt, Omit<Preflight, 'directory'> {
+/** What an attempt has opened before it runs its plan. */
+interface OpenParts {
   readonly directory: DataDirectory | undefined
   readonly backends: OpenBackends
   readonly certificates: Set<Certificate | undefined>
@@ -203,20 +216,38 @@ interface OpenParts extends Attempt, Omit<Preflight, 'directory'> {
 async function execute(
   start: PlannedStart,
   executor: Executor,
-  parts: OpenParts,
+  { applications, randomTopicIds, lastRun, resources, logger, onFatal, onRemoved }: Attempt,
+  { settings, access, modules, certificate, secretsOptions }: Preflight,
+  { directory, backends, certificates, releasePorts }: OpenParts,
 ): Promise<RunningBroker> {
-  const { settings, directory, certificate, certificates, lastRun, releasePorts, onFatal } = parts
   const { config } = start
-  const onFlagChecked = createFlagListener(start, parts.logger)
+  const onFlagChecked = createFlagListener(start, logger)
   if (directory !== undefined) {
-    const options = { ...parts.access, settings: start.settings, directory, onFatal, onFlagChecked }
+    const { custom, aws } = access
+    const options = {
+      settings: start.settings,
+      directory,
+      custom,
+      aws,
+      logger,
+      onFatal,
+      onFlagChecked,
+    }
     for (const step of executor.prepare) await step(options)
   }
   const leftBucketAt = directory && readFormerBucket(directory.path)?.leftAt
-  const secrets = openSecrets({ ...parts.secretsOptions, leftBucketAt })
+  const secrets = openSecrets({ ...secretsOptions, leftBucketAt })
   let gateway: Gateway | undefined
   const core = await openCore(executor, {
-    ...parts,
+    settings,
+    directory,
+    backends,
+    modules,
+    applications,
+    randomTopicIds,
+    resources,
+    logger,
+    onFatal,
     sharedToken: config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined,
     previousIncarnation: lastRun.incarnation,
     findings: () => [
@@ -232,11 +263,31 @@ async function execute(
       if (node.fence === undefined) await releasePorts()
     },
   })
-  const gatewayParts = { ...parts, config, secrets, canary: new CanaryStats() }
-  gateway = createGateway(core, gatewayParts)
+  const canary = new CanaryStats()
+  gateway = createGateway(core, {
+    settings,
+    config,
+    directory,
+    backends,
+    applications,
+    secrets,
+    certificate,
+    canary,
+    logger,
+  })
   await releasePorts()
-  const reloadCertificates = (): void => reloadAll(certificates)
-  return runBroker(core, gateway, { ...gatewayParts, reloadCertificates })
+  return runBroker(core, gateway, {
+    settings,
+    config,
+    directory,
+    certificate,
+    canary,
+    resources,
+    logger,
+    onFatal,
+    onRemoved,
+    reloadCertificates: () => reloadAll(certificates),
+  })
 }
 
 function reloadAll(certificates: Iterable<Certificate | undefined>): void {
