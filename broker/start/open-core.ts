@@ -94,6 +94,8 @@ interface Host {
   readonly disk: Disk
   readonly logDirs: LogDirManager | undefined
   readonly logDirStatus: () => readonly LogDirStatus[]
+  /** The position of the stored state. It does not change until the broker opens. */
+  readonly storedPosition: number
   readonly logStats: LogStats
   readonly gatewayStats: GatewayStats
   readonly observer: LogObserver
@@ -104,7 +106,7 @@ interface CheckedLog extends OpenLog {
   readonly needsStoreCheck: boolean
 }
 
-export interface Core extends Omit<Host, 'disk' | 'observer'> {
+export interface Core extends Omit<Host, 'disk' | 'storedPosition' | 'observer'> {
   readonly broker: Broker
   readonly log: VirtualLog
   readonly cordon: OpenLog['cordon']
@@ -167,12 +169,14 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
   const stats = { logStats, gatewayStats, observer }
   if (directory === undefined) {
     const absent = { cluster: undefined, logDirs: undefined, logDirStatus: () => [] }
-    return { ...stats, ...absent, nodeId: 'memory', disk: ephemeralDisk() }
+    return { ...stats, ...absent, nodeId: 'memory', disk: ephemeralDisk(), storedPosition: 0 }
   }
   await shrinkStoreIfFull(directory)
   const logDirs = resources.use(await openLogDirs(settings, directory, options))
   const { disk } = logDirs.dirs.data
-  const local = { ...stats, disk, logDirs, logDirStatus: () => describeLogDirs(logDirs.dirs) }
+  const storedPosition = await statePosition(logDirs.dirs.data)
+  const logDirStatus = (): readonly LogDirStatus[] => describeLogDirs(logDirs.dirs)
+  const local = { ...stats, disk, logDirs, logDirStatus, storedPosition }
   const { config, imported, onLogMoved } = steps
   if (config === undefined) return { ...local, cluster: undefined, nodeId: directory.nodeId }
   const cluster = await ClusterNode.start({
@@ -181,7 +185,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     disk,
     isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
     acceptLoss: settings.acceptLoss,
-    storedPosition: await statePosition(logDirs.dirs.data),
+    storedPosition,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
     openStorage: storage => openDetachedMetaStore(storage, backends),
@@ -222,7 +226,7 @@ async function openCheckedLog(
     logger,
     onFatal,
     backendLoglets: backends.createLogletProviders(cluster && sequencingIn(cluster)),
-    applied: logDirs === undefined ? 0 : await statePosition(logDirs.dirs.data),
+    applied: host.storedPosition,
     isStoreComplete,
     onCheckDeferred: () => {
       needsStoreCheck = true
