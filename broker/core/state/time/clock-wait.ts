@@ -140,7 +140,10 @@ function jumpBack(history: ClockHistory, event: JumpEvent): Transition {
   return resize({ ...history, gaps }, event, divide(from - to, open, 'ms', gaps.at(-1)))
 }
 
-/** The jump is a new gap, unless it shows that the clock was slow. It then undoes jumps back. */
+/**
+ * The jump is a new gap, unless it shows that the clock was slow. It then undoes jumps back. A downtime shows that only
+ * if its size fits an earlier jump back. On a running machine, any recent jump back or reboot is enough.
+ */
 function jumpForward(history: ClockHistory, event: JumpEvent): Transition {
   const { after, from, isDowntime, lsn, to } = event
   const undoneFrom = findUndoneJump(history, event)
@@ -148,19 +151,36 @@ function jumpForward(history: ClockHistory, event: JumpEvent): Transition {
     gap => isRecent(gap, from) || gap.lsn >= (undoneFrom?.lsn ?? lsn),
   )
   const negative = open.filter(({ ms }) => ms < 0)
-  const behindMs = negative.reduce((sum, { ms }) => sum - ms, 0)
-  const signs = isDowntime
-    ? [undoneFrom, to - from <= 2 * behindMs && negative[0]]
-    : [open.find(({ undoneMs }) => undoneMs > 0), findBootGap(history, from)]
-  const slowSince = history.gaps.find(gap => signs.includes(gap))
+  const slowSince = isDowntime
+    ? findOlder(history, undoneFrom, findReturnedGap(negative, to - from))
+    : findOlder(history, findShrunkGap(open), findBootGap(history, from))
   if (slowSince === undefined) {
     const gaps = addGap(history, lsn, after, from)
     const undone = gaps.filter(gap => negative.includes(gap))
     return resize({ ...history, gaps }, event, divide(to - from, undone, 'undoneMs', gaps.at(-1)))
   }
-  // No gap is really negative. Of the others, the oldest grow first, which makes the most data younger.
+  // No gap is really negative. After those, the oldest gaps grow first, which makes the most data younger.
   const order = [...negative.toReversed(), ...open.filter(({ ms }) => ms >= 0)]
   return resize(history, event, divide(to - from, order, 'undoneMs', slowSince))
+}
+
+/** Returns the oldest negative gap, unless a downtime of `ms` is much longer than the clock is behind. */
+function findReturnedGap(negative: readonly Gap[], ms: number): Gap | undefined {
+  const behindMs = negative.reduce((sum, gap) => sum - gap.ms, 0)
+  return ms <= 2 * behindMs ? negative[0] : undefined
+}
+
+/** Returns the oldest gap that a jump back has shrunk. */
+function findShrunkGap(gaps: readonly Gap[]): Gap | undefined {
+  return gaps.find(({ undoneMs }) => undoneMs > 0)
+}
+
+function findOlder(
+  { gaps }: ClockHistory,
+  a: Gap | undefined,
+  b: Gap | undefined,
+): Gap | undefined {
+  return gaps.find(gap => gap === a || gap === b)
 }
 
 /** Returns the gap since which the clock has gone back about as far as it now jumps forward. */
