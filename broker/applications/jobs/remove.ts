@@ -7,6 +7,7 @@ import { array, bin, optBool, optMap, optStr, str, uint } from '../../../wire/fr
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { workersGroupName } from '../../../wire/jobs.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
+import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
 import { commandOf } from '../../core/state/application.ts'
 import { partitionsMax, type TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
@@ -124,9 +125,8 @@ export function sweepDropped(context: ApplicationContext): (signal: AbortSignal)
   const { store } = broker.machineOf(jobState)
   let sweptAt = -Infinity
   return async signal => {
-    const { doubtMs, now, wait } = broker.clockGuard
-    const isPaused = doubtMs > 0 && wait.kind !== 'ahead'
-    if (!broker.isLeader || isPaused || Math.abs(now - sweptAt) < recheckMs) return
+    const { now } = broker.clockGuard
+    if (!broker.isLeader || isExpiryPaused(broker) || Math.abs(now - sweptAt) < recheckMs) return
     const slicer = new TimeSlicer(broker.clock)
     for (const topicId of store.topicIds()) {
       const [topic, { unindexed = 0 }] = [broker.topicById(topicId), store.counters(topicId)]

@@ -8,6 +8,7 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
+import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
 import { Histogram } from '../../core/load/stats.ts'
 import type { Principal } from '../../core/security/principal.ts'
 import { commandOf } from '../../core/state/application.ts'
@@ -105,9 +106,8 @@ export class Scheduler {
   async expire(signal: AbortSignal): Promise<void> {
     const { broker } = this.context
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
-    const { doubtMs, now, wait } = broker.clockGuard
-    // Apply knows only of the wait after a jump.
-    if (!broker.isLeader || (doubtMs > 0 && wait.kind !== 'ahead')) return
+    const { now, wait } = broker.clockGuard
+    if (!broker.isLeader || isExpiryPaused(broker)) return
     const { lifecycle } = broker.machineOf(jobState)
     const hasExpired = (id: number): boolean =>
       this.store.firstTime(id, sections.expiry) <= now &&

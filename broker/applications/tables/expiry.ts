@@ -7,6 +7,7 @@ import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
 import type { Task } from '../../core/host/background-tasks.ts'
 import { unverifiedMs } from '../../core/state/time/clock-wait.ts'
 import { clockLeadMsMax } from '../../core/state/time/corrections.ts'
@@ -62,9 +63,9 @@ async function sweep(broker: BrokerCore, cursors: Map<string, ExpiryCursor>): Pr
     // A table that is being restored cannot be written yet.
     if (broker.topicById(id) === undefined) return
     const { expiryTime: now, wait } = broker.clockGuard
-    // Without a recorded jump, a doubt pauses all TTLs. Leases do not depend on the clock.
-    const isPaused = wait.kind !== 'ahead' && broker.doubtMs > 0
-    const rows = machine.overdue(id, isPaused ? -1 : now - unverifiedMs(wait), expiryRowsMax)
+    // A pause affects only TTLs, because leases do not depend on the clock.
+    const expiredAt = isExpiryPaused(broker) ? -1 : now - unverifiedMs(wait)
+    const rows = machine.overdue(id, expiredAt, expiryRowsMax)
     hasMore ||= rows.length === expiryRowsMax
     if (wait.kind !== 'ahead') {
       cursors.clear()
