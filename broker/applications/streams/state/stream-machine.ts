@@ -25,6 +25,7 @@ import {
   unknownTopic,
 } from '../../../core/state/decisions.ts'
 import { topicRestoring } from '../../../core/state/restore/restore-machine.ts'
+import type { ClockWait } from '../../../core/state/time/clock-wait.ts'
 import type { TimeCorrection } from '../../../core/state/time/corrections.ts'
 import { isHidden, type TopicState } from '../../../core/state/topics/topics.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
@@ -330,26 +331,35 @@ export class StreamMachine implements ApplicationMachine {
     let expired = 0
     for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
       const topic = this.host.topics.byId.get(topicId) as TopicState
-      const isDeleted = streamStateOf(topic) === 'deleted'
       const row = this.rows.get(topicId)
-      const { isRestored, lease } = row
-      const deadline = deadlineOf(topic, time)
-      // On a slow link, the heartbeats that restart the TTL can wait behind other data.
-      const isPiping = Boolean(lease) && (deadline ?? Infinity) > time
-      // A fixed time inside the gap may come from a client whose clock is right.
-      const isInGap = wait.kind === 'ahead' && (deadline ?? Infinity) < wait.resumedAt
-      const heldUntil =
-        ((isInGap || row.heldUntil) && !isDeleted && findHoldEnd(row.deadline, wait)) || 0
-      if (isHidden(topic)) this.rows.update(topicId, { deadline: time + restoringMs })
-      else if (!isDeleted && (isRestored || isPiping))
-        this.rows.update(topicId, { deadline, isRestored: false })
-      else if (heldUntil > time) this.rows.update(topicId, { heldUntil })
-      else {
+      if (isHidden(topic)) {
+        this.rows.update(topicId, { deadline: time + restoringMs })
+      } else if (streamStateOf(topic) === 'deleted') {
         this.delete(topic, context, row)
-        if (!isDeleted) expired++
+      } else if (!this.postpone(topic, row, time, wait)) {
+        this.delete(topic, context, row)
+        expired++
       }
     }
     return expired
+  }
+
+  /** Reschedules a stream that is due but must not expire yet. @returns whether it did */
+  private postpone(topic: TopicState, row: StreamRow, time: number, wait: ClockWait): boolean {
+    const deadline = deadlineOf(topic, time)
+    // On a slow link, the heartbeats that restart the TTL can wait behind other data.
+    const isPiping = Boolean(row.lease) && (deadline ?? Infinity) > time
+    if (row.isRestored || isPiping) {
+      this.rows.update(topic.id, { deadline, isRestored: false })
+      return true
+    }
+    // A fixed time inside the gap may come from a client whose clock is right.
+    const isInGap = wait.kind === 'ahead' && (deadline ?? Infinity) < wait.resumedAt
+    if (!isInGap && !row.heldUntil) return false
+    const heldUntil = findHoldEnd(row.deadline, wait) ?? 0
+    if (heldUntil <= time) return false
+    this.rows.update(topic.id, { heldUntil })
+    return true
   }
 }
 
