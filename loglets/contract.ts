@@ -267,8 +267,33 @@ export interface LogletProperties {
   readonly featureLevel?: number
 }
 
+/**
+ * The additional methods of a provider whose store can lose single objects, such as a bucket. They detect such a loss,
+ * and let the log continue after it. Other providers omit them all, and the rest have no use without `inspect`.
+ */
+export interface InspectableProvider {
+  /**
+   * Looks for missing objects, given that the positions below `written` were committed. MUST NOT write, use a cache, or
+   * report what crashes and concurrent calls can leave.
+   */
+  inspect(
+    id: string,
+    params: LogletParams,
+    written: number,
+    signal?: AbortSignal,
+  ): Promise<Inspection>
+  /** Records next to a sealed loglet that the chain continues with a loglet in another store. */
+  markSuccessor(id: string, params: LogletParams, successor: string): Promise<void>
+  /** The id that `markSuccessor` has recorded, if any. MUST NOT write. */
+  readSuccessor(id: string, params: LogletParams): Promise<string | undefined>
+  /** The last intact, ungrouped block with entries, even if it was not committed. MUST NOT write. */
+  readLastBlock(id: string, params: LogletParams): Promise<StoredBlock | undefined>
+  /** Stops the writers of a loglet that cannot be sealed because objects are missing. */
+  fence(id: string, params: LogletParams): Promise<void>
+}
+
 /** Creates and opens the loglets of one kind. Constructors do no I/O. */
-export interface LogletProvider {
+export interface LogletProvider extends Partial<InspectableProvider> {
   readonly kind: string
   readonly scope: Scope
   /** True when a restart of the process loses the content. */
@@ -307,24 +332,6 @@ export interface LogletProvider {
   create(id: string, params: LogletParams): Promise<Loglet>
   /** Opens an existing loglet. **Missing storage never opens as empty**: @throws {LogletLostError} */
   open(id: string, params: LogletParams): Promise<Loglet>
-  /**
-   * Looks for missing objects, given that the positions below `written` were committed. MUST NOT write, use a cache, or
-   * report what crashes and concurrent calls can leave. Absent if the store cannot lose single objects.
-   */
-  inspect?(
-    id: string,
-    params: LogletParams,
-    written: number,
-    signal?: AbortSignal,
-  ): Promise<Inspection>
-  /** With `inspect`: records next to a sealed loglet that the chain continues with a loglet in another store. */
-  markSuccessor?(id: string, params: LogletParams, successor: string): Promise<void>
-  /** The id that `markSuccessor` has recorded, if any. MUST NOT write. */
-  readSuccessor?(id: string, params: LogletParams): Promise<string | undefined>
-  /** With `inspect`: the last intact, ungrouped block with entries, even if it was not committed. MUST NOT write. */
-  readLastBlock?(id: string, params: LogletParams): Promise<StoredBlock | undefined>
-  /** With `inspect`: stops the writers of a loglet that cannot be sealed because objects are missing. */
-  fence?(id: string, params: LogletParams): Promise<void>
   /** Deletes the store of a loglet that is no longer in a chain. Idempotent. */
   remove(id: string, params: LogletParams): Promise<void>
 }

@@ -170,7 +170,7 @@ export class LogletRegistry {
     return this.providers.get(leafKindOf(specText))?.inspect !== undefined
   }
 
-  /** See {@link LogletProvider.inspect}; undefined for a provider that lacks it. */
+  /** See {@link InspectableProvider.inspect}; undefined for a provider that lacks it. */
   async inspect(
     source: LogletSource,
     written: number,
@@ -190,7 +190,7 @@ export class LogletRegistry {
     return visit(source.id, whole, written)
   }
 
-  /** See {@link LogletProvider.markSuccessor}. The first leaf has the marker. */
+  /** See {@link InspectableProvider.markSuccessor}. The first leaf has the marker. */
   async markSuccessor(
     { id, spec, placement = [] }: LogletSource,
     successor: string,
@@ -204,13 +204,13 @@ export class LogletRegistry {
     return this.providerOf(leaf).readSuccessor?.(leafId, paramsOf(leaf))
   }
 
-  /** See {@link LogletProvider.readLastBlock}. The loglet MUST NOT be striped. */
+  /** See {@link InspectableProvider.readLastBlock}. The loglet MUST NOT be striped. */
   async readLastBlock({ id, spec }: LogletSource): Promise<StoredBlock | undefined> {
     const [provider, params] = this.resolve(spec)
     return provider.readLastBlock?.(id, params)
   }
 
-  /** See {@link LogletProvider.fence}. */
+  /** See {@link InspectableProvider.fence}. */
   async fence({ id, spec, placement = [] }: LogletSource): Promise<void> {
     const [provider, params] = this.resolve(spec)
     for (const leafId of leafIdsOf(id, spec, placement)) await provider.fence?.(leafId, params)

@@ -3,6 +3,7 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import {
+  type InspectableProvider,
   type Inspection,
   type Loglet,
   LogletLostError,
@@ -76,7 +77,7 @@ const cacheBytesDefault = (): number => Math.max(32 << 20, scaleToMemoryLimit(64
 /** The read-ahead of a handle that bypasses the shared cache. */
 const privateCacheBytes = (): number => cacheBytesDefault() / 2
 
-export class BlockLogletProvider<T> implements LogletProvider {
+export class BlockLogletProvider<T> implements LogletProvider, InspectableProvider {
   readonly kind: string
   readonly scope: LogletProvider['scope']
   readonly volatile = false

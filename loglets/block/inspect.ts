@@ -36,7 +36,7 @@ const listPageSize = 1000
 /** A tail that advances this often during the check has a live writer. */
 const tailChecksMax = 3
 
-/** Implements `LogletProvider.inspect`. @throws {StoreError} */
+/** Implements `InspectableProvider.inspect`. @throws {StoreError} */
 export function inspectLoglet(options: MarkersOptions, written: number): Promise<Inspection> {
   return new Inspector(options).run(written)
 }

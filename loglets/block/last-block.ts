@@ -7,7 +7,7 @@ import { blockPrefix, isBlockKey } from './keys.ts'
 
 const listPageSize = 1000
 
-/** Implements `LogletProvider.readLastBlock`. @throws {StoreError} */
+/** Implements `InspectableProvider.readLastBlock`. @throws {StoreError} */
 export async function readLastBlock(
   store: BlockStore,
   id: string,
