@@ -20,6 +20,7 @@ import {
   readExtent,
   type StoredFile,
 } from './checkpoint-loglet.ts'
+import { chainAnnotated } from './events.ts'
 import type { LogletLifecycle, NewLoglet } from './loglet-lifecycle.ts'
 import { sealAndDrain } from './reconfigure.ts'
 
@@ -101,7 +102,7 @@ export class CheckpointStore {
       )
       if (!installed) return false
       this.last = { id, files }
-      view.options.onEvent({ type: 'checkpoints' })
+      view.options.onEvent(chainAnnotated)
       return true
     } finally {
       release()
@@ -147,7 +148,7 @@ export class CheckpointStore {
       chain => dropCheckpoints(chain, covered),
       chain => chain.checkpoints === undefined,
     )
-    if (installed) this.view.options.onEvent({ type: 'checkpoints' })
+    if (installed) this.view.options.onEvent(chainAnnotated)
     return installed
   }
 

@@ -27,9 +27,16 @@ export type VirtualLogEvent =
       readonly totalMs: number
     }
   | { readonly type: 'truncated'; readonly segments: readonly Segment[] }
-  /** This process has recorded a checkpoint in the chain, dropped all of them, or changed `Chain.mirror`. */
-  | { readonly type: 'checkpoints' }
+  | ChainAnnotated
   /** The successor marker of a sealed segment could not be stored. */
   | { readonly type: 'unmarked'; readonly segment: Segment; readonly error: Error }
   /** The log is sealed and its reconfiguration cannot be found or finished yet; it will be retried. */
   | { readonly type: 'stuck'; readonly segment: Segment; readonly error: Error }
+
+/**
+ * This process has changed a field of the chain other than its segments, and the other processes should read it: the
+ * checkpoints, or the state of a mirror. The type is `checkpoints` in either case, because listeners depend on it.
+ */
+type ChainAnnotated = { readonly type: 'checkpoints' }
+
+export const chainAnnotated: ChainAnnotated = { type: 'checkpoints' }

@@ -42,7 +42,7 @@ import { ChainView } from './chain-view.ts'
 import { CheckpointStore } from './checkpoint-store.ts'
 import { type Completeness, checkCompleteness } from './completeness.ts'
 import { withDraining } from './draining.ts'
-import type { VirtualLogEvent } from './events.ts'
+import { chainAnnotated, type VirtualLogEvent } from './events.ts'
 import { Follower } from './follow.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
 import { LogletLifecycle, type Owners } from './loglet-lifecycle.ts'
@@ -399,7 +399,7 @@ export class VirtualLog {
   /** Like {@link annotate}, and the other processes are sent the new chain. */
   async annotateAndPush(step: (chain: Chain) => Chain): Promise<void> {
     await this.annotate(step)
-    this.view.options.onEvent({ type: 'checkpoints' })
+    this.view.options.onEvent(chainAnnotated)
   }
 
   /** Records that another process has trimmed the log. */

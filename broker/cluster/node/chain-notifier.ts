@@ -2,12 +2,16 @@
 
 import { type Chain, decodeChain, encodeChain } from '../../../loglets/chain.ts'
 import type { Net } from '../../../loglets/ports/net.ts'
-import type { VirtualLogEvent } from '../../../loglets/virtual-log/virtual-log.ts'
+import { chainAnnotated, type VirtualLogEvent } from '../../../loglets/virtual-log/events.ts'
 import type { NodeMembership } from './node-membership.ts'
 
 const chainVerb = 'chain.changed'
 const notifyTimeoutMs = 1000
-const otherChanges: readonly VirtualLogEvent['type'][] = ['modified', 'checkpoints', 'truncated']
+const otherChanges: readonly VirtualLogEvent['type'][] = [
+  'modified',
+  'truncated',
+  chainAnnotated.type,
+]
 
 export class ChainNotifier {
   private readonly net: Net
