@@ -47,12 +47,14 @@ export function* selectWindow<R extends OffsetRange>(
 ): Steps<BatchWindow<R>> {
   const batches: BatchWindow<R>['batches'][number][] = []
   const empty: R[] = []
-  /** Sorted so that the next batch is last. The fraction orders the batches within a log entry. */
+  /** Sorted so that the next batch is last. */
   const heads: Head<R>[] = []
-  const rank = ({ entry }: Head<R>): number =>
-    (entry.effectLsn + entry.start / 2 ** 26) * (isReverse ? 1 : -1)
+  const direction = isReverse ? 1 : -1
   const insert = (head: Head<R>): void => {
-    const at = partitionPoint(heads, each => rank(each) <= rank(head))
+    const at = partitionPoint(
+      heads,
+      each => direction * compareEffects(each.entry, head.entry) <= 0,
+    )
     heads.splice(at, 0, head)
   }
 
@@ -82,6 +84,11 @@ export function* selectWindow<R extends OffsetRange>(
     if (batches.length % 32 === 0) yield
   }
   return { batches, empty }
+}
+
+/** Orders batches by the log entry in which they took effect, and then by their byte offset. */
+function compareEffects(a: IndexEntry, b: IndexEntry): number {
+  return a.effectLsn - b.effectLsn || a.start - b.start
 }
 
 function* entriesForward(topics: TopicRegistry, range: OffsetRange): Generator<IndexEntry, void> {
