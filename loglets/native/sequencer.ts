@@ -39,8 +39,10 @@ export interface SequencerOptions extends ServerStreamPorts {
 }
 
 interface RetainedEntry extends PendingAppend {
-  /** The time of its arrival, and then of its commit, by the monotonic clock, ms. */
-  at: number
+  /** The time of its arrival, by the monotonic clock, ms. */
+  readonly arrivedAt: number
+  /** The time of its commit, by the same clock; undefined until then. */
+  committedAt: number | undefined
   /** The size of all entries before it. */
   readonly offset: number
   readonly origin: Origin | undefined
@@ -139,7 +141,16 @@ export class Sequencer implements StreamSource {
       )
     return new Promise((resolve, reject) => {
       const offset = this.appendedBytes
-      this.retained.push({ at: this.clock.now(), offset, origin, entry, bytes, resolve, reject })
+      this.retained.push({
+        arrivedAt: this.clock.now(),
+        committedAt: undefined,
+        offset,
+        origin,
+        entry,
+        bytes,
+        resolve,
+        reject,
+      })
       this.appendedBytes += bytes - entryOverheadBytes
       this.waitingBytes += bytes
       if (origin === undefined) this.sendAfterTick()
@@ -243,8 +254,8 @@ export class Sequencer implements StreamSource {
     this.committedAt = now
     for (let at = from; at < reached; at++) {
       const retained = this.retained[at - this.base] as RetainedEntry
-      this.onReplicated?.(now - retained.at)
-      retained.at = now
+      this.onReplicated?.(now - retained.arrivedAt)
+      retained.committedAt = now
       this.waitingBytes -= retained.bytes
       this.retainedBytes += retained.bytes
       retained.resolve(position(at))
@@ -259,7 +270,7 @@ export class Sequencer implements StreamSource {
     for (const { acked, ackedAt, inFlightBytes, lag, storedBytes, window } of this.streams) {
       const missing = this.retained[Math.max(0, acked - this.base)]
       const lagBytes = committedBytes - (missing?.offset ?? committedBytes)
-      const isLate = lagBytes > window.usualBytes && now - (missing?.at ?? now) > lagMsMax
+      const isLate = lagBytes > window.usualBytes && now - (missing?.committedAt ?? now) > lagMsMax
       const isLagging = isLate || lagBytes - inFlightBytes > this.retainedBytesMax / 2
       if (lag.update({ committedBytes, storedBytes }, isLagging, now))
         until = Math.max(
