@@ -100,32 +100,30 @@ export class CheckpointExchange {
 
   /** The progress of the first running broker that responds; undefined if none does in time. */
   progress(): Promise<Progress | undefined> {
-    const responses = this.options.others().map(node => this.progressOf(node))
+    const responses = this.options.others().map(async node => {
+      const progress = parseProgress(await this.list(node))
+      if (progress === undefined) throw new Error(`node ${node} has no running broker`)
+      return progress
+    })
     // Without a response, the caller replays the log.
     return Promise.any(responses).catch(() => undefined)
   }
 
-  /** @throws if the node has no running broker, or does not respond in time */
-  async progressOf(node: NodeId): Promise<Progress> {
-    const options = { timeoutMs: progressTimeoutMs }
-    const { applied, logBytes } = await this.options.net.call(node, verbs.list, {}, options)
-    if (typeof applied === 'number' && typeof logBytes === 'number') return { applied, logBytes }
-    throw new Error(`node ${node} has no running broker`)
+  /** The position that each node's broker has applied; undefined if it is not running or does not respond. */
+  async appliedPositions(
+    nodes: readonly NodeId[],
+  ): Promise<ReadonlyMap<NodeId, number | undefined>> {
+    const responses = await this.listAll(nodes)
+    return new Map(nodes.map(node => [node, parseProgress(responses.get(node))?.applied]))
   }
 
   /** The position that the state of each node has reached, even if its broker is still starting. Omits silent nodes. */
-  async positions(timeouts: AdaptiveTimeouts): Promise<ReadonlyMap<NodeId, number>> {
+  async reachedPositions(timeouts: AdaptiveTimeouts): Promise<ReadonlyMap<NodeId, number>> {
     const { net, others } = this.options
     const found = new Map([[net.self, reachedPosition(await this.describe())]])
-    const options = { timeoutMs: progressTimeoutMs }
-    const ask = async (node: NodeId): Promise<void> => {
-      try {
-        found.set(node, reachedPosition(await timeouts.call(net, node, verbs.list, {}, options)))
-      } catch (error) {
-        if (!isCallError(error)) throw error
-      }
+    for (const [node, response] of await this.listAll(others(), timeouts)) {
+      found.set(node, reachedPosition(response))
     }
-    await Promise.all(others().map(ask))
     return found
   }
 
@@ -205,6 +203,31 @@ export class CheckpointExchange {
     return undefined
   }
 
+  /** Sends `state.list` to the nodes in parallel. Omits those that do not respond in time. */
+  private async listAll(
+    nodes: readonly NodeId[],
+    timeouts?: AdaptiveTimeouts,
+  ): Promise<ReadonlyMap<NodeId, Message>> {
+    const responses = new Map<NodeId, Message>()
+    const request = async (node: NodeId): Promise<void> => {
+      try {
+        responses.set(node, await this.list(node, timeouts))
+      } catch (error) {
+        if (!isCallError(error)) throw error
+      }
+    }
+    await Promise.all(nodes.map(request))
+    return responses
+  }
+
+  private list(node: NodeId, timeouts?: AdaptiveTimeouts): Promise<Message> {
+    const { net } = this.options
+    const options = { timeoutMs: progressTimeoutMs }
+    return timeouts === undefined
+      ? net.call(node, verbs.list, {}, options)
+      : timeouts.call(net, node, verbs.list, {}, options)
+  }
+
   private async describe(): Promise<Message> {
     return {
       checkpoints: [...(await this.listLocal())],
@@ -256,6 +279,13 @@ export class CheckpointExchange {
       size = Number(response.size)
     }
   }
+}
+
+/** Undefined unless the response to `state.list` is from a running broker. */
+function parseProgress({ applied, logBytes }: Message = {}): Progress | undefined {
+  return typeof applied === 'number' && typeof logBytes === 'number'
+    ? { applied, logBytes }
+    : undefined
 }
 
 /** Releases before 0.18.0 do not send `stored`. */

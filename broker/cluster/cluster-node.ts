@@ -254,7 +254,7 @@ export class ClusterNode {
       acceptLoss: options.acceptLoss,
       findApplier: (id, position) => {
         const positions = (): Promise<ReadonlyMap<NodeId, number>> =>
-          this.checkpoints.positions(this.sequencers.timeouts)
+          this.checkpoints.reachedPositions(this.sequencers.timeouts)
         const { openSegment } = membership
         return findApplier({ openSegment, metaStore, positions }, id, position)
       },
@@ -404,14 +404,8 @@ export class ClusterNode {
   }
 
   /** The log position that each other broker has applied; undefined if it does not respond. */
-  async appliedPositions(
-    nodes = this.otherBrokers(),
-  ): Promise<ReadonlyMap<NodeId, number | undefined>> {
-    const rows = nodes.map(async node => {
-      const progress = await this.checkpoints.progressOf(node).catch(() => undefined)
-      return [node, progress?.applied] as const
-    })
-    return new Map(await Promise.all(rows))
+  appliedPositions(nodes = this.otherBrokers()): Promise<ReadonlyMap<NodeId, number | undefined>> {
+    return this.checkpoints.appliedPositions(nodes)
   }
 
   /** The cluster findings for `health`. */
