@@ -2,6 +2,7 @@
 
 import type { LogSwitch } from '../../../client/index.ts'
 import { hasCode } from '../../../wire/errors.ts'
+import { hasSwitchedTo } from '../base/lost-switch.ts'
 import type { SwitchAdmin } from '../bench/switch-session.ts'
 
 export interface SwitchOutcome extends Omit<LogSwitch, 'pauseMs'> {
@@ -39,7 +40,7 @@ export async function switchWithOutcome(
       const { segments } = await admin.describeLog().catch(giveUp)
       const [sealed, opened] = segments.filter(({ index }) => index >= expectedIndex)
       if (sealed?.index !== expectedIndex || opened === undefined) return giveUp(error)
-      if (opened.spec !== spec || opened.reason !== 'operator') throw error
+      if (!hasSwitchedTo(segments, { index: opened.index, spec })) throw error
       return {
         sealed: { index: sealed.index, start: sealed.start, end: opened.start },
         pauseMs: null,

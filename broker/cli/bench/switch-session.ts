@@ -8,6 +8,7 @@ import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { linkSignals, sleepUnless, withAbortTimeout } from '../../../wire/async/abortable.ts'
 import { retry } from '../../../wire/async/backoff.ts'
 import { hasCode } from '../../../wire/errors.ts'
+import { hasSwitchedTo } from '../base/lost-switch.ts'
 
 export type SwitchAdmin = Pick<Admin, 'describeLog' | 'switchLog'>
 
@@ -110,11 +111,7 @@ export class SwitchSession {
     const { segments } = await this.admin.describeLog(signal === undefined ? {} : { signal })
     const open = segments.at(-1) as LogSegment
     const { inDoubt } = this
-    if (inDoubt !== undefined && open.index >= inDoubt.index && open.spec === inDoubt.spec) {
-      // With any other reason, a seal or a failover opened that segment first.
-      const { reason = 'operator' } = segments.find(({ index }) => index === inDoubt.index) ?? {}
-      if (reason === 'operator') this.adopt(inDoubt)
-    }
+    if (inDoubt !== undefined && hasSwitchedTo(segments, inDoubt)) this.adopt(inDoubt)
     const { own } = this
     // After a failover, the broker may not have the latest chain yet.
     if (open.index < own.index) return own.index
