@@ -4,7 +4,7 @@
 // the client's one writer id, so nothing is kept for a stream between requests. If a request fails, so do the writes
 // that its handle has queued after it, so that a later value or a close does not hide the gap.
 
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import { type Frame, LogloomError, wireLimits } from '../../wire/index.ts'
 import { streamLimits } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { asLogloomError, closedError, isTransient, notStarted } from '../base/failures.ts'
@@ -96,7 +96,7 @@ export class StreamWrites {
 
   #checkSize({ length }: Uint8Array): void {
     // The broker applies its exact limit. This keeps a request within a frame.
-    const limit = this.connection.limits?.batchBytesMax ?? 2 * requestBytesMax
+    const limit = this.connection.limits?.batchBytesMax ?? wireLimits.batchBytesMax
     if (length > limit) {
       const message = `the value has ${length} bytes, the limit is ${limit} (batchBytesMax)`
       const hint = 'split it into several values'
