@@ -67,8 +67,10 @@ export const hints = {
   SHUTTING_DOWN: 'reconnect; the broker is shutting down',
   INVALID_SPEC:
     'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/reference/operations.md, "Switching the log"',
-  RECONFIGURE_CONFLICT: 'a concurrent reconfiguration won; check describeLog before retrying',
-  TRIM_BLOCKED: 'the range holds live records of the listed topics; pass force to drop them',
+  RECONFIGURE_CONFLICT:
+    'a concurrent reconfiguration won; check `logloom log describe` before retrying',
+  TRIM_BLOCKED:
+    'the range holds live records of the listed topics; pass force (--force) to drop them',
   HISTORY_CHANGED:
     'repeat the lost writes, or check the address if this is unexpected; reads resume from what has survived',
   STATE_DIVERGED:

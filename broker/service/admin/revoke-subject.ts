@@ -41,7 +41,7 @@ export const revokeSubject: OpHandler<'revokeSubject'> = async (context, request
   if (!decision.ok) {
     if (decision.code !== 'LIMIT_EXCEEDED') throw rejectionError(decision)
     const hint = isJwt
-      ? 'revoke earlier subjects again with jwtLifetimeMs, so that their revocations expire'
+      ? 'revoke earlier subjects again with jwtLifetimeMs (--jwt-lifetime), so that their revocations expire'
       : 'revocations expire after 25 hours; until then, revoke the API key that minted the tokens'
     throw new LogloomError(decision.code, decision.message, decision.details, { hint })
   }
