@@ -29,6 +29,19 @@ export function sourceFiles(folder: string): readonly string[] {
     .sort()
 }
 
+/** All Markdown files, relative to the root. */
+export function markdownFiles(): readonly string[] {
+  return readdirSync(rootDirectory, { withFileTypes: true }).flatMap(entry => {
+    const { name } = entry
+    if (!entry.isDirectory()) return name.endsWith('.md') ? [name] : []
+    if (/^(?:\.|node_modules$|dist$|coverage$)/.test(name)) return []
+    const below = readdirSync(join(rootDirectory, name), { recursive: true, encoding: 'utf8' })
+    return below
+      .filter(path => path.endsWith('.md') && !path.includes('node_modules'))
+      .map(path => `${name}/${path}`)
+  })
+}
+
 /** The text of a file without its comments. */
 export function codeOf(file: string): string {
   const text = readFileSync(join(rootDirectory, file), 'utf8')
