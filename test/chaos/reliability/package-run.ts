@@ -15,7 +15,9 @@ import { npm, packLogloom } from '../../support/packages.ts'
 const execute = promisify(execFile)
 /** Files that the package must not contain. */
 const unwanted =
-  /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.tsbuildinfo$|^(?!dist\/broker\/bundle\/).*\.map$|(^|\/)\.(npmrc|ci|git)|\.mjs$/
+  /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.tsbuildinfo$|^(?!dist\/broker\/bundle\/).*\.map$|(^|\/)\.(npmrc|ci|git)|\.mjs$|^(broker|client)\/(.*\/)?README\.md$/
+/** The tour links to the sources, and says that only a clone has them. */
+const tourSourceLink = /^docs\/tour\.md: .*\.ts$/
 /** The AWS SDK's own dependencies must be bundled too, or an installation would resolve their newest versions. */
 const bundledFile = 'node_modules/@smithy/core/package.json'
 
@@ -49,7 +51,9 @@ export async function packageRun(directory: string): Promise<PackageReport> {
   await npm(home, ['install', packed.tarball])
   const pages = paths.filter(path => path.endsWith('.md') && !path.startsWith('node_modules/'))
   faults.push(
-    ...deadLinks(join(home, 'node_modules/logloom'), pages).map(link => `dead link in ${link}`),
+    ...deadLinks(join(home, 'node_modules/logloom'), pages)
+      .filter(link => !tourSourceLink.test(link))
+      .map(link => `dead link in ${link}`),
   )
   faults.push(...sbomFaults(home), ...(await importFaults(home)))
   const used = await useBroker(home)
