@@ -1,34 +1,20 @@
 // Relative links between pages resolve, and the index of docs/ is complete.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { findingCodes } from '../../broker/core/host/finding-codes.ts'
 import { errorTable } from '../../wire/errors.ts'
 import { anchorOf, deadLinks, isAlive, linksOf } from './links.ts'
-import { rootDirectory, sourceFiles } from './sources.ts'
+import { markdownFiles, rootDirectory, sourceFiles } from './sources.ts'
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 
-const docs = readdirSync(join(rootDirectory, 'docs'), { recursive: true, encoding: 'utf8' })
-const pages = [
-  'README.md',
-  'CONTRIBUTING.md',
-  'CHANGELOG.md',
-  'SECURITY.md',
-  'UPGRADING.md',
-  'grafana/README.md',
-  'examples/chat/README.md',
-  'examples/docker/README.md',
-  'examples/inventory/README.md',
-  'examples/kubernetes/README.md',
-  'examples/postgres-loglet/README.md',
-  'examples/replicated-object/README.md',
-  ...docs.filter(name => name.endsWith('.md')).map(name => `docs/${name}`),
-]
+const pages = markdownFiles()
 
 describe('pages', () => {
   it('link only to files and headings that exist', () => {
+    expect(pages).toContain('broker/applications/jobs/README.md')
     expect(deadLinks(rootDirectory, pages)).toEqual([])
   })
 
