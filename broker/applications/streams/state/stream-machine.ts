@@ -41,7 +41,7 @@ import {
   type Writer,
 } from './commands.ts'
 import { deadlineOf, extendsAfter, findHoldEnd, mayHaveWrongTime, timeOf } from './deadlines.ts'
-import { StreamRows, type WriterRow } from './stream-rows.ts'
+import { type StreamRow, StreamRows, type WriterRow } from './stream-rows.ts'
 import {
   checkStreamLimits,
   isClosedStream,
