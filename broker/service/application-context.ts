@@ -15,7 +15,7 @@ import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
 
 type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isLeader' | 'isReadOnly'
-type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now'
+type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now' | 'doubtMs'
 type TopicMember = 'topics' | 'topicById' | 'topicByName' | 'managedTopic' | 'managedTopics'
 type StateMember =
   | 'machineOf'

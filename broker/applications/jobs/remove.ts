@@ -126,12 +126,7 @@ export function sweepDropped(context: ApplicationContext): (signal: AbortSignal)
   let sweptAt = -Infinity
   return async signal => {
     const { now } = broker.clockGuard
-    if (
-      !broker.isLeader ||
-      isExpiryPaused(broker.clockGuard) ||
-      Math.abs(now - sweptAt) < recheckMs
-    )
-      return
+    if (!broker.isLeader || isExpiryPaused(broker) || Math.abs(now - sweptAt) < recheckMs) return
     const slicer = new TimeSlicer(broker.clock)
     for (const topicId of store.topicIds()) {
       const [topic, { unindexed = 0 }] = [broker.topicById(topicId), store.counters(topicId)]

@@ -107,7 +107,7 @@ export class Scheduler {
     const { broker } = this.context
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
     const { now, wait } = broker.clockGuard
-    if (!broker.isLeader || isExpiryPaused(broker.clockGuard)) return
+    if (!broker.isLeader || isExpiryPaused(broker)) return
     const { lifecycle } = broker.machineOf(jobState)
     const hasExpired = (id: number): boolean =>
       this.store.firstTime(id, sections.expiry) <= now &&

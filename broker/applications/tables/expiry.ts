@@ -64,7 +64,7 @@ async function sweep(broker: BrokerCore, cursors: Map<string, ExpiryCursor>): Pr
     if (broker.topicById(id) === undefined) return
     const { expiryTime: now, wait } = broker.clockGuard
     // A pause affects only TTLs, because leases do not depend on the clock.
-    const expiredAt = isExpiryPaused(broker.clockGuard) ? -1 : now - unverifiedMs(wait)
+    const expiredAt = isExpiryPaused(broker) ? -1 : now - unverifiedMs(wait)
     const rows = machine.overdue(id, expiredAt, expiryRowsMax)
     hasMore ||= rows.length === expiryRowsMax
     if (wait.kind !== 'ahead') {
