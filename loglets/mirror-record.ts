@@ -2,7 +2,7 @@
 
 import type { Lsn } from './contract.ts'
 
-/** In the primary's chain. */
+/** The mirror's configuration, which is stored in the primary's chain. */
 export interface MirrorConfig {
   /** Equals `Chain.mirrorOf.id` in the mirror. */
   readonly id: string

@@ -10,7 +10,7 @@ export function maxBy<T>(items: readonly T[], score: (item: T) => number): T | u
   return items[scores.indexOf(Math.max(...scores))]
 }
 
-/** Of two middle values, it returns the lower one. */
+/** Returns the lower of the two middle values if the count is even. */
 export function median(values: readonly number[]): number | undefined {
   return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1]
 }

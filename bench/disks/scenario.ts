@@ -63,7 +63,7 @@ interface Row {
 
 interface Result {
   readonly rows: readonly Row[]
-  /** Of the first workload's first round. */
+  /** The timeline of the first workload's first round. */
   readonly timeline: Timeline
 }
 

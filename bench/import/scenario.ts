@@ -22,7 +22,7 @@ import { withAdmin } from '../storage/deployment.ts'
 import { fillTopic, valueBytes } from './fill.ts'
 
 interface Params {
-  /** Of the values. */
+  /** The total size of the values. */
   readonly bytes: number
   readonly partitions: number
   /** Records per second before the cutover. */

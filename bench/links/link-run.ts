@@ -35,7 +35,7 @@ export interface LinkRun extends LinkParams {
 
 /** The figures of a period of load. */
 export interface Rates {
-  /** Of record values. */
+  /** The throughput, which counts only record values. */
   readonly megabytesPerSecond: number
   /** Bytes that the log directories have synced, per byte acknowledged. */
   readonly copies: number

@@ -11,9 +11,9 @@ import { addressedChecker, eventBytesMin, eventMarker, userKey } from './records
 import { socketOptions } from './socket-options.ts'
 
 export interface Received {
-  /** Of all subscribers that count events. */
+  /** The total of all subscribers that count events. */
   readonly events: Counter
-  /** Of the others. */
+  /** The bytes that the other subscribers have received. */
   bytes: number
 }
 

@@ -38,7 +38,7 @@ export interface Sample {
   readonly producedMb: number
   /** Ack latency, ms. */
   readonly p99: number
-  /** Of the broker. */
+  /** The broker's CPU time. */
   readonly cpuMs: number
   readonly requests: number
   /** The highest that the broker reported. */

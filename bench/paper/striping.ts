@@ -18,7 +18,7 @@ import { type Spread, spreadOf } from '../stats.ts'
 import { throughputWith } from './switched-load.ts'
 
 interface Params extends LinkParams {
-  /** Of the measurement without a limit. */
+  /** The number of rounds in the measurement without a limit. */
   readonly rounds: number
   readonly seconds: number
 }

@@ -18,7 +18,7 @@ export type Command = { readonly stream: string } & (
 )
 
 interface Timed {
-  /** Of each record. */
+  /** The size of each record. */
   readonly bytes: number
   readonly seconds: number
 }

@@ -50,9 +50,9 @@ export interface ReplicatedParams {
   /** A built checkout or a git revision to add as a side, or empty. */
   readonly baseline: string
   readonly rounds: number
-  /** Of one round. A peak takes half as long, which limits the disk space. */
+  /** The duration of one round. A peak takes half as long, which limits the disk space. */
   readonly seconds: number
-  /** Of one warm-up, for a workload below the peaks. */
+  /** The duration of one warm-up, for a workload below the peaks. */
   readonly warmSeconds: number
   /** Kafka repeats its warm-up until it is warm, at most so often. */
   readonly warmUpsMax: number
@@ -62,7 +62,7 @@ export interface Round {
   readonly recordsPerSecond: number
   readonly p50: number
   readonly p99: number
-  /** Of all nodes, per record. It includes V8's compiler, but not the JVM's, which is `jitUs`. */
+  /** The CPU time of all nodes, per record. It includes V8's compiler, but not the JVM's, which is `jitUs`. */
   readonly cpuUs: number
   readonly jitUs: number
   readonly machineUs: number

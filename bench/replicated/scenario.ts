@@ -37,7 +37,7 @@ interface Side {
   readonly topic: string
   readonly pids: readonly number[]
   readonly java: JavaCall
-  /** Of `warmSeconds`. */
+  /** The fraction of `warmSeconds` for which it warms up. */
   readonly warmUpShare: number
   /** Called before its loads. */
   enter(): Promise<void>

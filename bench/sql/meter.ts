@@ -5,7 +5,7 @@ import { anonymousBytesOf, machineCpuMs, samplePeak } from '../process-usage.ts'
 
 export interface Cost {
   readonly seconds: number
-  /** Of the whole machine, which should be otherwise idle. */
+  /** The CPU time of the whole machine, which should be otherwise idle. */
   readonly cpuSeconds: number
   /** The peak anonymous memory of this process's descendants, which include the broker. */
   readonly peakBytes: number

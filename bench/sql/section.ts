@@ -24,7 +24,7 @@ type Side = keyof typeof sideNames
 
 export interface Size {
   readonly records: number
-  /** Of the file. */
+  /** The size of the file. */
   readonly bytes: number
   readonly costs: Readonly<Record<Side, readonly Cost[]>>
   readonly fileQuerySeconds: readonly number[]

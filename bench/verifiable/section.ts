@@ -6,9 +6,9 @@ import { medianOf, quantileOf, ratioOf, spreadOf } from '../stats.ts'
 
 export interface Params {
   readonly rounds: number
-  /** Of one burst. */
+  /** The number of records in one burst. */
   readonly records: number
-  /** Of one paced or saturating load. */
+  /** The duration of one paced or saturating load. */
   readonly seconds: number
 }
 

@@ -91,7 +91,7 @@ export class RequestQueue {
   private pacer: ProducerPacer | undefined
   private producing = 0
   private running = 0
-  /** Of the request that was started last. */
+  /** The category of the request that was started last. */
   private category: AnyApiHandler['category']
   /** True while a write waits for admission or a large request is being parsed. Later requests must wait. */
   private isBlocked = false

@@ -53,7 +53,7 @@ const rowsMin = 400_000
 /** The settings of one resource. Resources with equal settings share their objects, so this counts their bytes. */
 const configRows = 10
 const documentedConfigRows = 30
-/** For lists of partitions. */
+/** This many numbers in a list of partitions count as one row. */
 const numbersPerRow = 16
 
 type Estimate<Q> = (context: ServiceContext, request: Q, ctx: RequestContext) => number

@@ -33,7 +33,7 @@ export interface OffsetAck extends PartitionOffset {
   readonly type: AckKind
   /** The redelivery delay of a release, or the lock duration of a renewal, in ms. */
   readonly ms: number
-  /** Of a release, which must not end the next delivery if it arrives late. */
+  /** A release names its delivery, so that it does not end the next one if it arrives late. */
   readonly deliveryCount?: number | undefined
   /** If it settles a record: when the lock may expire, in monotonic ms. */
   readonly lockedUntilMs?: number | undefined

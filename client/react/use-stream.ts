@@ -25,9 +25,9 @@ export interface StreamHookOptions {
 }
 
 interface StreamContent<V> extends LoadState {
-  /** For a text stream. */
+  /** The content of a text stream. */
   readonly text: string
-  /** For any other. */
+  /** The values of any other stream. */
   readonly values: readonly V[]
   /** Undefined while it loads, and after an error that says nothing about the stream. */
   readonly state: StreamState | 'missing' | undefined

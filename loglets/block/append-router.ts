@@ -53,7 +53,7 @@ export class AppendRouter {
   private target: NodeId | undefined
   private queued: PendingAppend[] = []
   private readonly inFlight = new Map<number, PendingAppend>()
-  /** Of all pending appends. */
+  /** The total size of the pending appends, whether queued or in flight. */
   private bytes = 0
   private inFlightBytes = 0
   private nextRequest = 0

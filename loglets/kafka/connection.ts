@@ -84,7 +84,7 @@ class SocketConnection implements Connection {
   private readonly inFlight: SentRequest[] = []
   private versions = new Map<number, { readonly minVersion: number; readonly maxVersion: number }>()
   private correlationId = 0
-  /** Of the first request after the handshake. */
+  /** The correlation id of the first request after the handshake. */
   private firstCorrelationId = 0
   private timer: NodeJS.Timeout | undefined
   private expiresAt = Number.POSITIVE_INFINITY

@@ -13,7 +13,7 @@ import type { Entry } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
 import { permanentError } from './errors.ts'
 
-/** In the year 6429. */
+/** The timestamp that marks a seal. It is in the year 6429. */
 export const sealTimestamp = 2 ** 47
 
 /** Identifies a batch of an idempotent producer. */

@@ -13,7 +13,7 @@ import { sealAndDrain } from '../virtual-log/reconfigure.ts'
 import { completeCopyOf, promoteChain, withSource } from './mirror-chain.ts'
 
 export interface PromoteOptions extends Omit<ChainViewOptions, 'onEvent' | 'ownership'> {
-  /** Of the new segment. */
+  /** The loglet spec of the new segment. */
   readonly spec: string
   /** A loss of the mirror's objects that an operator has accepted. */
   readonly acceptedLoss?: Loss | undefined

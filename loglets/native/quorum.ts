@@ -1,6 +1,6 @@
 // Sends a request to all log servers of one loglet in parallel, and waits until enough have responded.
 //
-// Of n servers, an append and the tail of an open loglet need a majority m, and a seal needs s = n - m + 1. Because
+// With n servers, an append and the tail of an open loglet need a majority m, and a seal needs s = n - m + 1. Because
 // m + s > n, the sealed servers include one of each majority. So they have each acked entry, no later append finds a
 // majority, and no later tail check finds the loglet open. For an odd n, s = m. For an even n, two seals may share no
 // server, and find different tails. Each covers all acked entries, and the chain's compare-and-set accepts only one.

@@ -30,7 +30,7 @@ const abandonMs = 120_000
 export class CredentialCache {
   private readonly options: CredentialCacheOptions
   private current: S3Credentials | undefined
-  /** Of the last load. */
+  /** The error of the last load, if it failed. */
   private error: Error | undefined
   private loading: { readonly done: Promise<void>; readonly startedAt: number } | undefined
   private loadedAt = Number.NEGATIVE_INFINITY

@@ -21,7 +21,7 @@ import { S3Client, type S3Options } from './s3-client.ts'
 interface StoredValue {
   readonly value: Uint8Array | undefined
   readonly version: number
-  /** Of the latest writes, newest first, in hex. */
+  /** The nonces of the latest writes, newest first, in hex. */
   readonly nonces: readonly string[]
   /** Undefined while there is no object. */
   readonly etag: string | undefined

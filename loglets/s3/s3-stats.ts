@@ -22,7 +22,7 @@ export class S3Stats {
     list: zeros(),
     delete: zeros(),
   }
-  /** Of request and response bodies. */
+  /** The total sizes of the request and response bodies. */
   readonly bytes = { sent: 0, received: 0 }
 
   count(

@@ -104,7 +104,7 @@ export interface ClientQuota {
   readonly requestPercentage?: number
   /** Stored for Kafka's tools; has no effect. */
   readonly controllerMutationRate?: number
-  /** Of an `ip`. Stored for Kafka's tools; has no effect. */
+  /** It belongs to an `ip` entity. Stored for Kafka's tools; has no effect. */
   readonly connectionCreationRate?: number
 }
 

@@ -6,7 +6,7 @@ import type { ManagedTopicIndex } from '../../core/state/topics/managed-topics.t
 import type { TopicState } from '../../core/state/topics/topics.ts'
 
 export interface StreamQuery {
-  /** Of the topic's name. */
+  /** The topic's name must start with this. */
   readonly prefix: string
   /** A topic id. */
   readonly after: number

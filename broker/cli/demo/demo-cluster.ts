@@ -12,7 +12,7 @@ import { DemoProcess } from './demo-process.ts'
 import type { NodeRequest } from './node-main.ts'
 
 export interface ListenerOptions {
-  /** Of the first node. The others take the next ports, or free ones if those are in use. */
+  /** The first node's port. The others take the next ports, or free ones if those are in use. */
   readonly port?: number
   readonly host: string
   readonly insecurePublic?: true

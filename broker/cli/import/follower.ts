@@ -6,7 +6,7 @@ import type { Importer } from './importer.ts'
 
 interface Failure {
   readonly error: ImportError
-  /** Of the copy that failed. */
+  /** The topic id of the copy that failed. */
   readonly topicId: number | undefined
 }
 

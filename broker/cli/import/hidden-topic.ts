@@ -57,7 +57,7 @@ export interface TimedBatch extends SourceBatch {
 }
 
 export interface StoredPage {
-  /** Of the partition. */
+  /** The partition's start offset. */
   readonly start: number
   /** The offset of the next read. */
   readonly next: number

@@ -45,7 +45,7 @@ interface AuditOptions extends GlobalOptions {
   readonly failOnDeletion?: boolean
 }
 
-/** Of the leaves that an audit has read, but `deleted` is of the whole tree. A deleted record cannot be compared. */
+/** Counts the leaves that an audit has read, but `deleted` covers the whole tree. Deleted records are not compared. */
 export interface Counts {
   compared: number
   aborted: number

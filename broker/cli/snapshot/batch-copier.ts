@@ -52,7 +52,7 @@ export class BatchCopier {
   private readonly writer: ArchiveWriter
   private readonly totals: Totals
   private readonly options: CopyOptions
-  /** In offsets. */
+  /** The progress, as numbers of offsets. */
   private completed = 0
   private total = 0
   private unreadable = 0

@@ -219,7 +219,7 @@ function spreadOverRacks(
   const complete = replicas.filter(({ status }) => isComplete(status, required))
   if (complete.length === 0) return undefined
   const candidates = rankServers(leaf, replicas, input)
-  // Of the replicas in one rack, those that are down leave first.
+  // Within a rack, the replicas that are down leave first.
   const ordered = new Set<ReplicaSurvey | Reported>([...complete, ...replicas, ...candidates])
   const best = chooseAcrossRacks(withTopology([...ordered], input), replicas.length)
   if (rackExcess(best) >= excess) return undefined

@@ -21,7 +21,7 @@ interface ListOptions {
 
 interface JobPage {
   readonly jobs: readonly JobEntry[]
-  /** Of the next page. */
+  /** The cursor of the next page. */
   readonly cursor: string | undefined
 }
 

@@ -35,7 +35,7 @@ const implicitAddSince = 12
 interface ValidBatch {
   readonly command: ProduceCommand
   readonly topic: string
-  /** Of the application that owns the topic. */
+  /** The hooks of the application that owns the topic. */
   readonly hooks: TopicServiceHooks | undefined
   readonly start: number
   readonly logAppendTimeMs: number

@@ -15,7 +15,7 @@ export function supportsProtocols(
   return protocols.some(({ name }) => others.every(member => supports(member, name)))
 }
 
-/** Of the protocols that all members support, the one that most of them prefer. Ties are broken by name. */
+/** Returns the protocol that most members prefer, among those that all support. Ties are broken by name. */
 export function selectProtocol(members: readonly Offer[]): string {
   const [first] = members
   const candidates = new Set(

@@ -50,7 +50,7 @@ const kafkaAfterMs = 3_600_000
 /** The default for end users, whose devices may be set to the wrong time zone. */
 const endUserAfterMs = 86_400_000
 const anyTimestamp: TimestampRange = { now: 0, min: 0, max: Number.MAX_SAFE_INTEGER }
-/** In either format. */
+/** No record is smaller than this, in either batch format. */
 const recordBytesMin = 5
 const keyMissing = 'a compacted topic (cleanup.policy=compact) needs a key'
 const headersMax = wireLimits.batchElementsMax - 1

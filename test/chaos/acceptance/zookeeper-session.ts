@@ -17,7 +17,7 @@ const timeoutMs = 18_000
 const reconnectMsMax = 180_000
 
 export class FailoverSession {
-  /** Of the current or last connection. */
+  /** The port of the current or last connection. */
   port: number
   /** Connections that ended without a call of `move` or `close`. */
   connectionLosses = 0

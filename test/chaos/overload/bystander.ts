@@ -34,7 +34,7 @@ export interface Observations {
   firstRssMb: number | undefined
   peakRssMb: number
   stallCpuMs: number
-  /** Of the three clients that write. */
+  /** The latencies of the three clients that write. */
   readonly writeLatenciesMs: number[]
   readonly errors: string[]
 }

@@ -39,7 +39,7 @@ export async function probe(context: Context): Promise<readonly Probe[]> {
   return probes ?? []
 }
 
-/** Of the versions and forms of an operation that move the same amount of data, only the last. */
+/** Keeps only the last of the versions and forms of an operation that move the same amount of data. */
 export function distinct(probes: readonly Probe[]): readonly Probe[] {
   const keyOf = ({ request, responseBytes }: Probe): string =>
     `${request.name.replace(/ v\d+/, '')} ${Math.round(Math.log10(responseBytes + request.bytes.length))}`

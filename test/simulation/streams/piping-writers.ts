@@ -25,7 +25,7 @@ export function attachWriters(cluster: ServiceCluster, model: StreamModel): Prom
   })
 }
 
-/** Of two attached streams, only the one without heartbeats must fail, although the other's writer changes brokers. */
+/** Attaches two streams. Only the one without heartbeats must fail, although the other's writer changes brokers. */
 export async function failDeadWriter(
   cluster: ServiceCluster,
   { history }: StreamModel,

@@ -207,7 +207,7 @@ class Streams implements Workload {
     }
   }
 
-  /** Of two streams with the same TTL, only the one that is read must outlive it. */
+  /** Creates two streams with the same TTL. Only the one that is read must outlive it. */
   private async keepByReading(): Promise<void> {
     const { client, cluster, history } = this
     const create = async (stream: string): Promise<number> =>

@@ -148,7 +148,7 @@ export class BatchIndex {
     return order >= 0 && order <= 2 ? this.uint(order) : corrupt('an unusual token')
   }
 
-  /** Of `2 ** order` bytes. */
+  /** Reads a big-endian unsigned integer of `2 ** order` bytes. */
   private uint(order: number): number {
     let value = 0
     for (const end = this.at + (1 << order); this.at < end; this.at++)

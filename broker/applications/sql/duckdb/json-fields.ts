@@ -60,7 +60,7 @@ export class JsonFields {
   private readonly nameBytes: readonly Buffer[]
   private readonly indexesByLength: (number[] | undefined)[] = []
   private readonly cache = new MemberCache()
-  /** Of the last value skipped. */
+  /** The form of the value that was skipped last. */
   private form = 0
   /** All bytes of all strings, ORed. */
   private bits = 0
@@ -140,7 +140,7 @@ export class JsonFields {
     return this.bits < 0x80 || isUtf8(bytes.subarray(start, end))
   }
 
-  /** Of the quoted name that was just skipped. For another spelling, the number of names is added. */
+  /** Returns the index of the name that was just skipped, plus the number of names if its letter case differs. */
   private indexOf(bytes: Buffer, from: number, to: number): number {
     if (this.form === forms.escapedString)
       return this.indexOfText(JSON.parse(bytes.toString('utf8', from, to)) as string)

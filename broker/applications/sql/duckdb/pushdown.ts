@@ -14,18 +14,18 @@ import { otherSpellings } from './write/keys.ts'
 export interface PlanNode {
   readonly type: string
   readonly children?: readonly PlanNode[]
-  /** Of a write. */
+  /** A write names its target here. */
   readonly table_info?: { readonly table: string }
-  /** Of a scan. A filter's `key` and `projection_ids` index `column_indexes`, which index `names`. */
+  /** A scan has these fields. A filter's `key` and `projection_ids` index `column_indexes`, which index `names`. */
   readonly function_data?: { readonly table?: string }
   readonly names?: readonly string[]
   readonly column_indexes?: readonly { readonly index: number }[]
   readonly projection_ids?: readonly number[]
   readonly table_filters?: { readonly filters?: readonly { key: number; value: TableFilter }[] }
   readonly extra_info?: { readonly sample_options?: object | null }
-  /** Of a projection. */
+  /** The expressions that a projection computes. */
   readonly expressions?: readonly Expression[]
-  /** Of `ORDER BY` with `LIMIT`. */
+  /** The node for `ORDER BY` with `LIMIT` has these fields. */
   readonly orders?: readonly { type: string; expression: Expression }[]
   readonly limit?: number
   readonly offset?: number

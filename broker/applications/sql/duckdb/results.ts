@@ -27,7 +27,7 @@ const eventLengthMax = 1 << 19
 
 DuckDBTimestampTZValue.timezoneOffsetInMinutes = 0
 
-/** Of a result or a prepared statement. */
+/** Describes the columns of a result or a prepared statement. */
 export function columnsOf(
   source: Pick<DuckDBResult, 'columnCount' | 'columnName' | 'columnType'>,
 ): SqlColumn[] {

@@ -25,7 +25,7 @@ export async function withCell(
   const isKnown = file.names.some(name => name.toLowerCase() === column)
   const test = testOf(reason, isKnown)
   if (test === undefined) return undefined
-  // Of two rows with one key, the second is the duplicate.
+  // If two rows have the same key, the second is the duplicate.
   const count = /duplicate key/i.test(reason) ? 2 : 1
   let cell = await findCell(
     file,

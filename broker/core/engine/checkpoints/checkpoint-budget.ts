@@ -13,7 +13,7 @@ export function writableBytes({ space, watermark, freeBytesMin }: LogDir): numbe
 }
 
 export class CheckpointBudget {
-  /** By the checkpoint in progress. */
+  /** The bytes that the checkpoint in progress has written. */
   writtenBytes = 0
   private readonly dir: LogDir
   /** The writable part of the estimated size, when a checkpoint last did not fit. */

@@ -27,7 +27,7 @@ export type BrokerStorage = {
 
 type StatusRequest = {
   readonly id: string
-  /** Of the caller's chain. */
+  /** The version of the caller's chain. */
   readonly version: number
   readonly needed: number
   /** The shipper delays its response while this is its report. */

@@ -212,7 +212,7 @@ export function fixImportedEnds(topics: TopicRegistry, topic: TopicState, lsn: n
   topics.updateHidden(topic, { ...restore, ranges }, topic.partitions.length, lsn)
 }
 
-/** Of two lists of u64 values, which may differ in length. */
+/** Returns the element-wise maximum of two lists of u64 values, which may differ in length. */
 function maxOfEach(a: Uint8Array, b: Uint8Array): Uint8Array {
   const [shorter, longer] = a.length <= b.length ? [a, b] : [b, a]
   const result = new Uint8Array(longer)

@@ -17,7 +17,7 @@ export class PackedRecords {
   private buffer: Buffer
   private readonly starts: number[] = []
   private end = 0
-  /** Of the next field to read. */
+  /** The byte offset of the next field. */
   private position = 0
 
   /** The buffer grows if the estimates are too low. It is not from Node's pool, whose slab it would retain. */

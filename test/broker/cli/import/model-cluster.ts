@@ -18,10 +18,10 @@ export interface ModelGroup {
   coordinatorId: number
   /** No node lists the group until then: the old coordinator has resigned, and the new one does not know yet. */
   movingUntil: number
-  /** Of its members; empty without members. */
+  /** The topics that its members subscribe to; empty without members. */
   subscription: readonly string[]
   offsets: readonly GroupOffset[]
-  /** Of an open transaction. */
+  /** The offset that an open transaction will commit. */
   pending: GroupOffset | undefined
 }
 

@@ -159,7 +159,7 @@ function sampleValues(operation: string): Fields {
   }
 }
 
-/** Of alternatives it takes the last, which is the list. An object gets its lists and the fields that have a value. */
+/** Takes the last alternative, which is the list. An object gets its lists and the fields that have a value. */
 function generate(schema: Schema, api: OpenApi, values: Fields): unknown {
   const referenced = api.components.schemas[schema.$ref?.split('/').at(-1) ?? '']
   const inner = referenced ?? schema.oneOf?.at(-1)

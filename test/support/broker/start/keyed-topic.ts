@@ -22,7 +22,7 @@ export function createKeyed(url: string, level = featureLevel): Promise<unknown>
 export interface KeyedLoad {
   /** Each has one batch for every partition, in an order of its own. */
   readonly requests: number
-  /** Of about 22 bytes. */
+  /** The number of records in a batch. Each has about 22 bytes. */
   readonly batchRecords: number
   readonly inFlight: number
 }

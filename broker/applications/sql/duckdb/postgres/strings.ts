@@ -17,7 +17,7 @@ import {
 
 interface Candidates {
   readonly strings: readonly Node[]
-  /** Of the operators that need a type. */
+  /** The operands of the operators that need a type. */
   readonly operands: ReadonlySet<Node>
   /** The casts to `bytea` of other expressions than strings. */
   readonly computed: Node[]
@@ -27,7 +27,7 @@ interface Candidates {
 
 /** In any string, it matters only to `bytea`. */
 const byteaEscape = /[\\\u0080-\uffff]/
-/** Of the types and functions that yield bytes. */
+/** Matches the names of the types and functions that yield bytes. */
 const bytesName = /^(bytea|blob|unhex|from_(hex|base64)|encode)$/i
 const hexFormat = String.raw`^\\x([0-9a-fA-F]{2})*$`
 

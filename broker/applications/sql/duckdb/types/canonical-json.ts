@@ -20,7 +20,7 @@ export function forgetSpellings(): void {
 /** For grouping, whose result should have values as they are stored. The text must be valid JSON. */
 export const firstSpellingOf = (json: string): string => formsOf(json, depthMax, true).spelled
 
-/** For comparing. */
+/** Converts JSON objects and arrays to their canonical form, so that they can be compared as text. */
 export const canonicalCall = defineTextFunction<object>(
   'logloom_canonical',
   () => text => (isJsonContainer(text) ? formsOf(text.trim(), depthMax, false).canonical : text),

@@ -18,7 +18,7 @@ export interface InferredColumn {
   readonly type: string
 }
 
-/** For each end of the relation. */
+/** The number of records that are sampled at each end of the relation. */
 const sampleRecords = 500
 const sampleBytesMax = 2 << 20
 const partitionRecordsMin = 5

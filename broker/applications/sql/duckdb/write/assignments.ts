@@ -49,7 +49,7 @@ const anyDecimal = DECIMAL(38, 0)
 const probedValuesMin = 8
 const probedShapesMax = 100
 
-/** Of the running statement. DuckDB passes on only the message of an error. */
+/** The assignments of the running statement. DuckDB passes on only the message of an error. */
 let current: Assignments | undefined
 
 export class Assignments {

@@ -35,7 +35,7 @@ export function patchObject(
     const name = JSON.parse(object.slice(nameFrom, nameTo)) as string
     return { name, source, from: object.indexOf(source, start) }
   })
-  // Of members with the same name, a scan reads the last.
+  // If several members have the same name, a scan reads the last.
   const byName = new Map(members.map(member => [member.name, member]))
   const edits = new Map<string, string>()
   let appended = ''

@@ -75,7 +75,7 @@ function dateText(days: number): string {
   return `${digits}${monthAndDay}${year > 0 ? '' : ' (BC)'}`
 }
 
-/** Of the `HH:MM:SS.F` in a text, or 0. */
+/** Converts the `HH:MM:SS.F` in a string to microseconds. Returns 0 if the string has no time. */
 function microsecondsOf(text: string): bigint {
   const [, sign, hours = 0, minutes = 0, seconds = 0, fraction = ''] =
     /(-?)(\d+):(\d+):(\d+)(?:\.(\d{1,6}))?/.exec(text) ?? []

@@ -82,7 +82,7 @@ export class LogView {
 
   /**
    * The topics and tables that a statement names. Without one, or with `isListing`, all that the caller may describe.
-   * Of names that differ only in case, a statement gets at most the one that it spells exactly.
+   * If names differ only in case, a statement gets at most the one that it spells exactly.
    */
   relations(
     text?: string,

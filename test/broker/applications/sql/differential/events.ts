@@ -21,7 +21,7 @@ export type ScalarKind = (typeof scalars)[number]
 export interface Spec {
   readonly name: string
   readonly kind: ScalarKind | 'object' | 'list'
-  /** Of an object, or the one item of a list. */
+  /** The members of an object, or the one item of a list. */
   readonly inner: readonly Spec[]
   /** What is different in the middle of the events, which a sample does not see. */
   readonly twist: 'none' | 'absent' | 'null' | 'fraction' | 'string' | 'case' | 'zone' | 'surrogate'

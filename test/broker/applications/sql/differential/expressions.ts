@@ -221,7 +221,7 @@ export class Expressions {
     )
   }
 
-  /** Of any type that has an order. */
+  /** Returns an expression of any type that has an order. */
   scalar(): Expression {
     const path = this.random.oneIn(2)
       ? this.ofKind('word', 'digits', 'time', 'boolean', 'long')

@@ -122,7 +122,7 @@ function judge(query: Query, { columns, rows, ...result }: Result): readonly [Ou
   ]
   const isMixed = warnings.some(warning => warning.includes('numbers and strings'))
   const rowKey = (row: readonly Value[]): string => {
-    // Of several spellings of the same instant, any is the minimum.
+    // If an instant has several spellings, any of them can be the minimum.
     const key = keyOf(
       /\b(min|max)\((?!id)/.test(query.sql)
         ? row.map(value => instantsByText.get(value) ?? value)
