@@ -6,6 +6,8 @@
 //   clientTime   tokens, which other programs check by their own clocks
 //   wait         what has expired, but is not deleted or delivered yet
 //
+// docs/design/clock.md has worked examples.
+//
 // The getters have no effects. Only `start`, `stamp`, `onApplied` and `check` change the state.
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
