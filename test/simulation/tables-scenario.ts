@@ -3,11 +3,12 @@
 import { runBrokers } from './brokers-scenario.ts'
 import { bucketScenario } from './bucket-scenario.ts'
 import type { RunResult } from './log-scenario.ts'
+import { withStoppedSlices } from './stopped-slices.ts'
 import { World } from './world.ts'
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export function tablesScenario(seed: number): Promise<RunResult> {
-  return seed % 4 === 0
-    ? bucketScenario(seed, true)
-    : runBrokers(new World(seed), { hasTables: true })
+  return withStoppedSlices(() =>
+    seed % 4 === 0 ? bucketScenario(seed, true) : runBrokers(new World(seed), { hasTables: true }),
+  )
 }

@@ -11,7 +11,6 @@ import type { BrokerSettings } from '../../../broker/core/engine/broker-options.
 import { MemoryStore } from '../../../broker/core/state/store/memory-store.ts'
 import type { Application } from '../../../broker/gateway/application.ts'
 import type { ServiceContext } from '../../../broker/service/context.ts'
-import { sliceClock } from '../../../wire/async/time-slice.ts'
 import { brokerErrors, brokerLogLines } from '../broker-errors.ts'
 import { healMs } from '../cluster-scenario.ts'
 import { chainChangeErrors, expectEvent } from '../expected-errors.ts'
@@ -20,6 +19,7 @@ import type { RunResult } from '../log-scenario.ts'
 import { exchangeCheckpoints, openBroker } from '../sim-broker.ts'
 import { SimCluster, type SimNode, type Started } from '../sim-cluster.ts'
 import { SimStore } from '../sim-store.ts'
+import { withStoppedSlices } from '../stopped-slices.ts'
 import { type LogLines, Strict } from '../strict.ts'
 import { Process, type Rng, StalledError, World } from '../world.ts'
 import { ServiceNode } from './service-node.ts'
@@ -66,14 +66,9 @@ export async function simulateServices(seed: number, options: ServiceOptions): P
 
 /** Runs a world that has gateways, whose time slices would otherwise follow the real time. */
 export async function runServices(world: World, main: () => Promise<void>): Promise<void> {
-  const { now } = sliceClock
-  sliceClock.now = () => 0
   try {
-    await world.run(main, runMsMax)
+    await withStoppedSlices(() => world.run(main, runMsMax))
   } finally {
-    // The process-wide time slices must end before the next seed starts.
-    for (let i = 0; i < 3; i++) await sliceClock.sleep()
-    sliceClock.now = now
     world.release()
   }
 }
