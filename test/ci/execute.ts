@@ -97,7 +97,8 @@ function runVitest(
 ): Promise<{ exit: Exit; report: Report }> {
   return withDirectory(async directory => {
     const file = join(directory, 'report.json')
-    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`]
+    // The output is shown only after a failure, so it leaves out the tests that have passed.
+    const reporters = ['--reporter=minimal', '--reporter=json', `--outputFile.json=${file}`]
     const exit = await runProcess([...command, ...reporters], options)
     const report = existsSync(file)
       ? (JSON.parse(readFileSync(file, 'utf8')) as Report)

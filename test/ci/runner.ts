@@ -11,7 +11,7 @@ import { type Batch, type Pool, runAll, runUntil } from './schedule.ts'
 import { estimateSeconds } from './select.ts'
 import type { Target } from './target.ts'
 
-/** Of a program that has passed. */
+/** A program that has passed shows only the end of its output. */
 const shownLinesMax = 20
 
 export class Runner {
