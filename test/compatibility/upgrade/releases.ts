@@ -40,14 +40,13 @@ const commits = {
 
 export type ReleaseName = keyof typeof commits
 
+/** The oldest first. */
+export const releaseNames = Object.keys(commits) as readonly ReleaseName[]
+
 export const lastRelease = '0.23.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
-}
-
-export function isReleaseName(name: string): name is ReleaseName {
-  return Object.hasOwn(commits, name)
 }
 
 /** The folder with a release's sources and its `dist/`. The first call in a checkout builds it. */

@@ -1,7 +1,7 @@
 // The intended differences between a release's programs and this build. Each one that users can notice also needs a
 // note in UPGRADING.md.
 
-import type { ReleaseName } from '../releases.ts'
+import { type ReleaseName, releaseNames } from '../releases.ts'
 import { from091 } from './accepted/from-0.9.1.ts'
 import { from0160 } from './accepted/from-0.16.0.ts'
 import { fromLevel23 } from './accepted/from-level-23.ts'
@@ -24,7 +24,10 @@ const privateSymbol: AcceptedDifference = {
   checks: [['exports: logloom/client Job', 'a symbol was removed']],
 }
 
-/** CI runs the guard for each of these releases. A release stays here when it is no longer the last one. */
+/**
+ * The guard covers these releases. A release stays here when it is no longer the last one. A test that several releases
+ * share is listed only for the newest of them, because it runs only there.
+ */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
   'level 23': fromLevel23,
@@ -38,3 +41,8 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.22.0': [mockedModule, privateSymbol],
   '0.23.0': [mockedModule, privateSymbol],
 }
+
+/** The newest first. */
+export const guardedReleases: readonly ReleaseName[] = releaseNames
+  .filter(name => name in acceptedDifferences)
+  .toReversed()

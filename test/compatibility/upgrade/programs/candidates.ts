@@ -1,4 +1,5 @@
-// The test files of a release from which the guard selects tests. Up to 0.11.0, `test/` has no folders by kind.
+// The test files of a release from which the guard selects tests. From 0.11.1 to 0.23.0, they are in `test/unit/` and
+// `test/integration/`. Earlier and later releases have them at the path of their source.
 
 /** The SDK, HTTP and the native protocol. Their long tests are about load and faults. */
 const apiTests =
@@ -7,13 +8,18 @@ const apiTests =
 const cliTests = /^test\/(unit\/|integration\/)?broker\/cli\//
 
 const exclusions: readonly RegExp[] = [
-  // Other stages of CI test these with third-party programs.
-  /\/(zookeeper|nginx)\b/,
+  // Other tests check these with third-party programs.
+  /\/(zookeeper|nginx|import\/kafka)\b/,
   // These are for interactive use, not for scripts.
   /\/cli\/(.*\/)?(completion|demo|dev|help|npm-scripts)\b/,
   // These measure time or wait for it.
   /\/cli\/(.*\/)?(bench|clock|log-try|profile)\b/,
 ]
+
+/** Each release must have tests in each of these, so that a renamed folder cannot drop its tests unnoticed. */
+export const requiredAreas: readonly string[] =
+  `/client/producer/ /client/reader/ /client/consumer/ /client/queue/ /client/table/
+  /applications/ /gateway/http /cli/`.split(/\s+/)
 
 export function isCandidate(file: string): boolean {
   return (apiTests.test(file) || cliTests.test(file)) && !exclusions.some(each => each.test(file))

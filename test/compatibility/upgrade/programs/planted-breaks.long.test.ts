@@ -10,7 +10,7 @@ import { expect, it } from 'vitest'
 import { rootDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { lastRelease } from '../releases.ts'
-import { runGuard } from './guard.ts'
+import { type GuardOptions, runGuard } from './guard.ts'
 
 interface PlantedBreak {
   /** Relative to `dist/`. */
@@ -25,19 +25,19 @@ const behaviorBreaks: readonly PlantedBreak[] = [
     file: 'client/cloud-event.js',
     from: "specversion: '1.0'",
     to: "specversion: '7.7'",
-    failure: /^test\/(integration\/)?client\/cloud-event/,
+    failure: /: test\/(integration\/)?client\/cloud-event/,
   },
   {
     file: 'broker/gateway/http/http-error.js',
     from: 'IDEMPOTENCY_KEY_REUSED: 422',
     to: 'IDEMPOTENCY_KEY_REUSED: 418',
-    failure: /^test\/(integration\/)?broker\/gateway\/.*418/s,
+    failure: /: test\/(integration\/)?broker\/gateway\/.*418/s,
   },
   {
     file: 'broker/cli/base/exit-codes.js',
     from: 'usage: 2',
     to: 'usage: 77',
-    failure: /^test\/(integration\/)?broker\/cli\/.*77/s,
+    failure: /: test\/(integration\/)?broker\/cli\/.*77/s,
   },
 ]
 
@@ -46,19 +46,19 @@ const typeBreaks: readonly PlantedBreak[] = [
     file: 'client/client.d.ts',
     from: ' producer(',
     to: ' createProducer(',
-    failure: /^samples: docs.*'producer' does not exist/s,
+    failure: /: samples: docs.*'producer' does not exist/s,
   },
   {
     file: 'client/client.d.ts',
     from: ' admin(',
     to: ' createAdmin(',
-    failure: /^samples: examples.*'admin' does not exist/s,
+    failure: /: samples: examples.*'admin' does not exist/s,
   },
   {
     file: 'client/index.d.ts',
     from: 'export type { RowRange }',
     to: 'export type {}',
-    failure: /^exports: logloom\/client RowRange/,
+    failure: /: exports: logloom\/client RowRange/,
   },
   {
     file: 'client/admin/admin.d.ts',
@@ -92,16 +92,15 @@ function copyBuild(): string {
   return checkout
 }
 
+const match = /client\/cloud-event|gateway\/idempotency-key|cli\/admin\/connection/
+
 it.each([
-  [
-    'behavior',
-    /client\/cloud-event|gateway\/idempotency-key|cli\/admin\/connection/,
-    behaviorBreaks,
-  ],
-  ['types', /^(exports|samples)$/, typeBreaks],
-])('passes for this build, and fails for breaks of its %s', async (_, match, breaks) => {
+  ['behavior', ['tests'], behaviorBreaks],
+  ['types', ['exports', 'samples'], typeBreaks],
+] as const)('passes for this build, and fails for breaks of its %s', async (_, parts, breaks) => {
   const checkout = copyBuild()
-  expect((await runGuard({ release: lastRelease, checkout, match })).failed).toEqual([])
+  const options: GuardOptions = { releases: [lastRelease], parts, checkout, match }
+  expect((await runGuard(options)).failed).toEqual([])
   for (const { file, from, to } of breaks) {
     const path = join(checkout, 'dist', file)
     const text = readFileSync(path, 'utf8')
@@ -109,6 +108,6 @@ it.each([
     writeFileSync(path, text.replace(from, to))
   }
   execFileSync(process.execPath, [join(checkout, 'scripts/bundle.mjs')])
-  const { failed } = await runGuard({ release: lastRelease, checkout, match })
+  const { failed } = await runGuard(options)
   for (const { failure } of breaks) expect(failed).toContainEqual(expect.stringMatching(failure))
 })

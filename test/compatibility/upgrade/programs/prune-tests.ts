@@ -28,22 +28,26 @@ export interface PrunedFile {
   readonly text: string
   /** The top-level variables. */
   readonly scope: Scope
-  /** Numbers of test definitions; `it.each` is one. */
+  /** The number of test definitions that remain. */
   readonly kept: number
-  readonly removed: number
 }
 
 /** `imports` has the file's imported variables. A helper module loses its internal declarations. */
 export function pruneTests({ text, statements }: SourceFile, imports: Scope): PrunedFile {
   const scope = new Map(imports)
   const removals = findRemovals(statements, scope)
-  const edits = removals.map(({ start, end }) => ({
+  const kept = countTests(statements) - countTests(removals)
+  return { text: removeStatements(text, removals), scope, kept }
+}
+
+/** Keeps the line numbers of the other statements. */
+export function removeStatements(text: string, statements: readonly SyntaxNode[]): string {
+  const edits = statements.map(({ start, end }) => ({
     start,
     end,
     text: `;${text.slice(start, end).replaceAll(/[^\n]/g, '')}`,
   }))
-  const removed = countTests(removals)
-  return { text: applyEdits(text, edits), scope, kept: countTests(statements) - removed, removed }
+  return applyEdits(text, edits)
 }
 
 /** The statements to remove from a block. Adds the block's variables to `scope`. */
@@ -114,7 +118,7 @@ function isMember(node: SyntaxNode, name: string): boolean {
 }
 
 /** The statements of a `describe`. One with parameters is kept or removed as a whole, like a loop around tests. */
-function findSuiteBody(statement: SyntaxNode): readonly SyntaxNode[] | undefined {
+export function findSuiteBody(statement: SyntaxNode): readonly SyntaxNode[] | undefined {
   if (statement.type !== 'ExpressionStatement' || statement.expression.type !== 'CallExpression')
     return undefined
   const { callee, arguments: args } = statement.expression
@@ -124,7 +128,8 @@ function findSuiteBody(statement: SyntaxNode): readonly SyntaxNode[] | undefined
   return callback.body.type === 'BlockStatement' ? callback.body.body : undefined
 }
 
-function countTests(nodes: readonly SyntaxNode[]): number {
+/** The number of test definitions; `it.each` is one. */
+export function countTests(nodes: readonly SyntaxNode[]): number {
   return nodes.reduce((sum, node) => {
     const isTest = node.type === 'CallExpression' && listNames(node.callee)[0] === 'it'
     return sum + (isTest ? 1 : countTests(listChildren(node).map(([, child]) => child)))

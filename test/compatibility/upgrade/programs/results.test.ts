@@ -21,20 +21,16 @@ it('rejects another failure of a listed check', () => {
   ])
 })
 
-it.each(['a.test.ts: reads', 'a.test.ts: writes'])(
-  'rejects a stale entry if only %s passes',
-  name => {
-    expect(evaluate(name).failed).toEqual([expect.stringContaining('does not fail')])
-  },
-)
+it.each([
+  ['a.test.ts: reads', 'does not fail'],
+  ['a.test.ts: writes', 'did not run'],
+])('rejects a stale entry if only %s passes', (name, problem) => {
+  expect(evaluate(name).failed).toEqual([expect.stringContaining(problem)])
+})
 
 it('ignores the entries of parts that are not selected', () => {
   expect(evaluateResults(toResults('exports: x', []), differences, () => false)).toMatchObject({
     passed: 1,
     failed: [],
   })
-})
-
-it('fails without results', () => {
-  expect(evaluateResults([], [], () => true).failed).toEqual(['no check ran'])
 })

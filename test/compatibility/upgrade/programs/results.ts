@@ -36,7 +36,7 @@ export function toResults(name: string, failures: readonly string[]): readonly R
   return (failures.length > 0 ? failures : [undefined]).map(failure => ({ name, failure }))
 }
 
-/** An accepted difference in a selected part fails if it does not occur. So does a run without results. */
+/** An accepted difference in a selected part fails if it does not occur. */
 export function evaluateResults(
   results: readonly Result[],
   differences: readonly AcceptedDifference[],
@@ -46,7 +46,7 @@ export function evaluateResults(
     checks.map(([name, message]) => ({ name, message, reason })),
   )
   const accepted: string[] = []
-  const failed = results.length === 0 ? ['no check ran'] : []
+  const failed: string[] = []
   for (const { name, failure } of results) {
     if (failure === undefined) continue
     const entry = expected.find(each => each.name === name && failure.includes(each.message))
@@ -57,11 +57,11 @@ export function evaluateResults(
     const differs = results.some(
       result => result.name === name && result.failure?.includes(message),
     )
-    if (!differs && isSelected(name.replace(/:.*/s, ''))) {
-      failed.push(
-        `${name}\n  is listed in accepted-differences.ts, but does not fail with "${message}"`,
-      )
-    }
+    if (differs || !isSelected(name.replace(/:.*/s, ''))) continue
+    const problem = results.some(result => result.name === name)
+      ? `does not fail with "${message}"`
+      : 'did not run; if a newer release has the same test, list it only there'
+    failed.push(`${name}\n  is listed in accepted-differences.ts, but ${problem}`)
   }
   const passed = results.filter(({ failure }) => failure === undefined).length
   return { passed, accepted, failed, skipped: [] }

@@ -3,13 +3,12 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { ViteUserConfig } from 'vitest/config'
 import type { Report } from '../../../ci/counts.ts'
 import { readEntryPoints } from './entry-points.ts'
-import type { Folders, Result } from './results.ts'
-import { selectTests } from './select-tests.ts'
+import type { Result } from './results.ts'
 
 const launcher = 'broker/cli/logloom.cjs'
 /** These only detect hangs. */
@@ -18,14 +17,10 @@ const runTimeoutMs = 45 * 60_000
 
 /** @throws if vitest writes no report */
 export async function runTests(
-  folders: Folders,
-  isCandidate: (file: string) => boolean,
+  copy: string,
+  checkout: string,
+  files: readonly string[],
 ): Promise<readonly Result[]> {
-  const { release, checkout } = folders
-  const copy = join(folders.temporary, 'release')
-  cpSync(release, copy, { recursive: true, filter: path => path !== join(release, 'dist') })
-  const { files, kept, removed } = selectTests(copy, isCandidate)
-  console.log(`selected ${kept} of ${kept + removed} test definitions, in ${files.length} files`)
   if (files.length === 0) return []
   linkBuild(copy, checkout)
   writeConfig(copy, checkout, files)
@@ -55,12 +50,16 @@ function linkBuild(copy: string, checkout: string): void {
   }
 }
 
-/** Extends the release's configuration, whose `env` turns off the probing of cloud metadata services. */
+/**
+ * Extends the release's configuration for short tests, whose `env` turns off the probing of cloud metadata services. Up
+ * to 0.23.0, that is the default export.
+ */
 function writeConfig(copy: string, checkout: string, files: readonly string[]): void {
   const test: ViteUserConfig['test'] = {
     include: [...files],
     exclude: [],
-    maxWorkers: 3,
+    // The tests wait about half of the time, so two workers use about one core.
+    maxWorkers: 2,
     testTimeout: testTimeoutMs,
     hookTimeout: testTimeoutMs,
     silent: true,
@@ -73,7 +72,8 @@ function writeConfig(copy: string, checkout: string, files: readonly string[]): 
   }
   // The JSON report lacks unhandled errors, and accepted differences make the exit code useless.
   const config = `import { writeFileSync } from 'node:fs'
-import base from './vitest.config.ts'
+import * as release from './vitest.config.ts'
+const { default: whole, short: base = whole } = release
 if (base.test.env.AWS_EC2_METADATA_DISABLED !== 'true') throw new Error('the release probes cloud metadata')
 const format = error => [error.message, error.VITEST_TEST_PATH, error.VITEST_TEST_NAME].join(': ')
 const onTestRunEnd = (_, errors) => writeFileSync('errors.json', JSON.stringify(errors.map(format)))

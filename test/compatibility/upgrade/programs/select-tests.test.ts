@@ -1,11 +1,10 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { selectTests } from './select-tests.ts'
+import { type Files, writeRelease } from './write-release.ts'
 
-const release: Readonly<Record<string, string>> = {
-  'package.json': '{ "exports": { "./client": { "default": "./dist/client/index.js" } } }',
+const release: Files = {
   'client/index.ts': 'export { connect } from "./client.ts"',
   'client/client.ts': 'export const connect = 1, hidden = 2',
   'client/window.ts': 'export class Window {}',
@@ -32,12 +31,8 @@ it.each([
   'describe("a", () => { it("kept", connect); it("removed", Window) })',
   'describe("a", () => { beforeEach(inspect); it("removed", connect) }); it("kept", connect)',
 ])('keeps only the tests of public interfaces in %s', tests => {
-  const copy = temporaryDirectory()
-  for (const [file, text] of Object.entries({ ...release, 'test/a.test.ts': imports + tests })) {
-    mkdirSync(dirname(join(copy, file)), { recursive: true })
-    writeFileSync(join(copy, file), text)
-  }
-  const { files } = selectTests(copy, () => true)
+  const copy = writeRelease({ ...release, 'test/a.test.ts': imports + tests })
+  const files = selectTests(copy, () => true)
   expect(files).toEqual(tests.includes('kept') ? ['test/a.test.ts'] : [])
   expect(readFileSync(join(copy, 'test/a.test.ts'), 'utf8').match(/kept|removed/g)).toEqual(
     tests.match(/kept/g),

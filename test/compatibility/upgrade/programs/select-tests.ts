@@ -7,15 +7,9 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { readEntryPoints, readExports } from './entry-points.ts'
+import { memoize } from './memoize.ts'
 import { type Dependency, type PrunedFile, pruneTests, type Scope } from './prune-tests.ts'
 import { isTypeOnly, listNames, parseFile, type SourceFile } from './syntax.ts'
-
-export interface Selection {
-  readonly files: readonly string[]
-  /** Numbers of test definitions. */
-  readonly kept: number
-  readonly removed: number
-}
 
 const libraryModule = /^wire\/|\/base\//
 const helperModule = /^(test|bench)\//
@@ -23,18 +17,23 @@ const helperModule = /^(test|bench)\//
 /**
  * Prunes the test files in a copy of a release. Then it deletes the modules that implement the entry points, so that no
  * test can pass on the release's own client or broker.
+ *
+ * @returns the candidates that still have tests
  */
-export function selectTests(copy: string, isCandidate: (file: string) => boolean): Selection {
+export function selectTests(
+  copy: string,
+  isCandidate: (file: string) => boolean,
+): readonly string[] {
   const entryPoints = readEntryPoints(copy).map(({ source }) => source)
   const implementations = new Set(
     readExports(copy)
       .filter(({ isValue, module }) => isValue && !libraryModule.test(module))
       .map(({ module }) => module),
   )
-  const parse = memoize((file): SourceFile => parseFile(join(copy, file)))
+  const parse = memoize((file: string): SourceFile => parseFile(join(copy, file)))
 
   const loadsImplementation = memoize(
-    (file): boolean =>
+    (file: string): boolean =>
       implementations.has(file) ||
       listImports(file, parse(file)).some(({ module }) => loadsImplementation(module)),
   )
@@ -46,7 +45,7 @@ export function selectTests(copy: string, isCandidate: (file: string) => boolean
     return isAllowed && !loadsImplementation(module) ? 'library' : 'internal'
   }
 
-  const prune = memoize((file): PrunedFile => {
+  const prune = memoize((file: string): PrunedFile => {
     const imports: Scope = new Map()
     for (const each of listImports(file, parse(file))) {
       const dependency = classify(file, each)
@@ -62,11 +61,7 @@ export function selectTests(copy: string, isCandidate: (file: string) => boolean
     .filter(file => file.endsWith('.test.ts') && isCandidate(file))
   const files = candidates.filter(file => prune(file).kept > 0)
   for (const module of implementations) rmSync(join(copy, module))
-  return {
-    files,
-    kept: candidates.reduce((sum, file) => sum + prune(file).kept, 0),
-    removed: candidates.reduce((sum, file) => sum + prune(file).removed, 0),
-  }
+  return files
 }
 
 interface Import {
@@ -89,13 +84,4 @@ function listImports(file: string, { statements }: SourceFile): readonly Import[
         return { module, name, local }
       })
   })
-}
-
-function memoize<T>(compute: (file: string) => T): (file: string) => T {
-  const results = new Map<string, T>()
-  return file => {
-    const result = results.get(file) ?? compute(file)
-    results.set(file, result)
-    return result
-  }
 }
