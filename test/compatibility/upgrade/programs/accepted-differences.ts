@@ -5,7 +5,7 @@ import { type ReleaseName, releaseNames } from '../releases.ts'
 import { from091 } from './accepted/from-0.9.1.ts'
 import { from0160 } from './accepted/from-0.16.0.ts'
 import { fromLevel23 } from './accepted/from-level-23.ts'
-import { randomProducerIds } from './accepted/shared.ts'
+import { findingsOption, randomProducerIds } from './accepted/shared.ts'
 import type { AcceptedDifference } from './results.ts'
 
 const mockedModule: AcceptedDifference = {
@@ -31,13 +31,13 @@ const privateSymbol: AcceptedDifference = {
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
   'level 23': fromLevel23,
-  '0.15.0': [randomProducerIds('test/integration'), ...from0160],
+  '0.15.0': [randomProducerIds('test/integration'), findingsOption],
   '0.16.0': from0160,
   '0.17.0': [],
   '0.18.0': [],
-  '0.19.0': [mockedModule],
-  '0.20.0': [mockedModule],
-  '0.21.0': [mockedModule, privateSymbol],
+  '0.19.0': [],
+  '0.20.0': [],
+  '0.21.0': [privateSymbol],
   '0.22.0': [mockedModule, privateSymbol],
   '0.23.0': [mockedModule, privateSymbol],
 }

@@ -1,7 +1,7 @@
-// The accepted differences from 0.16.0, which 0.15.0 has too.
+// The accepted differences from 0.16.0.
 
 import type { AcceptedDifference } from '../results.ts'
-import { findingsOption, healthFindings } from './shared.ts'
+import { findingsOption } from './shared.ts'
 
 const needsStore =
   'test/unit/client/schema/round-trip.test.ts: ' +
@@ -34,6 +34,11 @@ export const from0160: readonly AcceptedDifference[] = [
       'Property failed',
     ]),
   },
+  {
+    reason: '`/health` has one more field, `findings`. The test lists all fields.',
+    checks: [
+      ['test/integration/broker/gateway/http.test.ts: the HTTP port reports health', 'findings'],
+    ],
+  },
   findingsOption,
-  healthFindings('test/integration'),
 ]

@@ -1,7 +1,7 @@
 // The accepted differences from 0.9.1.
 
 import type { AcceptedDifference } from '../results.ts'
-import { findingsOption, healthFindings, newSettings } from './shared.ts'
+import { findingsOption, newSettings } from './shared.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
@@ -72,5 +72,4 @@ export const from091: readonly AcceptedDifference[] = [
   },
   newSettings,
   findingsOption,
-  healthFindings('test'),
 ]

@@ -1,7 +1,7 @@
 // The accepted differences from commit 4771a2c0.
 
 import type { AcceptedDifference, Check } from '../results.ts'
-import { healthFindings, newSettings, randomProducerIds } from './shared.ts'
+import { newSettings, randomProducerIds } from './shared.ts'
 
 const schema = 'test/client/schema'
 const unknownOption = 'test/client/producer/record-validation.test.ts: an unknown option'
@@ -143,5 +143,4 @@ export const fromLevel23: readonly AcceptedDifference[] = [
   },
   newSettings,
   randomProducerIds('test'),
-  healthFindings('test'),
 ]

@@ -30,13 +30,6 @@ export function randomProducerIds(tests: string): AcceptedDifference {
   }
 }
 
-export function healthFindings(tests: string): AcceptedDifference {
-  return {
-    reason: '`/health` has one more field, `findings`. The test lists all fields.',
-    checks: [[`${tests}/broker/gateway/http.test.ts: the HTTP port reports health`, 'findings']],
-  }
-}
-
 export const findingsOption: AcceptedDifference = {
   reason:
     'The undocumented `findings` option of `Broker.open` needs codes in its type. Without them it still runs.',
