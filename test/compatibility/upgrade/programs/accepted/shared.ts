@@ -10,6 +10,7 @@ export const newSettings: AcceptedDifference = {
     'fromStorage',
     'kafkaAdvertisedAddress',
     'label',
+    'memoryLimitBytes',
     'offsetJump',
     'promote',
     'rack',
