@@ -30,7 +30,7 @@ const bundle = (file: string) =>
 
 describe('wire/ in a browser', () => {
   it('bundles without Node modules', async () => {
-    const { outputFiles, metafile } = await bundle('index.ts')
+    const { metafile } = await bundle('index.ts')
     const imports = Object.values(metafile.inputs).flatMap(input => input.imports)
     expect(imports.filter(({ external }) => external)).toEqual([])
     expect(
@@ -38,8 +38,6 @@ describe('wire/ in a browser', () => {
         file => /node_modules/.test(file) && !/msgpackr/.test(file),
       ),
     ).toEqual([])
-    // The download size was 22 KiB when this was written.
-    expect(gzipSync(outputFiles[0]?.contents ?? '').length).toBeLessThan(30_000)
   })
 
   it("packs long strings in large frames if the runtime has Node's Buffer", async () => {

@@ -43,7 +43,7 @@ const webpack =
   (target: string): Bundler =>
   async (entry, path) => {
     const create = createRequire(`${webTools}/`)('webpack') as Webpack
-    // bundle-size.test.ts bounds the size.
+    // test/costs/ reports the size.
     const compiler = create({
       mode: 'production',
       entry,
