@@ -6,7 +6,6 @@
 
 import type { LogAdvice } from '../../wire/bottleneck.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
@@ -483,12 +482,7 @@ export class Admin {
     const found = await this.#query('describeGroup', { group }, options)
     if (found.type === type) return found as R
     const message = `${group} is a ${found.type} group`
-    throw new LogloomError(
-      'INCONSISTENT_GROUP_PROTOCOL',
-      message,
-      { group, kind: found.type },
-      { hint: featureHints.INCONSISTENT_GROUP_PROTOCOL },
-    )
+    throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', message, { group, kind: found.type })
   }
 
   /** Returns a group's committed offsets. The list is empty if the group does not exist. */

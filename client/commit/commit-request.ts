@@ -1,7 +1,6 @@
 // The request of a transaction (protocol.md 14.3, 17.2), its limits and errors, and how requests are merged.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -112,12 +111,10 @@ export function explainConflict({ tables }: CommitRequest, error: unknown): unkn
   const check = failed?.checks?.[Number(details['check'])]
   if (failed === undefined || check === undefined) return error
   if (!('key' in check))
-    return new LogloomError('CONFLICT', `a listed range of ${failed.table} has changed`, details, {
-      hint: featureHints.CONFLICT,
-    })
+    return new LogloomError('CONFLICT', `a listed range of ${failed.table} has changed`, details)
   const state = check.revision === null ? 'exists' : `is not at revision ${check.revision}`
   const message = `row ${quoteKey(check.key)} of table ${failed.table} ${state}`
-  return new LogloomError('CONFLICT', message, details, { hint: featureHints.CONFLICT })
+  return new LogloomError('CONFLICT', message, details)
 }
 
 /** Whether the error of a merged request names a missing table or an ended lease that these writes use. */

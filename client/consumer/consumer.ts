@@ -5,7 +5,6 @@
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
@@ -794,7 +793,5 @@ function recordsOf<V, K>(item: GroupRecord<V, K> | GroupBatch<V, K>): readonly G
 }
 
 function staleGeneration(message: string, details?: LogloomError['details']): LogloomError {
-  return new LogloomError('STALE_GENERATION', message, details, {
-    hint: featureHints.STALE_GENERATION,
-  })
+  return new LogloomError('STALE_GENERATION', message, details)
 }

@@ -8,7 +8,6 @@
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { hasCode } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import {
   type Frame,
   hasProcessExited,
@@ -199,13 +198,7 @@ export class GroupMember {
       const { topic, partition, generation: actual } = stale
       const cause = this.#replacedBy
       const message = `${topic}[${partition}] was read before this consumer rejoined its group: ${cause?.message}`
-      const hint = featureHints.STALE_GENERATION
-      throw new LogloomError(
-        'STALE_GENERATION',
-        message,
-        { topic, partition, actual },
-        { cause, hint },
-      )
+      throw new LogloomError('STALE_GENERATION', message, { topic, partition, actual }, { cause })
     }
     const memberId = this.#id
     const result = await send({

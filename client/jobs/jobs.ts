@@ -1,7 +1,6 @@
 // Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { encodeUtf8, LogloomError } from '../../wire/index.ts'
 import {
   type JobCounts,
@@ -176,9 +175,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
     if (job === undefined)
-      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details, {
-        hint: featureHints.UNKNOWN_JOB,
-      })
+      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
     const { state, error, repeats } = job
     if (repeats)
       throw invalidRequest(`job ${id} of ${this.name} repeats, so it has no result`, {
@@ -192,12 +189,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
           ? 'has failed'
           : `was ${state}`
     const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
-    throw new LogloomError(
-      'JOB_FAILED',
-      message,
-      { ...details, state },
-      { hint: featureHints.JOB_FAILED },
-    )
+    throw new LogloomError('JOB_FAILED', message, { ...details, state })
   }
 
   /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */

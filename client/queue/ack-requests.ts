@@ -3,7 +3,6 @@
 // Those that complete a job with an id go into `commitJobs`, which is atomic. If it is rejected because of one record,
 // its halves are sent again.
 
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { jobLimits } from '../../wire/jobs.ts'
 import type { RejectedRange } from '../../wire/responses/groups.ts'
@@ -155,7 +154,6 @@ export function notHeld(
     'INVALID_RECORD_STATE',
     `${topic}[${partition}] ${offset} is no longer held by this member of share group ${group}`,
     { group, topic, partition, offset },
-    { hint: featureHints.INVALID_RECORD_STATE },
   )
 }
 

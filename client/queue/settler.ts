@@ -6,7 +6,6 @@
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
@@ -88,8 +87,6 @@ export class Settler {
       throw new LogloomError(
         'UNSUPPORTED_VERSION',
         'retryLater needs feature level 25: upgrade all brokers to 0.12.0',
-        {},
-        { hint: featureHints.UNSUPPORTED_VERSION },
       )
     }
     held.deferMs = ms

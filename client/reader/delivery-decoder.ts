@@ -1,7 +1,6 @@
 // Turns one delivery into records, applying the reader's policies for gaps, corrupt batches and invalid values.
 
 import { codecOf } from '../../wire/batches/batch.ts'
-import { trimmedHint } from '../../wire/hints/client-hints.ts'
 import {
   type BatchRecord,
   decodeBatch,
@@ -243,12 +242,7 @@ class DeliveryDecoder<V, K> {
       throw new LogloomError('OFFSET_TRIMMED', message, { ...gap, start: gap.next }, { hint })
     }
     if (gap.type === 'trimmed' && onTrimmed === 'error')
-      throw new LogloomError(
-        'OFFSET_TRIMMED',
-        `${where} was trimmed`,
-        { ...gap, start: gap.next },
-        { hint: trimmedHint },
-      )
+      throw new LogloomError('OFFSET_TRIMMED', `${where} was trimmed`, { ...gap, start: gap.next })
     if (gap.type === 'lost') handleLostGap(gap, onLost)
     if (gap.type === 'corrupt' && onCorrupt === 'error')
       throw new LogloomError('BATCH_CORRUPT', `${where} cannot be decoded`, { ...gap }, { cause })

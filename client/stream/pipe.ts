@@ -6,7 +6,6 @@
 
 import { abortable, linkSignals } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -116,14 +115,7 @@ export class Pipe {
       this.#ackedOffset = offset
       if (state !== 'failed' || write.close === undefined) return settle()
       const message = `stream ${this.#target.name} has already failed${typeof reason === 'string' ? `: ${reason}` : ''}`
-      fail(
-        new LogloomError(
-          'STREAM_CLOSED',
-          message,
-          { topic: streamTopic(this.#target.name) },
-          { hint: featureHints.STREAM_CLOSED },
-        ),
-      )
+      fail(new LogloomError('STREAM_CLOSED', message, { topic: streamTopic(this.#target.name) }))
     }
     const after = (): number | undefined => this.#ackedOffset
     this.#writes.push({ target: this.#target, ...write, after, succeed, fail })

@@ -12,7 +12,6 @@
 
 import { hasCode, LogloomError } from '../../wire/errors.ts'
 import { str } from '../../wire/frames/fields.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { warn } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
@@ -277,12 +276,7 @@ export class Lease {
   #abort(what: string, cause?: unknown): void {
     if (this.#ended.signal.aborted) return
     this.#ended.abort(
-      new LogloomError(
-        'LEASE_EXPIRED',
-        `the lease ${what}`,
-        { lease: this.id },
-        { cause, hint: featureHints.LEASE_EXPIRED },
-      ),
+      new LogloomError('LEASE_EXPIRED', `the lease ${what}`, { lease: this.id }, { cause }),
     )
   }
 

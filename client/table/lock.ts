@@ -7,7 +7,6 @@
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
 import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
-import { featureHints } from '../../wire/hints/client-hints.ts'
 import { callLockFunction, LogloomError, warn } from '../../wire/index.ts'
 import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
@@ -262,14 +261,7 @@ export class LockRequest<V, K, R> {
     } finally {
       onReturned()
       unsubscribe()
-      end(
-        new LogloomError(
-          'LEASE_EXPIRED',
-          `${this.#name} was released`,
-          {},
-          { hint: featureHints.LEASE_EXPIRED },
-        ),
-      )
+      end(new LogloomError('LEASE_EXPIRED', `${this.#name} was released`))
       lost = await this.#release(row, lease)
     }
     if (lost !== undefined) throw lost

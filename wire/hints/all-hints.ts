@@ -1,17 +1,11 @@
 // Every error code with its default hint (docs/reference/errors.md). `#hints` in package.json selects this file outside
 // browsers.
 
-import { hints as clientHints, featureHints, trimmedHint } from './client-hints.ts'
+import { hints as clientHints } from './client-hints.ts'
 
 /** What the user can do about an error, by its code. */
 export const hints = {
   ...clientHints,
-  ...featureHints,
-  UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
-  UNKNOWN_TOPIC:
-    'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
-  LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
-  OFFSET_TRIMMED: trimmedHint,
   OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
   SQL_UNAVAILABLE:

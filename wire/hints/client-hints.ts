@@ -1,14 +1,18 @@
 // The default hints of the error codes that a client raises itself. They are all that `#hints` provides in browsers,
-// because the broker's errors carry their own hints. Code that raises any other error passes its hint.
+// because the broker's errors carry their own hints.
 
 /** What the user can do about an error, by its code. */
 export const hints = {
   BAD_FRAME:
     'send one msgpack map per binary message, within the limits of docs/reference/protocol.md 1.1',
+  UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
   INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',
+  UNKNOWN_TOPIC:
+    'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
   UNKNOWN_PARTITION: 'partitions are numbered from 0; see `logloom topic describe`',
+  OFFSET_TRIMMED: 'those records were deleted; read from `start`',
   BATCH_CORRUPT: 'encode the batch again; its header, length or CRC is wrong',
   MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
   UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
@@ -17,19 +21,13 @@ export const hints = {
   TIMEOUT: 'the deadline passed without a response; the outcome is unknown',
   LOG_UNAVAILABLE:
     'too few nodes are reachable, or the storage backend is not responding; retry, and see `logloom health`',
+  LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
   INTERNAL: 'this is a bug: please report it with the broker log',
   CONNECTION_CLOSED: 'the connection closed before the response arrived; the outcome is unknown',
   AUTHENTICATION_REQUIRED:
     'send a token: connect(url, { token }), --token-file FILE or LOGLOOM_TOKEN',
   FORBIDDEN_HOST: 'add the host to allowedHosts',
   FORBIDDEN_ORIGIN: 'add the origin to allowedOrigins',
-} as const
-
-/** The hint of OFFSET_TRIMMED, which only readers raise. */
-export const trimmedHint = 'those records were deleted; read from `start`'
-
-/** The hints of features that most pages do not use. They are separate, so that those pages do not bundle them. */
-export const featureHints = {
   STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
   UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   CONFLICT: 'read the row again, and retry if the write still applies',
