@@ -1,11 +1,5 @@
 // Exports of wire/. The broker uses ws through wire/transport/server.ts, which browsers never load.
 
-// This comes first, so that bundles start with msgpackr. In the middle, its 32 kB would fill gzip's window, and the
-// SDK's code would take 700 bytes more.
-export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
-
-// The rest is sorted by path.
-
 export {
   callHandler,
   callLockFunction,
@@ -63,6 +57,7 @@ export {
   str,
   uint,
 } from './frames/fields.ts'
+export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
 export { checkFrame } from './frames/guard.ts'
 export { wireLimits } from './limits.ts'
 export { checkTopicName } from './topic-name.ts'

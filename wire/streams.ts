@@ -6,11 +6,8 @@
 import { LogloomError } from './errors.ts'
 import { isManagedTopicName, isTopicPath } from './topic-name.ts'
 
-/** It is separate so that a bundle that only reads can drop {@link streamLimits}. */
-const streamNameLengthMax = 248
-
 export const streamLimits = {
-  streamNameLengthMax,
+  streamNameLengthMax: 248,
   /** Characters in the reason of a failed stream, a content type, a `Stream-Seq` or a writer's id. */
   streamTextLengthMax: 256,
   /** Writers whose last sequence number a stream remembers. */
@@ -56,7 +53,7 @@ export { isManagedTopicName as isStreamTopic, isTopicPath as isStreamName }
 
 /** @throws INVALID_TOPIC_NAME */
 export function checkStreamName(given: unknown): void {
-  const limit = streamNameLengthMax
+  const limit = streamLimits.streamNameLengthMax
   if (typeof given === 'string' && isTopicPath(given)) return
   const name = String(given)
   const { length } = name

@@ -10,16 +10,9 @@ export {
   rangeOfPrefix,
 } from './bytes/key-range.ts'
 
-/**
- * It is separate so that a bundle that only reads can drop {@link tableLimits}, which must be all literals for that.
- */
-export const rowKeyBytesMax = 1024
-/** It is separate for a bundle that only produces. */
-export const commitTablesMax = 100
-
 /** Apply decides by most of these, so raising one needs a feature level. */
 export const tableLimits = {
-  rowKeyBytesMax,
+  rowKeyBytesMax: 1024,
   rowValueBytesMax: 262_144 as number,
   /** Per batch, after decompression. */
   tableBatchBytesMax: 1_048_576 as number,
@@ -27,7 +20,7 @@ export const tableLimits = {
   commitWritesMax: 1000,
   /** A check counts the rows that it covers, and at least one. */
   commitCheckedRowsMax: 1000,
-  commitTablesMax,
+  commitTablesMax: 100,
   pageRowsMax: 1000,
   pageBytesMax: 1_048_576 as number,
   leaseTtlMsMin: 2000,

@@ -86,10 +86,10 @@ export class Connection {
   divergence: LogloomError | undefined
   /** The number of operations in progress that would not survive a move to another broker. */
   pins = 0
-  /** What expires if a move takes too long. These two are only declared, to keep a reader's bundle small. */
-  declare expiries?: Set<{ readonly timeoutMs: number }>
+  /** What expires if a move takes too long. */
+  readonly expiries = new Set<{ readonly timeoutMs: number }>()
   /** Set once it has a producer without idempotence, whose writes in flight a disconnect may lose or duplicate. */
-  declare mayDuplicate?: boolean
+  mayDuplicate = false
   /** Set while a move leaves the client without a link for new work. Resolves to the next link, if usable. */
   moving: Promise<Link | undefined> | undefined
   #lastChannel: RequestChannel | undefined

@@ -6,9 +6,8 @@ import type { Connection } from './connection.ts'
 export function limitPause(connection: Connection, timeoutMs: number, signal: AbortSignal): void {
   if (signal.aborted) return
   const expiry = { timeoutMs }
-  connection.expiries ??= new Set()
   connection.expiries.add(expiry)
-  signal.addEventListener('abort', () => connection.expiries?.delete(expiry))
+  signal.addEventListener('abort', () => connection.expiries.delete(expiry))
 }
 
 /** Resolves when the move in progress has ended, so that `connection.link` is set unless it has failed. */

@@ -19,8 +19,8 @@ export interface MoveContext {
     readonly pins: number
     readonly requestTimeoutMs: number
     readonly hasPipes: boolean
-    readonly expiries?: ReadonlySet<{ readonly timeoutMs: number }>
-    readonly mayDuplicate?: boolean
+    readonly expiries: ReadonlySet<{ readonly timeoutMs: number }>
+    readonly mayDuplicate: boolean
     moving: Promise<Link | undefined> | undefined
   }
   /** The URLs that the client was given. */
@@ -85,11 +85,11 @@ function limitsOf({ connection }: MoveContext): {
   readonly pauseMsMax: number
   readonly latencyMsMax?: number
 } {
-  const { expiries = [], hasPipes, mayDuplicate, requestTimeoutMs } = connection
+  const { expiries, hasPipes, mayDuplicate, requestTimeoutMs } = connection
   let expiryMs = hasPipes ? expiryMsMin : Number.POSITIVE_INFINITY
   for (const { timeoutMs } of expiries) expiryMs = Math.min(expiryMs, timeoutMs)
   const pauseMsMax = expiryMs < expiryMsMin ? 0 : Math.min(expiryMs / 4, requestTimeoutMs / 2)
-  const isAtRisk = mayDuplicate === true || Number.isFinite(expiryMs)
+  const isAtRisk = mayDuplicate || Number.isFinite(expiryMs)
   return { pauseMsMax, ...(isAtRisk && { latencyMsMax: pauseMsMax / 2 }) }
 }
 

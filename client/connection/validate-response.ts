@@ -11,7 +11,7 @@ import type {
   Suspect,
 } from '../../wire/responses/groups.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
-import { rowKeyBytesMax } from '../../wire/tables.ts'
+import { tableLimits } from '../../wire/tables.ts'
 
 /** The highest partition count that any broker allows for a topic. */
 const topicPartitionsMax = 200_000
@@ -227,8 +227,8 @@ function checkChanges(frame: Frame): void {
   if (typeof (frame['position'] ?? '') !== 'string') throw badField('position', 'a string')
   for (const change of rowsOf(frame, 'changes')) {
     const { key, value } = change
-    if (!(key instanceof Uint8Array) || key.length > rowKeyBytesMax)
-      throw badField('key', `up to ${rowKeyBytesMax} bytes`)
+    if (!(key instanceof Uint8Array) || key.length > tableLimits.rowKeyBytesMax)
+      throw badField('key', `up to ${tableLimits.rowKeyBytesMax} bytes`)
     if (value !== null && !(value instanceof Uint8Array)) throw badField('value', 'bytes or nil')
     uintOf(change, 'revision')
   }

@@ -11,7 +11,7 @@
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
 import { jobActionsMax } from '../../wire/jobs.ts'
-import { commitTablesMax } from '../../wire/tables.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
 import {
   type CommitRequest,
@@ -215,7 +215,7 @@ function mergeableCount(units: readonly Unit[], max: number): number {
       rows <= mergedRowsMax &&
       bytes <= mergedBytesMax &&
       jobActions <= jobActionsMax &&
-      tableNames.size <= commitTablesMax
+      tableNames.size <= tableLimits.commitTablesMax
     const first = units[0] as Unit
     const isSameKind =
       part === first.part &&

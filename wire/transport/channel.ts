@@ -4,7 +4,7 @@
 // response, the broker's error, TIMEOUT (from one shared sweep timer), the signal's reason, or CONNECTION_CLOSED. The
 // channel never retries and does not interpret operations.
 
-import { RequestMap } from '#platform'
+import { InFlightMap } from '../async/in-flight-map.ts'
 import { onAbort } from '../async/on-abort.ts'
 import { joinBytes } from '../bytes/join-bytes.ts'
 import { LogloomError, type WireError } from '../errors.ts'
@@ -62,7 +62,7 @@ export class RequestChannel {
   seen = 0
   readonly #socket: FrameSocket
   readonly #options: RequestChannelOptions
-  readonly #pending = new RequestMap<PendingRequest>()
+  readonly #pending = new InFlightMap<PendingRequest>()
   #markClosed: (code: number, reason: string) => void = () => {}
   #nextId = 1
   #receivedBytes = 0
@@ -110,8 +110,7 @@ export class RequestChannel {
 
   /** The id of the oldest pending request, or else the next one. */
   get oldestId(): number {
-    const [oldest = this.#nextId] = this.#pending.keys()
-    return oldest
+    return this.#pending.keys()[0] ?? this.#nextId
   }
 
   /** The total size of the pending requests that are larger than `aboveBytes`. */

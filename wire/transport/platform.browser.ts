@@ -138,7 +138,7 @@ export function heapBytes(): { readonly used: number; readonly max: number } {
     : { used: memory.usedJSHeapSize, max: memory.jsHeapSizeLimit }
 }
 
-const defaultHeapBytes = 0x8000_0000
+const defaultHeapBytes = 2 ** 31
 
 /** Resolves in the next event loop iteration. A timer would take 4 ms, and a second or more in a background tab. */
 export function nextLoopIteration(): Promise<void> {
@@ -190,9 +190,6 @@ async function pipe(stream: ByteStream, bytes: Uint8Array, bytesMax: number): Pr
 }
 
 export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text)
-
-/** Pending requests by ascending id. A page has too few for `InFlightMap` to be worth its size. */
-export const RequestMap: new <T>() => Map<number, T> = Map
 
 /** A page cannot identify processes. */
 export const processTag = (): string => ''

@@ -198,5 +198,4 @@ export function nextRealLoopIteration(): Promise<void> {
   return new Promise(resolve => realSetImmediate(resolve))
 }
 
-export { InFlightMap as RequestMap } from '../async/in-flight-map.ts'
 export { hasProcessExited, processTag } from './process-tag.ts'
