@@ -1,4 +1,4 @@
-// Writes the fixtures for stored-data.test.ts: a release's data directories and snapshot with all kinds of state, and
+// Writes the fixtures for stored-data.ts: a release's data directories and snapshot with all kinds of state, and
 // the content that the release reported. Run it once for each new format; existing fixtures never change.
 //
 // The release runs at a fixed date, long before a test opens the files.

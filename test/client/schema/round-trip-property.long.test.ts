@@ -1,0 +1,3 @@
+import { shortCases, testRoundTrips } from './round-trip-property.ts'
+
+testRoundTrips(shortCases)
