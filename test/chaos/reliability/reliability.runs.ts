@@ -15,7 +15,15 @@ const disks = [
 ]
 
 export const runs: readonly Run[] = [
-  { ...run('acl-matrix', ['broker/core/security', 'broker/service']), load: 'heavy' },
+  {
+    ...run('acl-matrix', [
+      'broker/core/security',
+      'broker/service',
+      'broker/gateway',
+      'broker/applications',
+    ]),
+    load: 'heavy',
+  },
   run('disk-full', disks),
   run('sync-error', disks),
   run('volume-loss', ['broker/start', 'loglets/s3', 'loglets/block']),

@@ -1,4 +1,5 @@
-// Every cell of the ACL matrix (acl-rows.ts), and what listings show.
+// The ACL matrix (acl-rows.ts) has every operation, and listings show only what may be described.
+// test/chaos/reliability/acl-matrix.ts tries each cell.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
@@ -17,13 +18,7 @@ beforeAll(async () => {
   matrix = await AclMatrix.start()
 })
 
-afterAll(async () => {
-  const { attempted, refused } = matrix.counts
-  console.log(
-    `ACL matrix: ${attempted} cells tried, ${refused} of them to be denied, ${rows.length} rows`,
-  )
-  await matrix.close()
-})
+afterAll(() => matrix.close())
 
 describe('the matrix', () => {
   it('has every operation', async () => {
@@ -39,14 +34,6 @@ describe('the matrix', () => {
     // `sql` rejects all scoped tokens, whatever their grants: see test/broker/applications/sql/server.test.ts.
     expect([...new Set([...rows.map(({ op }) => op), ...listings, 'sql'])].sort()).toEqual(known)
   })
-
-  for (const [i, row] of rows.entries()) {
-    const example = row.needs({ topic: 't-a', second: 't-b', group: 'g', key: '' })
-    const needs = example.map(([resource, , operation]) => `${resource} ${operation}`).join(' and ')
-    it(`${i} ${row.op} needs ${needs || 'nothing'}`, async () => {
-      expect(await matrix.tryRow(row)).toEqual([])
-    })
-  }
 })
 
 describe('listings', () => {

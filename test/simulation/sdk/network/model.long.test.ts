@@ -11,7 +11,7 @@ describe.each(workloadNames)('%s', name => {
     runNetworkModel(name, seed, false),
   )
 
-  it.each(seeds(15))('recovers from stalls and outages with seed %i', seed =>
+  it.each([testSeed, ...seeds(15)])('recovers from stalls and outages with seed %i', seed =>
     runNetworkModel(name, seed, true),
   )
 })

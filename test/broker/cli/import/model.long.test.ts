@@ -1,5 +1,7 @@
 // Random migrations from an in-memory Kafka to a real broker. `LOGLOOM_TEST_SEED` is the first seed, and
 // `LOGLOOM_TEST_SEQUENCES` the number of seeds.
+//
+// Areas: broker/core/state/restore, loglets/kafka
 
 import { afterAll, beforeAll, expect, it } from 'vitest'
 // The broker would import it during the first request, which can then time out.

@@ -1,4 +1,6 @@
 // What Kafka's clients and tools learn about a cluster: its replicas, the broker in their rack, and its addresses.
+//
+// Areas: broker/cluster
 
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../bench/free-port.ts'
@@ -61,7 +63,7 @@ it('replicas and in-sync replicas follow the log while nodes start, stop and ret
   await expect.poll(state, soon).toEqual(healthy)
   for (const { leaderId, replicaNodes } of await partitionsOf(side, topic))
     expect(leaderId).toBe(replicaNodes[0])
-}, 120_000)
+})
 
 it('a cluster with more nodes than replicas reports the size of a partition once per replica', async () => {
   const nodes = await prepare(4)
@@ -80,7 +82,7 @@ it('a cluster with more nodes than replicas reports the size of a partition once
   const inSync = async () => (await partitionsOf(side, topic)).map(each => sorted(each.isrNodes))
   await expect.poll(async () => (await inSync()).join().split(',').length, soon).toBe(8 * 3)
   await expect.poll(holders, soon).toEqual(await inSync())
-}, 120_000)
+})
 
 it('a consumer is sent to its rack, unless no broker there works for it', async () => {
   const nodes = await prepare(3)
@@ -145,7 +147,7 @@ it('a consumer is sent to its rack, unless no broker there works for it', async 
   await expect.poll(() => leadersChange(old), soon).toEqual([true, true])
   await expect.poll(() => leadersChange(working), soon).toEqual([false, false])
   expect(await outcome(sideAt(nodes, 'n1'), both, { rackId })).toEqual([served, idle])
-}, 120_000)
+})
 
 it.each([
   ['localhost:29092', 'localhost 29092'],
@@ -181,4 +183,4 @@ it('each listener of a cluster advertises its own addresses, or the URL of a bro
   await expect
     .poll(() => addressesAt(kafkaPorts[1]), soon)
     .toEqual(['n1.example 9092', 'n2.example 9092', inside[2]])
-}, 120_000)
+})
