@@ -1,4 +1,6 @@
 // Scans of a topic with small batches in many partitions.
+//
+// Areas: broker/applications/sql/session/read, broker/core/engine/read, broker/service
 
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LogView } from '../../../../../broker/applications/sql/session/read/log-view.ts'

@@ -1,4 +1,6 @@
 // Handles that are created for one request and never closed take no lasting memory, in the client or the broker.
+//
+// Areas: client/jobs, client/table, client/stream
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

@@ -1,4 +1,6 @@
 // Each partition with a backlog gets its share of a consumer's bytes, wherever its records are in the log.
+//
+// Areas: broker/core/engine/read, broker/service
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
