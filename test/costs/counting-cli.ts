@@ -1,6 +1,6 @@
 // Runs the CLI of the build in LOGLOOM_TEST_BUILD from its unbundled modules, and counts JavaScript calls with V8's
-// precise coverage. Each line on stdin has the number of equal steps that the load has made since the previous line. For
-// each, it prints the calls as JSON: `[url, calls][]`.
+// precise coverage. Each line on stdin has the number of equal steps that the load has made since the previous line.
+// For each, it prints the calls as JSON: `[url, calls][]`.
 //
 // A function's calls are rounded down to a multiple of the steps. That removes most calls of periodic tasks, whose
 // number depends on the elapsed time.

@@ -4,7 +4,6 @@
 import type { Client } from '../../client/index.ts'
 import type { ResponseOf } from '../../wire/kafka/codec/api.ts'
 import { produce } from '../../wire/kafka/messages/records.ts'
-import type { AnyApi } from '../support/broker/kafka/codec/schemas.ts'
 import { batchOf } from '../support/kafka/batches.ts'
 import type { RawClient } from '../support/kafka/raw-client.ts'
 
@@ -62,7 +61,7 @@ function produceWithKafka({ requests, partitions, count }: KafkaWrites): Workloa
     return async () => {
       const kafka = await openKafka()
       for (let sent = 0; sent < requests; sent++) {
-        const outcome = await kafka.send(produce as unknown as AnyApi, 9, request)
+        const outcome = await kafka.send(produce, 9, request)
         if ('none' in outcome) throw new Error(`Produce got no response: ${outcome.none}`)
         const { topics } = outcome.answer as ResponseOf<typeof produce>
         const failed = topics.flatMap(each => each.partitions).find(each => each.errorCode !== 0)
