@@ -1,11 +1,15 @@
 // What the runner needs to know from git.
 
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { rootDirectory } from '../repo/sources.ts'
 import { resultsFile } from './results.ts'
 
 export interface Change {
   readonly file: string
+  /** The closest folder around the file that has a README, or else the file's top-level folder. */
+  readonly area: string
   /** 0 if it is uncommitted, 1 in the newest commit, and so on. */
   readonly age: number
 }
@@ -59,14 +63,22 @@ export class History {
 
   /** The changes after a commit, from the newest to the oldest. */
   changesSince(commit: string): readonly Change[] {
-    const changes = this.#uncommitted().map(file => ({ file, age: 0 }))
+    const changes = this.#uncommitted().map(file => this.#change(file, 0))
     const format = ['--topo-order', '--name-only', '--no-renames', '--format=/%H']
     let age = 0
     for (const line of this.#git('log', ...format, `${commit}..HEAD`)) {
       if (line.startsWith('/')) age = this.age(line.slice(1, 1 + hashLength))
-      else if (line !== resultsFile) changes.push({ file: line, age })
+      else if (line !== resultsFile) changes.push(this.#change(line, age))
     }
     return changes
+  }
+
+  #change(file: string, age: number): Change {
+    let area = file
+    while (area.includes('/') && !existsSync(join(this.#directory, area, 'README.md'))) {
+      area = dirname(area)
+    }
+    return { file, area, age }
   }
 
   #uncommitted(): readonly string[] {

@@ -33,7 +33,7 @@ beforeEach(() => {
   directory = temporaryDirectory()
   results = new Map()
   git('init', '--quiet')
-  base = commit('first')
+  base = commit('a/b/README.md', 'a/bb/README.md')
   pass('a/b/slow', undefined, 100)
   pass('a/b/fast', undefined, 1)
 })
@@ -81,6 +81,7 @@ it.each([
 it.each([
   ['a/b/x.ts', 'fast slow inner cross outer'],
   ['a/b/c/x.ts', 'inner cross fast slow outer'],
+  ['a/b/d/x.ts', 'fast slow outer inner cross'],
   ['test/support/x.ts', 'sibling'],
   ['test/chaos/client.py', 'cross'],
   ['a/b/README.md', ''],

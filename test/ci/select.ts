@@ -45,7 +45,8 @@ export function selectStale(
 
 /**
  * The long targets whose areas have changed since they last passed. First come those whose own code has changed, then
- * those of the newest changes, then those closest to a change, and then the fastest.
+ * those of the folders around or inside a change, and then the rest of the changed areas. Within each of these groups,
+ * the newest change comes first, then the closest target, and then the fastest.
  *
  * @param ownCode the file of a target and the modules of test/ that it loads
  */
@@ -77,7 +78,8 @@ function compareRanks(a: Rank, b: Rank): number {
 }
 
 /** @returns no rank if the change does not concern the target */
-function rankChange(target: Target, code: ReadonlySet<string>, { file, age }: Change): Rank[] {
+function rankChange(target: Target, code: ReadonlySet<string>, change: Change): Rank[] {
+  const { file, age } = change
   if (file.startsWith('test/')) {
     if (file === target.file) return [[0, age, 0]]
     const isNearby = contains(ownArea(target.file), ownArea(file))
@@ -92,6 +94,7 @@ function rankChange(target: Target, code: ReadonlySet<string>, { file, age }: Ch
   const folder = dirname(file)
   return target.areas.flatMap(area => {
     if (contains(area, file)) return [[1, age, -depth(area)]]
-    return contains(folder, area) ? [[1, age, 0.5 - depth(folder)]] : []
+    if (contains(folder, area)) return [[1, age, 0.5 - depth(folder)]]
+    return contains(change.area, area) ? [[2, age, 0]] : []
   })
 }
