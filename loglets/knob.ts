@@ -1,6 +1,7 @@
 // Internal limits and thresholds that only a long run reaches. The simulation lowers a few for each seed, as
-// FoundationDB does with its knobs (test/simulation/lowered-limits.ts). They are not settings: nothing else changes
-// them, and all brokers must agree on those that apply uses.
+// FoundationDB does with its knobs (test/simulation/lowered-limits.ts). Tests in real time also shorten some waits
+// (test/support/lower-knobs.ts). Knobs are not settings: nothing else changes them, and all brokers must agree on those
+// that apply uses.
 
 /** The knobs of all loaded modules, by name. */
 export const knobs = new Map<string, Knob>()

@@ -97,7 +97,7 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
     this.scope = options.scope
     this.cache = new PartCache(options.cacheBytesMax ?? cacheBytesDefault())
     this.ring = new EntryRing(options.cacheBytesMax ?? cacheBytesDefault())
-    this.graceMs = options.graceMs ?? graceMsDefault
+    this.graceMs = options.graceMs ?? graceMsDefault.value
     const { sequencing, kind } = options
     if (sequencing === undefined) return
     this.server = new SequencingServer(kind, sequencing)

@@ -16,6 +16,7 @@
 // stopped either its monotonic or its wall clock, so the larger elapsed time is used.
 
 import { LogletLostError } from '../contract.ts'
+import { Knob } from '../knob.ts'
 import type { Clock } from '../ports/ports.ts'
 import type { BlockStore } from './block-store.ts'
 import { CoalescedTask } from './coalesced-task.ts'
@@ -28,7 +29,7 @@ import {
   type TrimMarker,
 } from './keys.ts'
 
-export const graceMsDefault = 5000
+export const graceMsDefault = new Knob('block.graceMs', 5000)
 /** `freshMs` as a fraction of `graceMs`. */
 const freshFraction = 0.8
 /** After this fraction of `graceMs`, the markers are refreshed in parallel with the next request. */

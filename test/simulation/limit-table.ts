@@ -1,5 +1,5 @@
-// The limits that the simulation lowers, by the name of their knob. limits.long.test.ts checks that this table has each
-// knob, and that each is reached.
+// The limits that the simulation lowers, by the name of their knob. limits.long.test.ts checks that this file lists each
+// knob, and that each limit is reached.
 
 export interface LoweredLimit {
   /** A seed that lowers the limit picks one of these. */
@@ -9,6 +9,15 @@ export interface LoweredLimit {
   /** For a limit that rejects requests: the scenarios whose clients expect that. Default: all. */
   readonly only?: readonly string[]
 }
+
+/** Waits that only tests in real time shorten. They cost nothing in simulated time. */
+export const realTimeKnobs: readonly string[] = [
+  'block.graceMs',
+  'mirror.blockedMs',
+  'mirror.notifyTimeoutMs',
+  'mirror.reportAfterMs',
+  'mirror.waitMs',
+]
 
 export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'backfill.chunkEntries': { values: [4, 16], reachedIn: 'operator' },

@@ -4,7 +4,7 @@
 
 import { expect, it } from 'vitest'
 import { knobs } from '../../loglets/knob.ts'
-import { limitTable } from './limit-table.ts'
+import { limitTable, realTimeKnobs } from './limit-table.ts'
 import { drawLimits } from './lowered-limits.ts'
 import { runSeeds } from './run.ts'
 
@@ -13,7 +13,7 @@ const seedsMax = 300
 const reached = new Set<string>()
 
 it('lists each knob of the product, with values below its own', () => {
-  expect(Object.keys(limitTable).sort()).toEqual([...knobs.keys()].sort())
+  expect([...Object.keys(limitTable), ...realTimeKnobs].sort()).toEqual([...knobs.keys()].sort())
   for (const [name, { values }] of Object.entries(limitTable)) {
     expect(knobs.get(name)?.value, name).toBeGreaterThan(Math.max(...values))
   }

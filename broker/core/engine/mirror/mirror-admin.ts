@@ -1,6 +1,7 @@
 // The operator's commands on the mirror. They change only the chain, so they work while apply waits for the mirror.
 
 import { decodeChain, lastSegment, logletsOf } from '../../../../loglets/chain.ts'
+import { Knob } from '../../../../loglets/knob.ts'
 import { type Content, contentOf } from '../../../../loglets/metastore/handover.ts'
 import { compareWithLog } from '../../../../loglets/mirror/compare.ts'
 import { MirrorLog } from '../../../../loglets/mirror/mirror-log.ts'
@@ -44,7 +45,7 @@ export interface MirrorAdminOptions extends MirrorContext {
 }
 
 /** How long a command waits for the mirror to record the end of the synchronous mode. */
-const notifyTimeoutMs = 3000
+const notifyTimeoutMs = new Knob('mirror.notifyTimeoutMs', 3000)
 /** The serial requests which that takes, including the probe before a first write. */
 const notifyRequests = 8
 
@@ -89,7 +90,7 @@ function changeMode(config: MirrorConfig | undefined, action: MirrorAction): Mir
 async function releaseAcks(options: MirrorAdminOptions): Promise<void> {
   const { log, progress, signal } = options
   const isNotified = (): boolean => !awaitsNotice(log.chain)
-  await progress.waitUpTo(notifyTimeoutMs, isNotified, signal)
+  await progress.waitUpTo(notifyTimeoutMs.value, isNotified, signal)
   // By now this broker has measured a bucket that is slow but reachable.
   await progress.waitUpTo(notifyRequests * progress.requestMs, isNotified, signal)
   if (awaitsNotice(log.chain)) {

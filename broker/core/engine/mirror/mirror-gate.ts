@@ -9,11 +9,10 @@ import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import { idleStampMs } from '../time/clock-guard.ts'
 import type { MirrorContext } from './mirror-context.ts'
-import { hasAllAcked } from './mirror-status.ts'
+import { blockedMs, hasAllAcked } from './mirror-status.ts'
 
 /** Bounds the entries that the first write after an idle period has to wait for. */
 const unshippedHeartbeatsMax = new Knob('mirror.heartbeats', 10_000)
-const warnAfterMs = 3000
 
 export class MirrorGate {
   private readonly context: MirrorContext
@@ -78,7 +77,7 @@ export class MirrorGate {
   /** A broker that waits in its replay has no `health` yet, and accepts no command to pause the mirror. */
   warnIfWaiting(): void {
     const { log, logger, progress } = this.context
-    if (this.waitMs < warnAfterMs || !this.logThrottle.isDue) return
+    if (this.waitMs < blockedMs.value || !this.logThrottle.isDue) return
     const { id, spec } = log.chain.mirror ?? {}
     const hint = `repair it, run \`logloom log mirror pause\`, or start with --remove-mirror ${id}`
     logger?.warn({ spec, error: progress.problem, hint }, 'waiting for the mirror')

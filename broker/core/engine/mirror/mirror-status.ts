@@ -1,6 +1,7 @@
 // Describes the mirror for operators: its state and lag, and the findings for `health`.
 
 import { type Chain, segmentByIndex, startOf } from '../../../../loglets/chain.ts'
+import { Knob } from '../../../../loglets/knob.ts'
 import { MetaStoreRolledBackError } from '../../../../loglets/metastore/metastore.ts'
 import { MirrorMissingError } from '../../../../loglets/mirror/mirror-metastore.ts'
 import { maySynchronize, unnotifiedMirrors } from '../../../../loglets/mirror/primary-chain.ts'
@@ -25,7 +26,8 @@ export type MirrorDescription = Unbranded<MirrorStatus>
 
 /** Longer than a failover of the shipper takes. */
 const lagMsMax = 10_000
-export const blockedMs = 3000
+/** How long apply waits for the mirror before `health` and a warning report it. */
+export const blockedMs = new Knob('mirror.blockedMs', 3000)
 /** How long a repeated loss degrades the log. It spans two runs of a daily lifecycle rule. */
 const repeatedLossMs = 48 * 3_600_000
 
@@ -90,7 +92,7 @@ export function mirrorFindings(
   const cause = problem === undefined ? '' : ` (${problem})`
   const mirror = `the mirror ${spec}`
   const findings: Finding[] = []
-  if (waitMs >= blockedMs) {
+  if (waitMs >= blockedMs.value) {
     const remedy = 'repair the mirror, or run `logloom log mirror pause`'
     const text = `${remedy}: with acks=both, writes have waited ${Math.round(waitMs / 1000)} s for ${mirror}${cause}`
     findings.push({ ...finding('MIRROR_BLOCKING', text), isServing: true })

@@ -2,6 +2,7 @@
 // apply with `acks: 'both'`, limits trims, and stops the broker once the mirror was promoted.
 
 import { LogletSealedError } from '../../../../loglets/contract.ts'
+import { Knob } from '../../../../loglets/knob.ts'
 import {
   MirrorPromotedError,
   restrictToMirror,
@@ -42,11 +43,13 @@ const retryBackoff = { baseMs: 50, maxMs: 2000 }
 const damagedRetryBackoff = { baseMs: 50, maxMs: 15_000 }
 const electionMs = 50
 /** How long a start, a trim or a shutdown waits for the mirror. */
-const waitMsMax = 3000
+const waitMsMax = new Knob('mirror.waitMs', 3000)
+/** The timeout of a call to the log's own metastore. */
+const metaStoreTimeoutMs = 3000
 /** The serial requests of a catch-up: a write in flight, a listing of the markers, and the last write. */
 const catchUpRequests = 3
 /** A failure is reported once it has lasted this long, since a change of the shipper can cause one. */
-const reportAfterMs = 2000
+const reportAfterMs = new Knob('mirror.reportAfterMs', 2000)
 /** About the bytes of a bucket's concurrent uploads. Only the shipper has the loglet that states them exactly. */
 const uploadBytes = 64 << 20
 
@@ -79,7 +82,7 @@ export class Mirroring {
 
   /** Whether apply has been waiting for the mirror long enough for {@link findings} to report it. */
   get isBlocking(): boolean {
-    return this.gate.waitMs >= blockedMs
+    return this.gate.waitMs >= blockedMs.value
   }
 
   /** While acks wait for the mirror, admission control must not mistake its latency for a queue. */
@@ -111,7 +114,7 @@ export class Mirroring {
     const isKnown = (): boolean =>
       log.chain.mirrorNotices === undefined &&
       (progress.report !== undefined || this.config === undefined || this.isChecked)
-    await progress.waitUpTo(waitMsMax, isKnown, this.stopping.signal)
+    await progress.waitUpTo(waitMsMax.value, isKnown, this.stopping.signal)
     warnIfUnnotified(this.context)
   }
 
@@ -147,7 +150,7 @@ export class Mirroring {
       (progress.report?.copied ?? 0) >= needed
     progress.urgentWaits++
     await progress.waitUpTo(
-      waitMsMax + catchUpRequests * progress.requestMs,
+      waitMsMax.value + catchUpRequests * progress.requestMs,
       isDone,
       this.stopping.signal,
     )
@@ -295,7 +298,11 @@ export class Mirroring {
     const { spec } = config
     this.failingSince ??= clock.now()
     const isDiverged = error instanceof MirrorDivergedError
-    if (isDiverged || isFenceLost(error) || clock.now() - this.failingSince >= reportAfterMs) {
+    if (
+      isDiverged ||
+      isFenceLost(error) ||
+      clock.now() - this.failingSince >= reportAfterMs.value
+    ) {
       progress.problem = explainFailure(error)
       if (this.logThrottle.isDue)
         logger?.warn({ spec, error: progress.problem }, 'cannot write to the mirror')
@@ -338,7 +345,7 @@ export class Mirroring {
   /** For a call to the log's metastore that the next attempt repeats. */
   private async ignoreOutage(call: Promise<unknown>): Promise<void> {
     const { clock, logger } = this.context
-    await withTimeout(clock, waitMsMax, call, () => {}).catch(({ message }: Error) => {
+    await withTimeout(clock, metaStoreTimeoutMs, call, () => {}).catch(({ message }: Error) => {
       if (this.logThrottle.isDue) logger?.warn({ error: message }, 'cannot read the chain')
     })
   }

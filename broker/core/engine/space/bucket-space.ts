@@ -56,7 +56,7 @@ export class BucketSpace {
       watermark,
       available: 0,
       reason: 'is at its quota',
-      deletionDelayMs: graceMsDefault,
+      deletionDelayMs: graceMsDefault.value,
       budgetBytes: Math.min(watermark, this.releasedBytes) / 4,
       growthBytes: Math.max(0, total - this.logBytesAtFull),
     }
