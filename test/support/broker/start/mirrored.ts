@@ -3,6 +3,7 @@
 import type { RunningBroker, StartBrokerOptions } from '../../../../broker/index.ts'
 import type { MirrorStatus } from '../../../../wire/responses/log.ts'
 import { errorResponse } from '../../loglets/s3/fake-s3.ts'
+import { lowerKnobs } from '../../lower-knobs.ts'
 import { until } from '../../until.ts'
 import {
   type StorageBroker,
@@ -42,6 +43,19 @@ export async function mirrored(
     brokers.s3.before = () => (isDown ? errorResponse(403, 'AccessDenied') : undefined)
   }
   return { ...brokers, start, startLocal, primary, warnings, setDown }
+}
+
+/**
+ * Shortens the waits that can only expire while the mirror fails, and the delays before its failure is reported. Call
+ * the result before the mirror recovers: they are too short for a working one.
+ */
+export function shortenOutageWaits(): () => void {
+  return lowerKnobs({
+    'mirror.blockedMs': 300,
+    'mirror.notifyTimeoutMs': 200,
+    'mirror.reportAfterMs': 200,
+    'mirror.waitMs': 200,
+  })
 }
 
 /** Resolves once the mirror has caught up, in the mode that was requested. */

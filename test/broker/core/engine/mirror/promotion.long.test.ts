@@ -1,11 +1,14 @@
-// Trims and failbacks after a promotion. Each deletion from the bucket has a fixed grace period of five seconds.
+// Trims and failbacks after a promotion.
 //
 // Areas: broker/start, broker/core/maintenance/cleaner, loglets/mirror, loglets/virtual-log
 
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { readAll, send } from '../../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
+import { shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
+
+beforeEach(shortenDeletionGrace)
 
 it('a trim keeps the relocated records that precede the offset jump', async () => {
   const { start } = await mirrored('primary', {}, broker => send(broker, 'a'))

@@ -1,21 +1,31 @@
-// A mirror's outages and trims, which wait for the broker's fixed warning thresholds and grace periods.
+// A mirror's outages and trims.
 //
 // Areas: broker/start, broker/core/host, broker/core/maintenance/cleaner, loglets/mirror
 
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { readAll, send, withClient } from '../../../../support/broker/cluster/storage-brokers.ts'
-import { mirrored, untilMirrored, writeGarbage } from '../../../../support/broker/start/mirrored.ts'
+import {
+  mirrored,
+  shortenOutageWaits,
+  untilMirrored,
+  writeGarbage,
+} from '../../../../support/broker/start/mirrored.ts'
+import { shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
+
+beforeEach(shortenDeletionGrace)
 
 const problemsOf = ({ broker }: RunningBroker): string => broker.health().problems.join('\n')
 
 it('an outage delays no ack, shows in health, and ends by itself', async () => {
   const { primary, setDown, start } = await mirrored('primary')
   setDown(true)
+  const restoreWaits = shortenOutageWaits()
   await send(primary, 'a')
   await until(() => primary.broker.health().status === 'degraded')
   expect(problemsOf(primary)).toMatch(/the mirror s3:.* is \d+ s and \d+ B behind .*AccessDenied/)
+  restoreWaits()
   setDown(false)
   await untilMirrored(primary)
   expect(primary.broker.health()).toMatchObject({ status: 'ok' })
@@ -28,6 +38,7 @@ it('with acks=both, an outage stops acks and reads until the mirror is paused', 
     const producer = client.producer()
     await producer.send('t', { value: 'b' })
     setDown(true)
+    const restoreWaits = shortenOutageWaits()
     let isAcked = false
     const sent = producer.send('t', { value: 'c' }).then(() => (isAcked = true))
     await until(() => problemsOf(primary).includes('run `logloom log mirror pause`'))
@@ -35,6 +46,7 @@ it('with acks=both, an outage stops acks and reads until the mirror is paused', 
     expect([isAcked, primary.broker.topicByName('t')?.partitions[0]?.next]).toEqual([false, 2])
     await primary.broker.changeMirror({ action: 'pause' })
     await sent
+    restoreWaits()
   })
   expect(problemsOf(primary)).toContain('logloom log mirror resume')
   setDown(false)
@@ -49,11 +61,14 @@ it('a broker whose replay waits for the mirror names the flag that removes it', 
   const { id = '' } = primary.broker.describeMirror() ?? {}
   await primary.close()
   setDown(true)
+  const restoreWaits = shortenOutageWaits()
   const waiting = startLocal({ data: primary.data })
   await until(() => warnings.join().includes(`--remove-mirror ${id}`))
+  restoreWaits()
   setDown(false)
   await (await waiting).close()
   setDown(true)
+  shortenOutageWaits()
   const without = await startLocal({ data: primary.data, removeMirror: id })
   expect([await readAll(without), without.broker.describeMirror()]).toEqual([['a'], undefined])
 })

@@ -1,6 +1,6 @@
 // A mirror is promoted without a gap only while it has each acknowledged write.
 
-import { describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { run } from '../../../../support/broker/cli/cli-process.ts'
 import {
@@ -12,13 +12,17 @@ import {
 import {
   type Mirrored,
   mirrored,
+  shortenOutageWaits,
   untilMirrored,
 } from '../../../../support/broker/start/mirrored.ts'
 import { errorResponse } from '../../../../support/loglets/s3/fake-s3.ts'
+import { shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
 
 const jump = 2 ** 32
 const remedy = '--promote --assume-loss'
+
+beforeEach(shortenDeletionGrace)
 
 const withOneRecord = (acks: 'primary' | 'both' = 'both'): Promise<Mirrored> =>
   mirrored(acks, {}, broker => send(broker, 'a'))
@@ -127,12 +131,14 @@ describe.each(['pause', 'remove', 'start'] as const)('the end of the mode by %s'
     const { primary, s3, spec, warnings } = setup
     s3.before = ({ key, method }) =>
       method === 'PUT' && key === 'log/metastore' ? errorResponse(403, 'AccessDenied') : undefined
+    const restoreWaits = shortenOutageWaits()
     await endMode(setup)
     await send(primary, 'b')
     expect(primary.broker.describeLog().unnotifiedMirrors).toEqual([spec()])
     expect(primary.broker.health().problems.join()).toContain(remedy)
     expect(warnings.join()).toContain(remedy)
     await primary.close()
+    restoreWaits()
     setup.setDown(false)
     const { broker } = await setup.startLocal({ data: primary.data })
     await until(() => broker.describeLog().unnotifiedMirrors === undefined)
@@ -145,6 +151,7 @@ it('removeMirror reports an unreachable mirror until it is forgotten', async () 
   const { id = '' } = primary.broker.describeMirror() ?? {}
   await primary.close()
   setDown(true)
+  shortenOutageWaits()
   const forced = await startLocal({ data: primary.data, removeMirror: id })
   expect(warnings.join()).toContain(remedy)
   expect(forced.broker.health().problems.join()).toContain(remedy)
