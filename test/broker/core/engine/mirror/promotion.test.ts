@@ -1,6 +1,6 @@
 // Drills and promotions, with real brokers on an S3 mock.
 
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { connect, type ReadGap } from '../../../../../client/index.ts'
 import { metadata } from '../../../../../wire/kafka/messages/cluster.ts'
 import {
@@ -11,7 +11,10 @@ import {
 } from '../../../../support/broker/cluster/storage-brokers.ts'
 import { withSide } from '../../../../support/broker/kafka/side-of.ts'
 import { mirrored, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
+import { shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
+
+beforeEach(shortenDeletionGrace)
 
 function kafkaClusterId({ url }: { readonly url: string }): Promise<unknown> {
   return withSide(url, async side => (await side.prepare(metadata, { topics: [] }, 9)).clusterId)

@@ -1,7 +1,7 @@
 // The mirror of a running broker: its commands, reseeding, and the logs that it must not accept.
 
 import { cp, rm } from 'node:fs/promises'
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import { disasterRecoveryLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import {
@@ -11,9 +11,17 @@ import {
   storageBrokers,
   withClient,
 } from '../../../../support/broker/cluster/storage-brokers.ts'
-import { mirrored, trimAll, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
+import {
+  mirrored,
+  shortenOutageWaits,
+  trimAll,
+  untilMirrored,
+} from '../../../../support/broker/start/mirrored.ts'
 import { takeOver } from '../../../../support/broker/start/take-over.ts'
+import { shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
+
+beforeEach(shortenDeletionGrace)
 
 const problemsOf = ({ broker }: RunningBroker): string => broker.health().problems.join('\n')
 
@@ -65,10 +73,12 @@ it('neither a copy of the directory nor a restored one overwrites it', async () 
   await original.close()
   await rm(primary.data, { recursive: true })
   s3.requests.length = 0
+  const restoreWaits = shortenOutageWaits()
   const copy = await startLocal({ data })
   await until(() => problemsOf(copy).includes('logloom log takeover'))
   for (let i = 0; i < 5; i++) await send(copy, 'other')
   await copy.close()
+  restoreWaits()
   await takeOver(data)
   const restored = await startLocal({ data })
   await until(() => restored.broker.describeMirror()?.state === 'diverged')
