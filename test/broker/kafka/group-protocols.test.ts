@@ -96,6 +96,12 @@ async function listed(groupId: string, types: readonly string[] = []) {
   return groups.find(group => group.groupId === groupId)
 }
 
+/** Exits the loop. Otherwise, closing the consumer and its client would each wait a second for the loop's body. */
+async function readFirst<T>(consumer: AsyncIterable<T>): Promise<T | undefined> {
+  for await (const record of consumer) return record
+  return undefined
+}
+
 describe.each(groupProtocols)('a group with group.protocol=%s', protocol => {
   const staleEpoch = protocol === 'classic' ? 22 : 113
 
@@ -260,7 +266,7 @@ describe.each(groupProtocols)('a group with group.protocol=%s', protocol => {
       expect((await client.admin().describeGroup(member.groupId)).partitions).toHaveLength(1)
       const options = { groupId: member.groupId, topics: [full.name] }
       await using consumer = client.consumer({ ...options, autoOffsetReset: 'earliest' })
-      expect((await consumer[Symbol.asyncIterator]().next()).value).toMatchObject({ offset: 0 })
+      expect(await readFirst(consumer)).toMatchObject({ offset: 0 })
     },
   )
 
@@ -278,10 +284,10 @@ describe.each(groupProtocols)('a group with group.protocol=%s', protocol => {
       await expect.poll(() => listed(member.groupId)).toMatchObject({ state: 'Empty' })
       await using client = await connect(server.broker.url)
       await using consumer = client.consumer({ groupId: member.groupId, topics: [full.name] })
-      const first = consumer[Symbol.asyncIterator]().next()
+      const first = readFirst(consumer)
       await expect.poll(() => consumer.assignment.map(each => each.partition)).toEqual([1, 2, 3])
       await transaction.end(commits)
-      expect((await first).value).toMatchObject({ partition: 0, offset })
+      expect(await first).toMatchObject({ partition: 0, offset })
     },
   )
 
