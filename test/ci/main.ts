@@ -18,7 +18,7 @@ const results = new Map([...readResults()].filter(([name]) => known.has(name)))
 const plan = parsePlanOrExit()
 if (plan.isListOnly) {
   printTargets('always', plan.required)
-  printTargets(plan.optionalTitle, plan.optional)
+  printTargets(plan.optionalTitle, plan.optional.flat())
 } else {
   await run(plan)
 }
@@ -43,9 +43,13 @@ async function run({ isLanding, required, optional, optionalTitle, minutes }: Pl
   await runner.runAll(required.filter(({ name }) => !done.has(name)))
   if (isLanding) console.log(`== the gate: ${formatCounts(runner.counts)} after ${elapsed()}`)
 
-  if (optional.length > 0) console.log(`== ${optionalTitle}: ${summarize(optional)}`)
-  if (minutes === undefined) await runner.runAll(optional)
-  else printTargets('left out', await runner.runUntil(optional, minutes * 60 - setupSeconds))
+  console.log(`== ${optionalTitle}: ${summarize(optional.flat())}`)
+  const leftOut: Target[] = []
+  for (const stage of optional) {
+    if (minutes === undefined) await runner.runAll(stage)
+    else leftOut.push(...(await runner.runUntil(stage, minutes * 60 - setupSeconds)))
+  }
+  printTargets('left out', leftOut)
 
   const { counts } = runner
   const hasPassed = isGreen(counts) && !interrupt.signal.aborted

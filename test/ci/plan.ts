@@ -7,7 +7,7 @@ import { rootDirectory } from '../repo/sources.ts'
 import type { History } from './history.ts'
 import { indexOwnCode } from './own-code.ts'
 import { landingRow, type Results, resultsFile } from './results.ts'
-import { selectArea, selectChanged, selectStale } from './select.ts'
+import { selectArea, selectChanged, selectStale, toStages } from './select.ts'
 import type { Target } from './target.ts'
 
 export interface Plan {
@@ -15,8 +15,8 @@ export interface Plan {
   readonly isLanding: boolean
   readonly isListOnly: boolean
   readonly required: readonly Target[]
-  /** These run as far as the time allows, the first ones first. */
-  readonly optional: readonly Target[]
+  /** These run as far as the time allows, the first ones first. Each stage ends before the next starts. */
+  readonly optional: readonly (readonly Target[])[]
   readonly optionalTitle: string
   /** The time limit, from the start of the script. */
   readonly minutes: number | undefined
@@ -36,7 +36,7 @@ export function parsePlan(
   targets: readonly Target[],
   past: { readonly results: Results; readonly history: History },
 ): Plan {
-  const { positionals: areas, values } = parseArgs({
+  const { positionals, values } = parseArgs({
     args,
     allowPositionals: true,
     options: {
@@ -46,6 +46,7 @@ export function parsePlan(
     },
   })
   const { history, results } = past
+  const areas = positionals.map(each => normalize(each).replace(/\/$/, ''))
   const minutes = values.minutes === undefined ? undefined : parseMinutes(values.minutes)
   const since = values.since === undefined ? undefined : history.resolve(values.since)
   const chosen =
@@ -54,12 +55,12 @@ export function parsePlan(
 
   if (script === 'full') {
     const commit = since ?? history.head
-    const optional = selectStale(chosen, commit, past)
+    const optional = [selectStale(chosen, commit, past)]
     return { ...common, optional, optionalTitle: `not passed since ${commit}` }
   }
   if (areas.length > 0) {
     if (since !== undefined) throw new Error('--since has no effect with an area; use .ci/full')
-    return { ...common, optional: chosen.toSorted(byUrgency), optionalTitle: areas.join(', ') }
+    return { ...common, optional: toStages(chosen, areas), optionalTitle: areas.join(', ') }
   }
   // A rebase gives the commit of the last run another hash.
   const landed = results.get(landingRow)?.passedAt
@@ -72,15 +73,10 @@ export function parsePlan(
     ...common,
     isLanding: true,
     required: targets.filter(({ when }) => when === 'gate'),
-    optional: selectChanged(targets, history.changesSince(base), indexOwnCode(), past),
+    optional: [selectChanged(targets, history.changesSince(base), indexOwnCode(), past)],
     optionalTitle: `changed since ${base}`,
     minutes: minutes ?? landingMinutes,
   }
-}
-
-/** Short tests find most mistakes. */
-function byUrgency(a: Target, b: Target): number {
-  return Number(b.action.kind === 'short') - Number(a.action.kind === 'short')
 }
 
 function parseMinutes(text: string): number {
@@ -89,12 +85,11 @@ function parseMinutes(text: string): number {
   throw new Error(`--minutes must be a number from 0 to 10080, not "${text}"`)
 }
 
-function findArea(targets: readonly Target[], argument: string): readonly Target[] {
-  const area = normalize(argument).replace(/\/$/, '')
+function findArea(targets: readonly Target[], area: string): readonly Target[] {
   const exists = [area, `test/${area}`].some(path => existsSync(join(rootDirectory, path)))
   const found = exists || area.startsWith('test/') ? selectArea(targets, area) : []
   if (found.length > 0) return found
   throw new Error(
-    `"${argument}" has no tests; name a folder of the source or of test/, such as broker/kafka`,
+    `"${area}" has no tests; name a folder of the source or of test/, such as broker/kafka`,
   )
 }

@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../support/test-directory.ts'
 import { parseTestFile } from './discover.ts'
 import { History } from './history.ts'
 import { type Results, resultsFile } from './results.ts'
-import { selectArea, selectChanged, selectStale } from './select.ts'
+import { selectArea, selectChanged, selectStale, toStages } from './select.ts'
 import type { Target } from './target.ts'
 
 const targets = Object.entries({
@@ -76,6 +76,13 @@ it.each([
   ['chaos', 'cross'],
 ])('the area %s has the tests %s', (area, expected) => {
   expect(names(selectArea(targets, area))).toBe(expected)
+})
+
+it("an area's short tests run first, and its cross-cutting tests last", () => {
+  const all = [...selectArea(targets, 'a/b/c'), parseTestFile('test/a/b/c/short.test.ts', '')]
+  const stages = toStages(all, ['a/b/c'])
+  expect(stages[0]?.map(({ name }) => name)).toEqual(['test/a/b/c/short.test.ts'])
+  expect(stages.slice(1).map(names)).toEqual(['outer slow fast inner gate', 'cross'])
 })
 
 it.each([
