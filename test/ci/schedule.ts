@@ -14,7 +14,8 @@ export interface Pool {
   nowSeconds(): number
 }
 
-const batchSecondsMax = 45
+/** Each process spends about 5 s of CPU on loading the broker. */
+const batchSecondsMax = 90
 
 /** Runs all targets. */
 export async function runAll(targets: readonly Target[], pool: Pool): Promise<void> {
