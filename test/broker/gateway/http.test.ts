@@ -1,5 +1,7 @@
 // The HTTP endpoints and their access checks. Any web page can connect to loopback, so foreign hosts and origins are
 // rejected first.
+//
+// Areas: broker/metrics
 
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { connect as tcpConnect } from 'node:net'

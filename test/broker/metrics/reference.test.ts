@@ -1,7 +1,5 @@
 // docs/reference/metrics.md lists exactly the metrics that the broker exports. To add one, put its name in a list
 // there: UPDATE_DOCS=1 fills in its type, labels and help text.
-//
-// Areas: broker/metrics
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
