@@ -148,6 +148,12 @@ export function linesOf(text: string): readonly string[] {
   return text.split('\n').filter(line => line !== '')
 }
 
+/** The code of the error that a command has printed as JSON. */
+export function codeOf(stderr: string): string {
+  const line = linesOf(stderr).find(each => each.startsWith('{"error"')) ?? '{"error":{}}'
+  return (JSON.parse(line) as { error: { code: string } }).error.code
+}
+
 /** 60 records with keys, for `produce -K :`. */
 export const recordsInput = Array.from({ length: 60 }, (_, i) => `k${i}:v${i}\n`).join('')
 
