@@ -107,5 +107,6 @@ const projects: ViteUserConfig[] = [
 export default defineConfig(({ mode }) =>
   mode === 'quick'
     ? { ...short, test: { ...short.test, include: [...quickFiles()] } }
-    : { test: { projects } },
+    : // The cache saves each process from transforming the sources again. `npm ci` deletes it.
+      { test: { projects, experimental: { fsModuleCache: true } } },
 )

@@ -1,6 +1,6 @@
 // A run is green only if all its tests ran and passed.
 
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { until } from '../support/until.ts'
 import { countTests, type Report } from './counts.ts'
 import { execute, splitReport } from './execute.ts'
@@ -52,6 +52,15 @@ it.each([
   const action = { kind: 'program', command: ['sh', '-c', script] } as const
   const target: Target = { name: 'a', file: 'a', areas: [], when: 'gate', load: 'light', action }
   expect((await execute([target], {})).outcomes).toMatchObject([{ counts: { passed, failed } }])
+})
+
+it('prints a failing test while its process still runs', async () => {
+  const stop = new AbortController()
+  const log = vi.spyOn(console, 'log').mockImplementation(() => stop.abort())
+  onTestFinished(() => log.mockRestore())
+  const script = 'echo other; echo "failing: a test"; sleep 600'
+  await runProcess(['sh', '-c', script], { signal: stop.signal })
+  expect(log.mock.calls).toEqual([['failing: a test']])
 })
 
 it('fails for a program that is not installed', async () => {

@@ -21,13 +21,7 @@ export interface Execution {
   readonly exit: Exit
 }
 
-/** The cache saves each process from transforming the sources again. `npm ci` deletes it. */
-const vitest = [
-  'node',
-  'node_modules/vitest/vitest.mjs',
-  'run',
-  '--experimental.fsModuleCache',
-] as const
+const vitest = ['node', 'node_modules/vitest/vitest.mjs', 'run'] as const
 const shortTests = [...vitest, '--project=short'] as const
 /** The runner decides how many run at once. Unlike `--maxWorkers`, this also overrides a project's setting. */
 const oneWorker = { VITEST_MAX_WORKERS: '1' }
@@ -98,8 +92,9 @@ function runVitest(
   return withDirectory(async directory => {
     const file = join(directory, 'report.json')
     // The output is shown only after a failure, so it leaves out the tests that have passed.
-    const reporters = ['--reporter=minimal', '--reporter=json', `--outputFile.json=${file}`]
-    const exit = await runProcess([...command, ...reporters], options)
+    const reporters = ['minimal', 'json', './test/ci/failure-reporter.ts']
+    const flags = [...reporters.map(each => `--reporter=${each}`), `--outputFile.json=${file}`]
+    const exit = await runProcess([...command, ...flags], options)
     const report = existsSync(file)
       ? (JSON.parse(readFileSync(file, 'utf8')) as Report)
       : { testResults: [] }

@@ -56,14 +56,13 @@ export class History {
   /** Whether the working tree is still the commit `head`, apart from the results. */
   isClean(): boolean {
     return (
-      this.#git('rev-parse', 'HEAD').join().startsWith(this.head) &&
-      this.#uncommitted().length === 0
+      this.#git('rev-parse', 'HEAD').join().startsWith(this.head) && this.uncommitted().length === 0
     )
   }
 
   /** The changes after a commit, from the newest to the oldest. */
   changesSince(commit: string): readonly Change[] {
-    const changes = this.#uncommitted().map(file => this.#change(file, 0))
+    const changes = this.uncommitted().map(file => this.#change(file, 0))
     const format = ['--topo-order', '--name-only', '--no-renames', '--format=/%H']
     let age = 0
     for (const line of this.#git('log', ...format, `${commit}..HEAD`)) {
@@ -81,7 +80,8 @@ export class History {
     return { file, area, age }
   }
 
-  #uncommitted(): readonly string[] {
+  /** The files with uncommitted changes, apart from the results. */
+  uncommitted(): readonly string[] {
     return this.#git('status', '--porcelain', '--no-renames', '--untracked-files=all')
       .map(line => line.slice('XY '.length))
       .filter(file => file !== resultsFile)

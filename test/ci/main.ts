@@ -58,7 +58,8 @@ async function run({ isLanding, required, optional, optionalTitle, minutes }: Pl
     writeResults(results)
   }
   const ending = interrupt.signal.aborted ? 'interrupted' : 'finished'
-  console.log(`== ${ending} after ${elapsed()}; commit ${resultsFile} to keep the results`)
+  const hint = history.isClean() ? `; commit ${resultsFile} to keep the results` : ''
+  console.log(`== ${ending} after ${elapsed()}${hint}`)
   // Failures come last, where a truncated log still shows them.
   for (const test of counts.skipped) console.log(`SKIPPED: ${test}`)
   for (const failure of counts.failed) console.log(`FAILED: ${failure.slice(0, 1000)}`)

@@ -60,7 +60,8 @@ export function parsePlan(
   }
   if (areas.length > 0) {
     if (since !== undefined) throw new Error('--since has no effect with an area; use .ci/full')
-    return { ...common, optional: toStages(chosen, areas), optionalTitle: areas.join(', ') }
+    const optional = toStages(chosen, areas, history.uncommitted())
+    return { ...common, optional, optionalTitle: areas.join(', ') }
   }
   // A rebase gives the commit of the last run another hash.
   const landed = results.get(landingRow)?.passedAt

@@ -1,6 +1,7 @@
 // Runs a test process in its own process group, so that a timeout or Ctrl-C also ends the brokers that it has started.
 
 import { spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from './target.ts'
 
@@ -17,6 +18,9 @@ export interface Exit {
   readonly output: string
   readonly seconds: number
 }
+
+/** A line of stdout with this prefix is printed at once. */
+export const failingPrefix = 'failing: '
 
 /** Only detects hangs. */
 const timeoutMs = 45 * 60_000
@@ -38,6 +42,9 @@ export async function runProcess(
     output = (output + text).slice(-outputLengthMax)
   }
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', append)
+  createInterface(child.stdout).on('line', line => {
+    if (line.startsWith(failingPrefix)) console.log(line)
+  })
 
   let killTimer: NodeJS.Timeout | undefined
   const stop = (): void => {

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { temporaryDirectory } from '../support/test-directory.ts'
 import { parseTestFile } from './discover.ts'
@@ -78,11 +78,14 @@ it.each([
   expect(names(selectArea(targets, area))).toBe(expected)
 })
 
-it("an area's short tests run first, and its cross-cutting tests last", () => {
+it("an area's short and edited tests run first, and its cross-cutting tests last", () => {
   const all = [...selectArea(targets, 'a/b/c'), parseTestFile('test/a/b/c/short.test.ts', '')]
-  const stages = toStages(all, ['a/b/c'])
-  expect(stages[0]?.map(({ name }) => name)).toEqual(['test/a/b/c/short.test.ts'])
-  expect(stages.slice(1).map(names)).toEqual(['outer slow fast inner gate', 'cross'])
+  const stages = toStages(all, ['a/b/c'], ['test/a/b/slow.long.test.ts'])
+  expect(stages[0]?.map(({ name }) => basename(name))).toEqual([
+    'slow.long.test.ts',
+    'short.test.ts',
+  ])
+  expect(stages.slice(1).map(names)).toEqual(['outer fast inner gate', 'cross'])
 })
 
 it.each([

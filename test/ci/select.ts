@@ -32,13 +32,17 @@ export function selectArea(targets: readonly Target[], area: string): readonly T
   return targets.filter(({ areas }) => areas.some(each => overlaps(each, area)))
 }
 
-/** Splits an area's targets by how soon they show a mistake: short tests, long tests at its path, and the rest. */
+/**
+ * Splits an area's targets by how soon they show a mistake: short and edited tests, long tests at its path, and the rest.
+ * @param edited the files with uncommitted changes
+ */
 export function toStages(
   targets: readonly Target[],
   areas: readonly string[],
+  edited: readonly string[],
 ): readonly (readonly Target[])[] {
   const stageOf = ({ action, file }: Target): number => {
-    if (action.kind === 'short') return 0
+    if (action.kind === 'short' || edited.includes(file)) return 0
     return areas.some(area => overlaps(ownArea(file), area)) ? 1 : 2
   }
   return [0, 1, 2].map(stage => targets.filter(each => stageOf(each) === stage))
