@@ -125,6 +125,9 @@ describe('scheduled jobs', () => {
 })
 
 it('a worker and a wait for a result outlast an outage that is longer than the timeouts', async () => {
+  // The worker warns that it cannot store the outcome yet.
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
   const options = { data: join(fixture.directory, 'data'), loglet: 'file', port: await freePort() }
   const first = await fixture.broker(options)
   const client = await connect(first.url, { requestTimeoutMs: 1000, deliveryTimeoutMs: 1000 })
