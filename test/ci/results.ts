@@ -20,7 +20,7 @@ export const landingRow = '.ci/run'
 
 const path = join(rootDirectory, resultsFile)
 /** With three workers and their imports, `npm test` then takes about half of its 90 seconds. */
-const quickSecondsMax = 60
+const quickSecondsMax = 40
 
 export function readResults(): Results {
   const [, ...rows] = readFileSync(path, 'utf8').trimEnd().split('\n')

@@ -26,7 +26,6 @@ export const runs: readonly Run[] = majors.map(node => ({
     'scripts',
     'package.json',
   ],
-  when: node === majors.at(-1) ? 'gate' : 'changed',
   load: 'light',
   action: { kind: 'vitest', node, paths },
 }))

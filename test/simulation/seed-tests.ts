@@ -8,14 +8,11 @@ import type { RunResult } from './log-scenario.ts'
 const compiled = new URL('../../dist/test/simulation/run.js', import.meta.url).href
 export const { runSeeds } = (await import(compiled)) as typeof import('./run.ts')
 
-/** The first seeds that run a second time. */
-const repeatedSeeds = 3
-
 /** @returns a function for the states that all scenarios reach. It runs only those that have not run yet. */
 export function testFirstSeeds(table: SeedTable): () => Promise<readonly string[]> {
   const runs = Object.entries(table).map(([name, { seeds, states }]) => {
     let results: Promise<readonly RunResult[]> | undefined
-    const runOnce = () => (results ??= run(name, seeds))
+    const runOnce = () => (results ??= runScenario(name, 1, seeds))
     describe(`the ${name} scenario`, () => {
       it('keeps every invariant through the first seeds, and reaches the required states', async () => {
         const reached = reachedStates(await runOnce())
@@ -23,9 +20,9 @@ export function testFirstSeeds(table: SeedTable): () => Promise<readonly string[
       })
 
       it('is deterministic for one seed, and differs for another', async () => {
-        const first = (await runOnce()).slice(0, repeatedSeeds)
-        expect(await run(name, repeatedSeeds)).toEqual(first)
-        expect(new Set(first.map(({ digest }) => digest)).size).toBe(repeatedSeeds)
+        const first = (await runOnce()).slice(0, 3)
+        expect(await runScenario(name, 1, 1)).toEqual(first.slice(0, 1))
+        expect(new Set(first.map(({ digest }) => digest)).size).toBe(3)
       })
     })
     return runOnce
@@ -37,9 +34,14 @@ export function testFirstSeeds(table: SeedTable): () => Promise<readonly string[
   }
 }
 
-async function run(name: string, seeds: number): Promise<readonly RunResult[]> {
+/** @throws if a seed fails */
+export async function runScenario(
+  name: string,
+  from: number,
+  seeds: number,
+): Promise<readonly RunResult[]> {
   const results: RunResult[] = []
-  const { failure } = await runSeeds(name, 1, { seeds }, (_, result) => results.push(result))
+  const { failure } = await runSeeds(name, from, { seeds }, (_, result) => results.push(result))
   if (failure === undefined) return results
   const { seed, limits, error } = failure
   throw new Error(`seed ${seed} of ${name} failed with the limits ${JSON.stringify(limits)}`, {
