@@ -1,20 +1,11 @@
-// Shortens the product's fixed waits (loglets/knob.ts) for the brokers in this process.
+// Changes the product's fixed waits and limits (loglets/knob.ts) for the brokers in this process.
 
 import { onTestFinished } from 'vitest'
-import { knobs } from '../../loglets/knob.ts'
+import { lowerLimits } from '../simulation/lowered-limits.ts'
 
 /** Sets knobs by name, until the test ends or the result is called. */
 export function lowerKnobs(values: Readonly<Record<string, number>>): () => void {
-  const saved = Object.entries(values).map(([name, value]) => {
-    const knob = knobs.get(name)
-    if (knob === undefined) throw new Error(`no knob ${name}`)
-    const original = knob.value
-    knob.value = value
-    return { knob, original }
-  })
-  const restore = (): void => {
-    for (const { knob, original } of saved.splice(0)) knob.value = original
-  }
+  const restore = lowerLimits(values)
   onTestFinished(restore)
   return restore
 }

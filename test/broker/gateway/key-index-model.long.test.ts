@@ -10,7 +10,6 @@ import type { PartitionState } from '../../../broker/core/state/topics/topics.ts
 import { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { KeyIndexes } from '../../../broker/service/read/key-index/key-indexes.ts'
 import { type Client, connect, type ReadOptions } from '../../../client/index.ts'
-import { type Knob, knobs } from '../../../loglets/knob.ts'
 import { compressBatch, encodeBatch } from '../../../wire/batches/batch.ts'
 import {
   copyAfterPowerCut,
@@ -24,6 +23,7 @@ import { FuzzRandom } from '../../support/fuzz/random.ts'
 import type { Codec } from '../../support/kafka/codecs.ts'
 import type { Side } from '../../support/kafka/side.ts'
 import { begin, end, type Producer, transactional, write } from '../../support/kafka/steps.ts'
+import { lowerKnobs } from '../../support/lower-knobs.ts'
 import { testSeed } from '../../support/seed.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
 
@@ -381,13 +381,8 @@ const runs = Array.from({ length: Number(process.env.KEY_INDEX_RUNS ?? 4) }, (_,
 
 it.each(runs)('the index gives the result of the scan: run %i', async run => {
   const random = new FuzzRandom(1000 * testSeed + run)
-  const knob = knobs.get('keyIndex.runPostings') as Knob
-  const { value } = knob
-  onTestFinished(() => {
-    knob.value = value
-    vi.restoreAllMocks()
-  })
-  knob.value = random.pick([1, 30, 500])
+  onTestFinished(() => void vi.restoreAllMocks())
+  lowerKnobs({ 'keyIndex.runPostings': random.pick([1, 30, 500]) })
   const history = new History(random)
   await history.start(temporaryDirectory())
   const steps = Object.values(history.steps).flatMap(([weight, step]) =>

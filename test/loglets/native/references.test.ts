@@ -3,11 +3,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { LogletSealedError, position } from '../../../loglets/contract.ts'
 import { entryBytes } from '../../../loglets/entry-size.ts'
-import { knobs } from '../../../loglets/knob.ts'
 import { verbs } from '../../../loglets/native/messages.ts'
 import { SentEntries } from '../../../loglets/native/sent-entries.ts'
 import type { Message } from '../../../loglets/ports/net.ts'
 import type { Placement } from '../../../loglets/registry.ts'
+import { lowerKnobs } from '../../support/lower-knobs.ts'
 import { until } from '../../support/until.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -106,10 +106,7 @@ it('keeps the entries that are committed before the local replica gets them', as
 })
 
 it('keeps a bounded amount, and gets the rest whole on a new stream', async () => {
-  const limit = knobs.get('replica.sentEntryBytes') as { value: number }
-  const { value } = limit
-  onTestFinished(() => void Object.assign(limit, { value }))
-  limit.value = 2.5 * bytes
+  lowerKnobs({ 'replica.sentEntryBytes': 2.5 * bytes })
   const { origin, toOrigin, release, expectStored, wholeEntries, keptEntries } = await setUp()
   toOrigin.held = []
   // More than the new stream sends before its first ack.

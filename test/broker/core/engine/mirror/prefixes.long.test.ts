@@ -3,12 +3,11 @@
 // Areas: loglets/mirror, broker/start
 
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { freePorts } from '../../../../../bench/free-port.ts'
 import { mirrorRepairLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { blockKey, removedKey, trimPrefix } from '../../../../../loglets/block/keys.ts'
-import { type Knob, knobs } from '../../../../../loglets/knob.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import {
   clusterSecret,
@@ -24,6 +23,7 @@ import {
   untilMirrored,
 } from '../../../../support/broker/start/mirrored.ts'
 import { errorResponse } from '../../../../support/loglets/s3/fake-s3.ts'
+import { lowerKnobs } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
 
 const value = 'the only record'
@@ -242,10 +242,7 @@ it('retiring deletes only the loglets that its scan has proved dead', async () =
 it.each(['deleted', 'promoted'])(
   'a verification on a follower tells the shipper that the mirror was %s',
   async event => {
-    const knob = knobs.get('mirror.checkIntervalMs') as Knob
-    const usual = knob.value
-    knob.value = 1e12
-    onTestFinished(() => void (knob.value = usual))
+    lowerKnobs({ 'mirror.checkIntervalMs': 1e12 })
     const { s3, secretFile, spec, start } = await storageBrokers()
     const peers = (await freePorts(3)).map((port, i) => `n${i}=ws://127.0.0.1:${port}`)
     const common = {

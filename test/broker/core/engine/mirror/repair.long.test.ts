@@ -7,7 +7,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { headerBytes } from '../../../../../loglets/block/format.ts'
-import { type Knob, knobs } from '../../../../../loglets/knob.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import { importFrom } from '../../../../compatibility/upgrade/release.ts'
 import { buildRelease } from '../../../../compatibility/upgrade/releases.ts'
@@ -25,6 +24,7 @@ import {
   writeGarbage,
 } from '../../../../support/broker/start/mirrored.ts'
 import { errorResponse } from '../../../../support/loglets/s3/fake-s3.ts'
+import { lowerKnobs } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
 
 type Selection = (keys: readonly string[]) => readonly string[]
@@ -85,10 +85,7 @@ async function expectPromotion(
 }
 
 function checkOften(): void {
-  const knob = knobs.get('mirror.checkIntervalMs') as Knob
-  const { value } = knob
-  knob.value = 1
-  onTestFinished(() => void (knob.value = value))
+  lowerKnobs({ 'mirror.checkIntervalMs': 1 })
 }
 
 describe.each(['primary', 'both'] as const)('with acks=%s', acks => {
