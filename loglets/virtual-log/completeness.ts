@@ -206,8 +206,6 @@ class Pass {
       const isLater = segmentIdPattern.test(id) && Number.parseInt(id, 10) > segment.index
       if (!isLater || abandoned.includes(id)) continue
       const found = await registry.inspect(source, 0)
-      // A reconfiguration creates the stripes one by one, and only then seals the open segment.
-      if (!isEnded && found?.mayBeUnfinished === true) continue
       if (found !== undefined && hasEntries(found)) successors.add(id)
     }
     const [first] = successors

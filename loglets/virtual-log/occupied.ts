@@ -102,7 +102,10 @@ export async function findLogAt(
   return undefined
 }
 
-/** Whether entries were appended to the loglet, even if its first objects are missing. */
-export function hasEntries({ tail, missing, absence }: Inspection): boolean {
-  return tail > 0 || (missing.length > 0 && absence === undefined)
+/**
+ * Whether entries were appended to the loglet, even if its first objects are missing. Absent stripes beside empty ones
+ * do not show that: stripes are created and removed one by one, so any crashed reconfiguration can leave them.
+ */
+export function hasEntries({ tail, missing, absence, mayBeUnfinished }: Inspection): boolean {
+  return tail > 0 || (missing.length > 0 && absence === undefined && mayBeUnfinished !== true)
 }

@@ -53,16 +53,18 @@ export class SimBucket {
   readonly requests: Request[] = []
   /** Called before a request takes effect. It may kill or pause the process, or throw. */
   onRequest: (request: Request) => void = () => {}
+  /** Whether a request never reaches the store. It is called after `onRequest`. */
+  isDropped: (request: Request) => boolean = () => false
   private readonly stores = new Map<string, SimBlockStore>()
 
-  constructor(seed = 1) {
-    this.world = new World(seed)
+  constructor(seed = 1, world = new World(seed)) {
+    this.world = world
     this.driver = new Process(this.world)
   }
 
   static run(main: (bucket: SimBucket) => Promise<void>, seed?: number): Promise<void> {
     const bucket = new SimBucket(seed)
-    return bucket.world.run(() => main(bucket), 300_000)
+    return bucket.world.run(() => main(bucket), 300_000).finally(() => bucket.world.release())
   }
 
   storeOf(spec = bucketSpec): SimBlockStore {
@@ -173,6 +175,7 @@ export class SimBucket {
   private async send<T>(request: Request, work: () => Promise<T>): Promise<T> {
     this.requests.push(request)
     this.onRequest(request)
+    if (this.isDropped(request)) return new Promise(() => {})
     const result = await work()
     await request.process.sleep(1)
     return result
