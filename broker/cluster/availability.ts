@@ -5,9 +5,11 @@
 //
 // A stalled broker keeps its clients, because an outage of the whole log looks the same from here. It withdraws on
 // evidence: a connected broker has applied new entries. In a minority it has no such evidence, and withdraws unless
-// probes show that the other brokers do not serve either. A broker that is cut off from a sequencer withdraws
-// without a stall. A slow one keeps serving, and only asks its clients to move. All of this is only a hint: safety
-// never depends on it.
+// probes show that the other brokers do not serve either. If it lacks links to only some running brokers, it withdraws
+// once a probe shows that one of them serves. In both cases, it asks the SDK clients to look for themselves.
+//
+// A broker that is cut off from a sequencer withdraws without a stall. A slow one keeps serving, and only asks its
+// clients to move. All of this is only a hint: safety never depends on it.
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
@@ -25,8 +27,8 @@ export interface AvailabilityOptions {
   readonly logger: BrokerLogger
   readonly broker: Pick<BrokerCore, 'applied' | 'backlogBytes' | 'stalledMs' | 'setWithdrawal'> &
     Partial<Pick<BrokerCore, 'isBlockedByMirror'>>
-  /** Whether this node is connected to at most half of the cluster. */
-  readonly isInMinority: () => boolean
+  /** Whether a broker that this node has no link to may be serving clients. */
+  readonly hasPartialView: () => boolean
   readonly links: () => OwnLinks
   /** Whether the open segment's sequencers are reachable, and report that they can commit. */
   readonly isLogWorking: () => boolean
@@ -139,7 +141,7 @@ export class Availability {
   }
 
   private check(): void {
-    const { clients, clock, isInMinority, isRejected } = this.options
+    const { clients, clock, hasPartialView, isRejected } = this.options
     const links = this.confirmedLinks()
     const isCutOff = links.state === 'cut-off'
     clients.shed(links.state === 'slow' ? links.latencyMs : undefined)
@@ -156,7 +158,7 @@ export class Availability {
       isCutOff || isRejected() || this.isBeingRemoved || isConfirmed(this.stall, now)
     this.enter(isReplaced ? 'withdrawn' : 'stalled')
     if (this.state === 'withdrawn') clients.evict('this broker cannot reach the log')
-    if (this.state === 'withdrawn' || isInMinority()) clients.suggest()
+    if (this.state === 'withdrawn' || hasPartialView()) clients.suggest()
   }
 
   private isStalled({ latencyMs }: OwnLinks): boolean {
@@ -195,7 +197,7 @@ export class Availability {
   }
 
   private async checkOthers(stall: Stall): Promise<void> {
-    const { clock, isInMinority, positions, probe } = this.options
+    const { clock, hasPartialView, positions, probe } = this.options
     stall.isChecking = true
     let isServed = false
     for (const [node, applied] of await positions()) {
@@ -204,7 +206,7 @@ export class Availability {
       if (first === undefined) stall.positions.set(node, applied)
       else isServed ||= applied > first
     }
-    isServed ||= isInMinority() && (await probe(stall.since))
+    isServed ||= hasPartialView() && (await probe(stall.since))
     stall.othersSince = isServed ? (stall.othersSince ?? clock.now()) : undefined
     stall.isOutage =
       !isServed && (stall.positions.size === 0 || clock.now() - stall.since >= confirmMs.max)

@@ -46,7 +46,9 @@ export class BrokerDirectory {
 
   /** The brokers that the SDK may fail over to. A minority cannot tell which of them are down. */
   forFailover(): readonly BrokerAddress[] {
-    return this.isInMinority ? this.known() : this.live()
+    const [self] = this.roster.members()
+    const isStalled = self !== undefined && !isServing(self)
+    return this.isInMinority || (isStalled && this.hasPartialView) ? this.known() : this.live()
   }
 
   /** Whether clients should avoid the node's broker, because its links are slow or incomplete. */
@@ -64,13 +66,15 @@ export class BrokerDirectory {
     return this.roster.connected(node)?.kafkaAddress
   }
 
-  /** Whether this node has links to at most half of the cluster, itself included. */
-  get isInMinority(): boolean {
-    const { all, joining } = this.peers
-    const linked = [...all.keys()].filter(
-      node => !joining.has(node) && this.roster.view.isLinked(node),
-    )
-    return 2 * linked.length <= all.size - joining.size
+  /**
+   * Whether a broker that this node has no link to may be serving clients. Links to a majority do not rule that out: in
+   * a ring of five, each node has them, and its neighbors may be as stalled as it is.
+   */
+  get hasPartialView(): boolean {
+    const { view } = this.roster
+    const isRunningUnlinked = (node: NodeId): boolean =>
+      !view.isLinked(node) && view.condition(node) !== 'down'
+    return this.isInMinority || this.nodes().some(isRunningUnlinked)
   }
 
   /** Whether a broker that is not connected may be serving clients. */
@@ -78,9 +82,19 @@ export class BrokerDirectory {
     const probes = [...this.lostAt].map(async ([node, lostAt]) => {
       const [url, peerUrl] = [this.urls.get(node), this.peers.all.get(node)]
       if (url === undefined || peerUrl === undefined) return false
-      return (await this.ports.probeBroker(url, peerUrl)) ?? stalledAt - lostAt < partitionAgeMsMax
+      const isReady = await this.ports.probeBroker(url, peerUrl)
+      return isReady ?? (this.isInMinority && stalledAt - lostAt < partitionAgeMsMax)
     })
     return (await Promise.all(probes)).includes(true)
+  }
+
+  /** Whether this node has links to at most half of the cluster, itself included. */
+  private get isInMinority(): boolean {
+    const { all, joining } = this.peers
+    const linked = [...all.keys()].filter(
+      node => !joining.has(node) && this.roster.view.isLinked(node),
+    )
+    return 2 * linked.length <= all.size - joining.size
   }
 
   private known(): readonly BrokerAddress[] {

@@ -20,6 +20,7 @@ import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-limits.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { mirrorScenario } from './mirror/mirror-scenario.ts'
+import { meshScenario } from './network/mesh-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
@@ -64,6 +65,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   operator: operatorScenario,
   clocks: clocksScenario,
   racks: racksScenario,
+  mesh: meshScenario,
   network: networkScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,

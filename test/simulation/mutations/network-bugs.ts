@@ -4,6 +4,13 @@ import type { PlantedBug } from './bugs.ts'
 
 export const networkBugs: readonly PlantedBug[] = [
   {
+    name: 'mesh: a stalled broker with links to a majority keeps its clients',
+    file: 'broker/cluster/broker-directory.ts',
+    find: ` || this.nodes().some(isRunningUnlinked)`,
+    replace: ``,
+    scenario: 'mesh',
+  },
+  {
     name: 'network: a node seals a segment without asking its peers',
     file: 'broker/core/engine/healer.ts',
     find: `(await preVote?.(lastSegment(log.chain))) ?? 'replace'`,
