@@ -254,8 +254,8 @@ export class Broker extends StateView implements BrokerCore {
     return this.admin.describeLoglet(spec, placement)
   }
 
-  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
-    return this.admin.switchLog(spec, expectedIndex)
+  switchLog(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
+    return this.admin.switchLog(spec, expectedIndex, sequencer)
   }
 
   checkSwitch(spec: string): Promise<SwitchCheck> {

@@ -217,6 +217,8 @@ export interface PlaceRequest {
   readonly leaf: number
   readonly leaves: number
   readonly servers: 'shared' | 'disjoint' | 'rotating'
+  /** The preferred node for the first sequencer. Default: this one. */
+  readonly sequencer?: string | undefined
 }
 
 /** Positions `[from, to)` that were written, but whose objects are not in the store. */

@@ -131,7 +131,7 @@ export class LogletRegistry {
    * Chooses the nodes for each leaf of a new loglet; undefined for kinds without placement.
    * @throws {LogletError} if too few nodes are available
    */
-  place(specText: string): Placement | undefined {
+  place(specText: string, sequencer?: string): Placement | undefined {
     const spec = this.validated(specText)
     const [provider, params] = this.resolve(specText)
     if (provider.place === undefined) return undefined
@@ -139,7 +139,7 @@ export class LogletRegistry {
     const servers = serversOf(spec)
     const placement = Array.from(
       { length: leaves },
-      (_, i) => provider.place?.(params, { leaf: i, leaves, servers }) ?? '',
+      (_, i) => provider.place?.(params, { leaf: i, leaves, servers, sequencer }) ?? '',
     )
     return placement.every(text => text === '') ? undefined : placement
   }

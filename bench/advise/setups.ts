@@ -1,4 +1,4 @@
-// Two setups for each bottleneck. Each limits one resource, so the truth does not depend on what the brokers measure.
+// At least two setups for each bottleneck. Each limits one resource, so the truth does not depend on what the brokers measure.
 
 import { mkdirSync } from 'node:fs'
 import { basename } from 'node:path'
@@ -122,6 +122,19 @@ export const setups: Readonly<Record<string, (context: SetupContext) => Promise<
         through,
       }),
       description: `${nodes} striped nodes on links of ${linkKb} kB/s, all writes through ${through.join()}`,
+      findTruth: () => ({ resource: 'link', nodes: through }),
+      candidate: nativeSpec,
+    }
+  },
+
+  'link-stripes': async context => {
+    const { draw } = context
+    const [linkKb, inFlightKb] = [50 * draw(14, 28), draw(768, 1536)]
+    const through = [nodeName(draw(0, 2))]
+    const setup = { nodes: 3, spec: stripedSpec, linkKb, inFlightKb, through }
+    return {
+      brokers: await startOnLinks(context, setup),
+      description: `3 striped nodes on links of ${linkKb} kB/s, all writes through ${through.join()}`,
       findTruth: () => ({ resource: 'link', nodes: through }),
       candidate: nativeSpec,
     }

@@ -92,8 +92,9 @@ export class LogAdmin {
     }
   }
 
-  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
-    return this.ifWritable(() => this.engine.logOperations.switchTo(spec, expectedIndex))
+  /** `sequencer` is the preferred node for it, instead of this one. */
+  switchLog(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
+    return this.ifWritable(() => this.engine.logOperations.switchTo(spec, expectedIndex, sequencer))
   }
 
   checkSwitch(spec: string): Promise<SwitchCheck> {

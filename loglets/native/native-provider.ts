@@ -133,9 +133,9 @@ export class NativeLogletProvider implements LogletProvider {
    * Only the nodes with the lowest penalty get sequencers. Replicas go to the live servers in the order of their
    * penalties, and then to absent ones (replica-sets.ts). With `on=LABEL`, the nodes without that label are ignored.
    */
-  place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
+  place(params: LogletParams, { leaf, leaves, servers, sequencer: first }: PlaceRequest): string {
     const { on: label } = params.options
-    const live = this.eligibleMembers(params)
+    const live = this.eligibleMembers(params, first)
     const hosts = live.filter(isServer).sort((a, b) => (a.penalty ?? 0) - (b.penalty ?? 0))
     const total = this.options.serversTotal(label)
     const replicas = replicationFactor(params, servers, total)
@@ -168,14 +168,14 @@ export class NativeLogletProvider implements LogletProvider {
     return placementOf(sequencer, chosen)
   }
 
-  /** The live nodes that the spec may use. All nodes choose the same order apart from its start, which is this node. */
-  private eligibleMembers({ options }: LogletParams): readonly ClusterMember[] {
+  /** The live nodes that the spec may use. All nodes choose the same order apart from its start. */
+  private eligibleMembers(
+    { options }: LogletParams,
+    first = this.options.net.self,
+  ): readonly ClusterMember[] {
     const live = this.options.members().filter(member => matchesLabel(member, options.on))
     const others = live.filter(member => !isServer(member))
-    return rotateTo(
-      interleaveRacks<ClusterMember>(live.filter(isServer), others),
-      this.options.net.self,
-    )
+    return rotateTo(interleaveRacks<ClusterMember>(live.filter(isServer), others), first)
   }
 
   async create(id: string, params: LogletParams): Promise<Loglet> {

@@ -65,10 +65,15 @@ export class LogletLifecycle {
   }
 
   /** Creates a loglet with a new id for segment `index`. Cleans up if it fails. */
-  async create(index: number, spec: string, expectation: Partial<Note>): Promise<NewLoglet> {
+  async create(
+    index: number,
+    spec: string,
+    expectation: Partial<Note>,
+    sequencer?: string,
+  ): Promise<NewLoglet> {
     await this.view.ownership.require(spec)
     for (;;) {
-      const created = await this.tryCreate(index, spec, expectation)
+      const created = await this.tryCreate(index, spec, expectation, sequencer)
       if (created !== undefined) return created
     }
   }
@@ -201,6 +206,7 @@ export class LogletLifecycle {
     index: number,
     spec: string,
     expectation: Partial<Note>,
+    sequencer: string | undefined,
   ): Promise<NewLoglet | undefined> {
     const { registry, clock, random, metaStore } = this.view.options
     const id = `${String(index).padStart(6, '0')}-${random.hex(3)}`
@@ -209,7 +215,7 @@ export class LogletLifecycle {
     const known = chain === undefined ? [] : [...logletsOf(chain), ...(chain.notes ?? [])]
     if (this.busy.has(id) || [...listed, ...known].some(other => other.id === id)) return undefined
     const hasNotes = chain !== undefined && (this.view.mayStartNotes || chain.notes !== undefined)
-    const placement = registry.place(spec)
+    const placement = registry.place(spec, sequencer)
     const source = sourceOf({ id, spec, ...(placement === undefined ? {} : { placement }) })
     this.busy.add(id)
     try {

@@ -37,6 +37,8 @@ export interface ReconfigureResult {
 export interface ReconfigureOptions {
   /** The log needs it to stay available or to get shorter, so it may exceed the chain's limits. Default false. */
   readonly isRecovery?: boolean
+  /** See `PlaceRequest`. */
+  readonly sequencer?: string | undefined
 }
 
 export interface ReconfigureRequest extends ReconfigureOptions {
@@ -76,7 +78,12 @@ export async function reconfigure(
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
   // If this fails, the write does all of its work, and reports the error.
   const prepared = Promise.allSettled([metaStore.prepareWrite?.()])
-  const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
+  const created = await lifecycle.create(
+    expectedIndex + 1,
+    spec,
+    { expectedIndex },
+    request.sequencer,
+  )
   // Appends continue during these waits, but not after the seal.
   await prepared
   const { writeDelayMs = 0 } = metaStore

@@ -2,6 +2,7 @@
 
 import { formatBottleneck, type LogAdvice } from '../../../wire/bottleneck.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { describeAdvice } from '../../../wire/text/log-advice.ts'
 import { withBroker } from '../base/broker-client.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
@@ -30,26 +31,16 @@ export function logAdvise(o: GlobalOptions, addressFlags: readonly string[]): Pr
 }
 
 export function formatAdvice(advice: LogAdvice, addressFlags: readonly string[]): string {
-  const { spec, bottleneck, verdict, recommendation: next, tradeoff, notes } = advice
+  const { spec, bottleneck, notes } = advice
+  const { summary, next } = describeAdvice(advice)
   const tryCommand = (to: string): string =>
     shellCommand(['logloom', 'log', 'try', to, ...addressFlags])
   const fields = formatFields({
     SPEC: spec,
     BOTTLENECK: formatBottleneck(bottleneck),
     REASON: bottleneck.reason,
-    ADVICE: verdict === 'unknown' ? 'it is not known whether a switch helps' : 'no switch helps',
-    ...(next && {
-      ADVICE: tryCommand(next.spec),
-      GAIN: `${next.gain.low.toFixed(1)}x to ${next.gain.high.toFixed(1)}x, then limited by ${next.nextBottleneck}`,
-      LATENCY: next.latency,
-      FAILURES: `${next.failuresTolerated.after} tolerated (now ${next.failuresTolerated.before})`,
-    }),
-    ...(tradeoff && {
-      ADVICE: `only weaker durability helps: ${tryCommand(tradeoff.spec)}`,
-      GAIN: `at least ${tradeoff.gainMin.toFixed(1)}x; the producers' speed decides how much more`,
-      LATENCY: 'lower, as acks do not wait for a sync',
-      FAILURES: `a power failure can lose records: ${tradeoff.weaker.join(', and ')}`,
-    }),
+    ADVICE: summary + (next ? tryCommand(next.spec) : ''),
+    ...(next && { GAIN: next.gain, LATENCY: next.latency, FAILURES: next.failures }),
   })
   return fields + notes.map(note => `note: ${printableLine(note)}\n`).join('')
 }

@@ -11,6 +11,7 @@ import { count, milliseconds } from '../format.ts'
 import { writeButton } from '../forms.ts'
 import { ifSupported } from '../stats.ts'
 import { showError, type ViewContext } from '../view.ts'
+import { adviceLines, fetchAdvice } from './switch-advice.ts'
 
 const standaloneSpecs = ['file', 'striped:auto:file', 'file,sync=1000ms', 'memory']
 const hint =
@@ -32,6 +33,24 @@ export function switchForm(context: ViewContext): HTMLElement {
     return h('button', { type: 'button', onclick }, value)
   }
   const advice = h('div')
+  const measuredAdvice = h('div')
+  let isFetching = false
+  const showAdvice = async (): Promise<void> => {
+    isFetching = true
+    try {
+      const found = await fetchAdvice(admin, stats)
+      refill(measuredAdvice, ...(found ? adviceLines(found, preset) : []))
+      // The rule for large clusters does not know the load, and could contradict it.
+      advice.hidden = found !== undefined
+    } catch (error) {
+      showError(measuredAdvice, error)
+    } finally {
+      isFetching = false
+    }
+  }
+  stats.watch(() => {
+    if (!isFetching && stats.error === undefined) void showAdvice()
+  }, signal)
   let shownIndex: number | undefined
   // The user may gain the permission to describe the cluster, or the broker may return, while the view is open.
   stats.watch(() => {
@@ -76,7 +95,15 @@ export function switchForm(context: ViewContext): HTMLElement {
     }
   }
   const controls = form(submit, field('Switch to', spec), button, presets)
-  return h('div', {}, controls, h('p', { class: 'dim note' }, hint), advice, outcome)
+  return h(
+    'div',
+    {},
+    controls,
+    h('p', { class: 'dim note' }, hint),
+    advice,
+    measuredAdvice,
+    outcome,
+  )
 }
 
 function specsFor(nodes: number): readonly string[] {

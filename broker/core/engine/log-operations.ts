@@ -138,7 +138,11 @@ export class LogOperations {
   }
 
   /** Switches to `spec`, or seals and reopens with the same spec. Without `expectedIndex`, conflicts are retried. */
-  async switchTo(spec: string | undefined, expectedIndex?: number): Promise<SwitchResult> {
+  async switchTo(
+    spec: string | undefined,
+    expectedIndex?: number,
+    sequencer?: string,
+  ): Promise<SwitchResult> {
     if (spec !== undefined) await this.checkSpec(spec)
     this.switching++
     try {
@@ -147,7 +151,7 @@ export class LogOperations {
         const settled = Promise.allSettled(this.relocations)
         await withTimeout(this.options.clock, relocationsWaitMs, settled, () => {})
       }
-      return await this.switchNow(spec, expectedIndex)
+      return await this.switchNow(spec, expectedIndex, sequencer)
     } finally {
       this.switching--
     }
@@ -195,7 +199,11 @@ export class LogOperations {
     return this.options.checkSpec(spec).catch(error => Promise.reject(operatorError(error)))
   }
 
-  private async switchNow(spec: string | undefined, expectedIndex?: number): Promise<SwitchResult> {
+  private async switchNow(
+    spec: string | undefined,
+    expectedIndex?: number,
+    sequencer?: string,
+  ): Promise<SwitchResult> {
     const { log, clock } = this.options
     for (let attempt = 1; ; attempt++) {
       const last = log.chain.segments.at(-1)
@@ -211,6 +219,7 @@ export class LogOperations {
           index,
           spec ?? last.spec,
           spec === undefined ? 'seal' : 'operator',
+          { sequencer },
         )
         if (!result.installed) {
           if (expectedIndex === undefined && attempt < switchAttemptsMax) continue

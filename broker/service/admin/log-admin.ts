@@ -8,6 +8,7 @@ import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../core/engine/log-operations.ts'
 import type { VerifyResult } from '../../core/engine/verify-log.ts'
 import { advise, type Candidate, listCandidates } from '../../core/load/bottleneck/advise.ts'
+import { findMeasuredGain, measurementAgeMsMax } from '../../core/load/bottleneck/measured-gain.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { clusterName } from '../../core/security/grant.ts'
 import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
@@ -63,11 +64,17 @@ export const snapshot: OpHandler<'snapshot'> = async ({ broker }) => {
 }
 
 export const switchLog: OpHandler<'switchLog'> = async (
-  { broker, applications },
+  { broker, applications, stats },
   { spec, expectedIndex },
 ) => {
   await checkLoglet(applications.rules, spec)
-  return { ...(await broker.switchLog(spec, expectedIndex)) }
+  let sequencer: string | undefined
+  try {
+    sequencer = stats.history?.monitor?.chooseSequencer(spec)
+  } catch (error) {
+    throw operatorError(error)
+  }
+  return { ...(await broker.switchLog(spec, expectedIndex, sequencer)) }
 }
 
 export const checkSwitch: OpHandler<'checkSwitch'> = async ({ broker, applications }, { spec }) => {
@@ -86,13 +93,15 @@ export const adviseLog: OpHandler<'adviseLog'> = async ({ broker, applications, 
     return { ...advise({ spec: broker.health().loglet, bottleneck }, [], []) }
   }
   const assessment = monitor.assess()
+  const switches = stats.history?.comparisonsWithin(measurementAgeMsMax) ?? []
   const candidates: Candidate[] = []
   const rejections: string[] = []
   for (const spec of listCandidates(assessment)) {
     try {
       await checkLoglet(applications.rules, spec)
       const { weaker } = await broker.checkSwitch(spec)
-      candidates.push({ ...monitor.plan(spec), weaker })
+      const measured = findMeasuredGain(assessment, spec, switches)
+      candidates.push({ ...monitor.plan(spec), weaker, measured })
     } catch (error) {
       if (!(error instanceof LogloomError)) throw operatorError(error)
       rejections.push(`${spec} cannot be used: ${error.message}`)

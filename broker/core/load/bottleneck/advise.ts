@@ -10,9 +10,8 @@ import type {
   SwitchRecommendation,
 } from '../../../../wire/bottleneck.ts'
 import { maxBy, sumBy } from '../../../../wire/statistics.ts'
-import { pluralize } from '../../../../wire/text/plural.ts'
 import { formatMs } from './diagnose.ts'
-import { countReplicas, type Estimate, estimateGain } from './gain.ts'
+import { countReplicas, type Estimate, estimateGain, nearlyBest } from './gain.ts'
 import { type Layout, meanByWrites, type Observation, totalWriteRate } from './observation.ts'
 
 export interface Assessment {
@@ -27,12 +26,12 @@ export interface Assessment {
 /** A spec that `checkSwitch` has accepted. */
 export interface Candidate extends Layout {
   readonly weaker: readonly string[]
+  /** See measured-gain.ts. */
+  readonly measured?: Estimate | undefined
 }
 
 /** A switch is recommended only if the low end of its range reaches this. */
 const gainMin = 1.05
-/** An earlier, simpler candidate is preferred if it has this share of the best gain. */
-const nearlyBest = 0.9
 
 const remedies: Readonly<Record<BottleneckResource, string>> = {
   'disk-bandwidth':
@@ -53,8 +52,7 @@ export function listCandidates({
   observation,
 }: Assessment): readonly string[] {
   if (observation === undefined || observation.layout.stripes.length === 0) return []
-  if (resource === 'fsync-latency') return [`${spec},${syncOption}=1000ms`]
-  if (resource !== 'disk-bandwidth' && resource !== 'link') return []
+  if (resource === 'producers' || resource === 'unknown') return []
   const { layout, nodes } = observation
   const leaf = leafOf(parseSpec(spec))
   const replicas = countReplicas(layout)
@@ -63,14 +61,20 @@ export function listCandidates({
   const inner = formatSpec(
     isExplicit ? { ...leaf, options: { ...leaf.options, replicas: String(replicas) } } : leaf,
   )
+  const unstriped = layout.stripes.length > 1 ? [inner] : []
+  if (resource === 'fsync-latency') return [...unstriped, `${spec},${syncOption}=1000ms`]
+  if (resource !== 'disk-bandwidth' && resource !== 'link') return unstriped
   const dirs = Math.min(
     stripesMax,
     Math.max(...nodes.map(node => node.dirs.filter(dir => dir.isTarget).length)),
   )
-  return [
+  const striped = [
     ...(isAuto(parseSpec(spec)) ? [] : [`striped:auto:${inner}`]),
     ...(dirs > 1 && resource !== 'link' ? [`striped:${dirs}:${inner}`] : []),
   ].filter(each => each !== spec)
+  // A switch to the same spec may move the sequencer (choose-sequencer.ts).
+  const same = resource === 'link' && layout.stripes.length === 1 ? [spec] : []
+  return [...same, ...unstriped, ...striped]
 }
 
 /** `rejections` say why the other specs of {@link listCandidates} cannot be used. */
@@ -95,18 +99,22 @@ export function advise(
   const { layout } = observation
   const estimates = candidates
     .filter(to => countReplicas(to) === countReplicas(layout))
-    .map(to => ({ to, ...estimateGain(observation, bottleneck, to) }))
+    .filter(to => to.measured !== undefined || isPredictable(resource, layout, to))
+    .map(to => ({ to, ...(to.measured ?? estimateGain(observation, bottleneck, to)) }))
+    .filter(({ to, gain }) => to.spec !== spec || gain.low >= gainMin)
   const best = maxBy(estimates, ({ gain }) => gain.low)
   const chosen = estimates.find(
     ({ gain }) => gain.low >= Math.max(gainMin, nearlyBest * (best?.gain.low ?? 0)),
   )
   const hints = listHints(observation, bottleneck)
+  const untried = candidates.find(to => to.stripes.length < layout.stripes.length && !to.measured)
+  if (resource === 'cpu' && untried !== undefined) {
+    hints.push(
+      `stripes cost some CPU time: \`logloom log try ${untried.spec}\` shows what a single one would gain`,
+    )
+  }
   if (chosen === undefined) {
-    const limited = best
-      ? [`${best.to.spec} would gain little or nothing, limited by ${best.nextBottleneck}`]
-      : []
-    const next = best && best.nextBottleneck !== resource ? [remedies[best.nextBottleneck]] : []
-    return without('no-switch', ...limited, ...next, ...hints)
+    return without('no-switch', ...(best ? explainNoGain(best, resource) : []), ...hints)
   }
   const { to, gain } = chosen
   if (to.weaker.length > 0)
@@ -114,13 +122,45 @@ export function advise(
       ...without('tradeoff'),
       tradeoff: { spec: to.spec, gainMin: gain.low, weaker: to.weaker },
     }
-  const others = resource === 'link' ? 'links' : 'disks'
-  const note = `this assumes that the producers have more to send, and that the other ${others} are as fast`
   return {
     ...without('switch'),
     recommendation: recommend(observation, to, chosen),
-    notes: [note, ...hints],
+    notes: [...explainGain(layout, to, resource), ...hints],
   }
+}
+
+/** The model knows the bytes that a layout moves, but not what its stripes cost in CPU time or in waiting. */
+function isPredictable(resource: BottleneckResource, from: Layout, to: Layout): boolean {
+  return (
+    resource === 'link' || resource === 'disk-bandwidth' || from.waitsForSync !== to.waitsForSync
+  )
+}
+
+function explainNoGain(
+  { to, nextBottleneck }: Estimate & { readonly to: Candidate },
+  resource: BottleneckResource,
+): readonly string[] {
+  if (to.measured !== undefined) {
+    return [
+      `${to.spec} gained little or nothing at a recent switch: \`logloom log try\` measures it again`,
+    ]
+  }
+  const next = nextBottleneck === resource ? [] : [remedies[nextBottleneck]]
+  return [`${to.spec} would gain little or nothing, limited by ${nextBottleneck}`, ...next]
+}
+
+function explainGain(from: Layout, to: Candidate, resource: BottleneckResource): readonly string[] {
+  if (to.measured !== undefined)
+    return ['this gain was measured at a recent switch, under a similar load']
+  const others = resource === 'link' ? 'links' : 'disks'
+  const assumed = `this assumes that the producers have more to send, and that the other ${others} are as fast`
+  const [stripe, ...more] = to.stripes
+  if (resource !== 'link' || stripe === undefined || more.length > 0) return [assumed]
+  const change =
+    from.stripes.length > 1
+      ? 'the stripes cost more than they gain'
+      : 'the sequencer is on a saturated link'
+  return [`${change}: the switch puts a single sequencer on ${stripe.sequencer}`, assumed]
 }
 
 function recommend(
@@ -130,9 +170,10 @@ function recommend(
 ): SwitchRecommendation {
   const beforeMs = meanByWrites(nodes, node => node.writeMs)
   const afterMs = (2 * beforeMs) / (gain.low + gain.high)
+  const { length } = to.stripes
   const latency =
-    `about ${formatMs(afterMs)} instead of ${formatMs(beforeMs)}; ` +
-    `at a light load p99 may rise, as acks wait for ${pluralize(to.stripes.length, 'stripe')}`
+    `about ${formatMs(afterMs)} instead of ${formatMs(beforeMs)}` +
+    (length > 1 ? `; at a light load p99 may rise, as acks wait for ${length} stripes` : '')
   const failuresTolerated = { before: countTolerated(layout), after: countTolerated(to) }
   return { spec: to.spec, gain, nextBottleneck, latency, failuresTolerated }
 }
@@ -172,7 +213,7 @@ function findLagging(nodes: Observation['nodes'], { stripes }: Layout): string |
 function listHints(
   { nodes, layout }: Observation,
   { resource, node, directory }: Bottleneck,
-): readonly string[] {
+): string[] {
   const hints: string[] = []
   const { dirs = [], writeRate = 0 } = nodes.find(each => each.node === node) ?? {}
   const device = dirs.find(({ path }) => path === directory)?.device
@@ -186,8 +227,6 @@ function listHints(
     )
   if ((resource === 'link' || resource === 'disk-bandwidth') && countReplicas(layout) > 3)
     hints.push('replicas=3 would send and store less, but tolerates only one failure')
-  if (resource === 'cpu' && layout.stripes.length > 1)
-    hints.push('stripes cost some CPU time: `logloom log try` shows what a single one would gain')
   return hints
 }
 

@@ -30,6 +30,8 @@ interface Limit {
   readonly high: number
 }
 
+/** A simpler choice is preferred if it has this share of the best gain. */
+export const nearlyBest = 0.9
 /** The ratio of the ends of a range that is within 30% of its middle, with room for rounding. */
 const rangeRatioMax = 1.83
 /** Below this utilization, a disk's bandwidth cannot be extrapolated. */
@@ -54,7 +56,7 @@ export function estimateGain(
   const efficiency = lowest.resource === 'link' ? 0.75 : 0.6
   const low = Math.min(0.85 * lowest.low, 1 + efficiency * (lowest.low - 1))
   const high = Math.min(rangeRatioMax * low, ...limits.map(limit => 1.15 * limit.high))
-  return { gain: { low: round(low), high: round(high) }, nextBottleneck: lowest.resource }
+  return { gain: { low: roundGain(low), high: roundGain(high) }, nextBottleneck: lowest.resource }
 }
 
 function limitByDisks(
@@ -204,6 +206,6 @@ export function countReplicas({ stripes }: Layout): number {
   return Math.min(...stripes.map(({ servers }) => servers.length))
 }
 
-function round(gain: number): number {
+export function roundGain(gain: number): number {
   return Number(gain.toPrecision(3))
 }

@@ -11,6 +11,7 @@ import { mergeLatencies, quantileMs } from '../history/latencies.ts'
 import { describePollError } from '../history/peer-samples.ts'
 import { isSaturated, type Sample } from '../history/sample.ts'
 import type { Assessment } from './advise.ts'
+import { chooseSequencer } from './choose-sequencer.ts'
 import { diagnose } from './diagnose.ts'
 import { describeLayout, type Layout } from './observation.ts'
 import { summarizeUsage, type UsageReport } from './usage.ts'
@@ -112,8 +113,17 @@ export class BottleneckMonitor {
 
   /** The layout that a switch through this broker would create now. @throws as `VirtualLog.place` does */
   plan(spec: string): Layout {
+    return this.place(spec, this.chooseSequencer(spec))
+  }
+
+  /** The sequencer for a switch to `spec`, if this node is a bad choice. @throws as `VirtualLog.place` does */
+  chooseSequencer(spec: string): NodeId | undefined {
+    return chooseSequencer(this.assess(), sequencer => this.place(spec, sequencer))
+  }
+
+  private place(spec: string, sequencer: NodeId | undefined): Layout {
     const { log, self } = this.options
-    const placement = log.place(spec)
+    const placement = log.place(spec, sequencer)
     return describeLayout(
       { spec, ...(placement && { placement }) },
       log.registry.properties(spec, placement),

@@ -138,6 +138,12 @@ export class LoadHistory {
     })
   }
 
+  /** The comparisons of the switches in the last `ms`. */
+  comparisonsWithin(ms: number): readonly SwitchComparison[] {
+    const first = this.switches.findIndex(({ second }) => this.current - second <= ms / 1000)
+    return first < 0 ? [] : this.comparisons().slice(first)
+  }
+
   /** Ends the seconds that have passed. */
   advance(): void {
     const now = Math.floor(this.now() / 1000)

@@ -20,7 +20,7 @@ function adviseOn(
     observation,
   }
   const candidates = listCandidates(assessment).map(spec => ({
-    ...makeLayout(spec, shape),
+    ...makeLayout(spec, spec.startsWith('striped') ? shape : { ...shape, stripes: 1 }),
     weaker: spec.includes('sync=') ? ['acks come first'] : [],
   }))
   return advise(assessment, candidates, [])

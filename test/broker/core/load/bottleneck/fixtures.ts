@@ -44,9 +44,12 @@ export function makeNode(node: string, fields: Partial<NodeUsage> = {}): NodeUsa
   }
 }
 
-/** Stripe `i` has its sequencer on node `i`, and its replicas on the nodes from there on. */
-export function makeLayout(spec: string, { nodes = 1, stripes = 1, replicas = 1 } = {}): Layout {
-  const name = (i: number): string => `n${i % nodes}`
+/** Stripe `i` has its sequencer on node `first + i`, and its replicas on the nodes from there on. */
+export function makeLayout(
+  spec: string,
+  { nodes = 1, stripes = 1, replicas = 1, first = 0 } = {},
+): Layout {
+  const name = (i: number): string => `n${(first + i) % nodes}`
   return {
     spec,
     waitsForSync: !spec.includes('sync='),
