@@ -52,6 +52,8 @@ export interface CheckpointExchangeOptions {
   readonly others: () => readonly NodeId[]
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
+  /** A node that has not joined yet gets a checkpoint too, but does not count. */
+  readonly isJoining?: (node: NodeId) => boolean
   /** How long another node may take to write a checkpoint. Default: one minute. */
   readonly makeTimeoutMs?: number
   readonly logger?: Pick<BrokerLogger, 'warn'>
@@ -147,14 +149,16 @@ export class CheckpointExchange {
     acceptsStore = false,
   ): Promise<void> {
     const request = { past, ...(acceptsStore && { store: true }) }
-    const { net, others } = this.options
+    const { isJoining, net, others } = this.options
     const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
+    const nodes = others()
     const results = await Promise.allSettled(
-      others().map(async node =>
-        Number((await net.call(node, verbs.make, request, options)).applied),
-      ),
+      nodes.map(async node => Number((await net.call(node, verbs.make, request, options)).applied)),
     )
-    const replicas = 1 + results.filter(r => r.status === 'fulfilled' && r.value >= past).length
+    const covering = nodes.filter(
+      (_, i) => results[i]?.status === 'fulfilled' && results[i].value >= past,
+    )
+    const replicas = [net.self, ...covering].filter(node => isJoining?.(node) !== true).length
     if (replicas < replicasNeeded)
       throw new LogloomError(
         'THROTTLED',

@@ -197,6 +197,7 @@ export class ClusterNode {
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
+      isDiscovered: () => membership.discovery !== undefined,
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
         incarnation,
@@ -271,7 +272,8 @@ export class ClusterNode {
       dir: checkpointsDir,
       storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
-      replicasNeeded: () => majority(this.roster.brokersTotal()),
+      replicasNeeded: () => majority(this.brokers.nodes().length),
+      isJoining: node => peers.joining.has(node),
       logger,
     })
   }
@@ -443,7 +445,7 @@ export class ClusterNode {
       clock: ports.clock,
       logger,
       broker,
-      isInMinority: () => brokers.isInMinority,
+      hasPartialView: () => brokers.hasPartialView,
       links: () => judgeOwnLinks(roster, membership.openSegment),
       isLogWorking: () => this.preVote.isWorking(membership.openSegment),
       isRejected: () => membership.notMemberError !== undefined,

@@ -3,9 +3,15 @@
 
 import type { Message, NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import type { ClockReading, PeerClock } from '../core/engine/time/peer-clock.ts'
+import type { ClockReading } from '../core/engine/time/peer-clock.ts'
 
-interface Sample extends PeerClock {
+/** An older reading has no vote: a node that is frozen, or has a slow link, may have corrected its clock since. */
+const voteAgeMsMax = 5000
+
+interface Sample {
+  readonly system: number
+  /** Absent unless the node runs a broker that knows the time. */
+  readonly broker?: ClockReading
   readonly incarnation: string
   readonly receivedAt: number
 }
@@ -38,14 +44,20 @@ export class PeerClocks {
   }
 
   /** `connected` has each node's incarnation. */
-  read(connected: ReadonlyMap<NodeId, string | undefined>): readonly PeerClock[] {
-    const clocks: PeerClock[] = []
-    for (const [node, { broker, incarnation, receivedAt, system }] of this.samples) {
-      if (connected.get(node) !== incarnation) continue
-      const ageMs = this.clock.now() - receivedAt
-      const reading = broker && { broker: { ...broker, time: broker.time + ageMs } }
-      clocks.push({ system: system + ageMs, ...reading })
-    }
-    return clocks
+  brokers(connected: ReadonlyMap<NodeId, string | undefined>): readonly ClockReading[] {
+    const now = this.clock.now()
+    return [...this.samples].flatMap(([node, { broker, incarnation, receivedAt }]) =>
+      broker !== undefined && connected.get(node) === incarnation
+        ? { ...broker, time: broker.time + now - receivedAt }
+        : [],
+    )
+  }
+
+  /** The node's system clock; undefined without a recent reading from this incarnation. */
+  system(node: NodeId, incarnation: string | undefined): number | undefined {
+    const sample = this.samples.get(node)
+    if (sample === undefined || sample.incarnation !== incarnation) return undefined
+    const ageMs = this.clock.now() - sample.receivedAt
+    return ageMs <= voteAgeMsMax ? sample.system + ageMs : undefined
   }
 }

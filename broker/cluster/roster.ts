@@ -9,7 +9,7 @@ import type { Message, MessageValue, NodeId } from '../../loglets/ports/net.ts'
 import { type CancelTimer, runAfter } from '../../loglets/ports/timers.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
-import type { ClockReading, PeerClock, PeerClockSource } from '../core/engine/time/peer-clock.ts'
+import type { ClockReading, MemberClocks, PeerClockSource } from '../core/engine/time/peer-clock.ts'
 import type { PeerReport } from '../core/load/bottleneck/usage.ts'
 import { LinkMonitor, type LinkMonitorOptions, type MonitoredNet } from './links/link-monitor.ts'
 import { type LinkReport, parseLinkReport } from './links/link-report.ts'
@@ -29,6 +29,8 @@ export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
   readonly sequencing: () => readonly string[]
+  /** Whether the nodes register in a bucket, which still lists those that were killed before this one started. */
+  readonly isDiscovered?: () => boolean
   readonly clockReading?: () => ClockReading | undefined
   readonly onChange: () => void
 }
@@ -113,8 +115,22 @@ export class Roster implements PeerClockSource {
       )
   }
 
-  peerClocks(): readonly PeerClock[] {
-    return this.clocks.read(this.reachable())
+  brokerClocks(): readonly ClockReading[] {
+    return this.clocks.brokers(this.reachable())
+  }
+
+  memberClocks(): MemberClocks {
+    const { clock, isDiscovered, isJoining, net, nodes } = this.options
+    const isListed = (node: NodeId): boolean =>
+      node === net.self || isDiscovered?.() !== true || this.known.has(node)
+    const members = [...new Set([net.self, ...nodes()])].filter(
+      node => !isJoining(node) && isListed(node),
+    )
+    const reachable = this.reachable()
+    const clocks = members.flatMap(node =>
+      node === net.self ? clock.wall() : (this.clocks.system(node, reachable.get(node)) ?? []),
+    )
+    return { total: members.length, clocks }
   }
 
   /** The last description of another node, up or not; undefined if it has sent none to this process. */
@@ -138,12 +154,7 @@ export class Roster implements PeerClockSource {
     return this.nodesWith(({ store }) => store !== undefined)
   }
 
-  /** Number of nodes with a broker, counted in the same way. */
-  brokersTotal(): number {
-    return this.brokerNodes().length
-  }
-
-  /** The nodes that {@link brokersTotal} counts. */
+  /** The nodes with a broker, counted in the same way. */
   brokerNodes(): readonly NodeId[] {
     return this.nodesWith(({ broker }) => broker !== false)
   }

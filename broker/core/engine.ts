@@ -99,6 +99,8 @@ export class Engine {
   isClosing = false
   failure: Error | undefined
   withdrawal: 'stalled' | 'removed' | undefined
+  /** The last difference from the state of another broker. */
+  private divergence: LogloomError | undefined
 
   constructor(options: EngineOptions, machine: StateMachine) {
     const settings = { ...defaultBrokerSettings, ...options.settings }
@@ -426,17 +428,17 @@ export class Engine {
     const { live } = this.machine.sessions
     const own = this.proposer.sessionId
     const others = [...live.keys()].filter(id => id !== own)
-    const { same, outvoted } = this.hashes.compare(sample, session, others)
-    if (same) return
-    const { node = '' } = live.get(session) ?? {}
-    const position = sample.at * hashCheckEvery.value
-    const error = new LogloomError(
-      'STATE_DIVERGED',
-      `the state at log position ${position} differs from node ${node}'s: one of them is wrong`,
-      { node, position },
-    )
-    this.options.logger?.error({ code: error.code, node, position }, error.message)
-    if (outvoted) this.fail(error)
+    const brokersTotal = this.options.brokersTotal?.()
+    const { same, outvoted } = this.hashes.compare(sample, session, others, brokersTotal)
+    if (!same) {
+      const { node = '' } = live.get(session) ?? {}
+      const position = sample.at * hashCheckEvery.value
+      const message = `the state at log position ${position} differs from node ${node}'s: one of them is wrong`
+      this.divergence = new LogloomError('STATE_DIVERGED', message, { node, position })
+      this.options.logger?.error({ code: this.divergence.code, node, position }, message)
+    }
+    // The last broker to report may agree with this one, and still leave it without a majority.
+    if (outvoted && this.divergence !== undefined) this.fail(this.divergence)
   }
 
   /** A withdrawn broker opens a new session only once that is all that it lacks. */

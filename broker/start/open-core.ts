@@ -343,6 +343,7 @@ export function clusterOptionsOf(
   | 'checkpoints'
   | 'replayStart'
   | 'members'
+  | 'brokersTotal'
   | 'stateLimits'
   | 'clockSource'
   | 'isGone'
@@ -354,6 +355,7 @@ export function clusterOptionsOf(
     checkpoints,
     replayStart,
     members: () => cluster.levels.others(),
+    brokersTotal: () => cluster.brokers.nodes().length,
     stateLimits: () =>
       cluster
         .members()

@@ -234,11 +234,13 @@ export const commandSeeds: SeedTable = {
     seeds: 4,
     states: ['a client has moved'],
   },
+  mesh: { seeds: 3, states: ['pattern: ring', 'a broker can write', 'a client has moved'] },
   clocks: {
     seeds: 12,
     states: [
       ...stops.map(stop => `clocks: ${stop}`),
       'clocks: acceptedError',
+      'clocks: loneMinority',
       'clocks: a day passes',
       'a record ended on time',
       'a row ended on time',

@@ -156,6 +156,8 @@ export interface BrokerOptions {
   }
   /** The other cluster members, whether or not they run a broker. A member that is down has level 0. */
   readonly members?: () => readonly NodeLevel[]
+  /** The number of members that run a broker, up or not. */
+  readonly brokersTotal?: () => number
   /** See `HeapGateOptions.stateLimits`. */
   readonly stateLimits?: () => readonly StateLimit[]
   /** Called when the finalized feature level is first known or rises, before data of that level is stored here. */

@@ -2,9 +2,11 @@
 // samples its state hash at fixed log positions, sends the latest sample in its heartbeats, and compares the other
 // brokers' samples with its own.
 //
-// A broker that disagrees with the majority must stop. In a tie, all brokers must stop.
+// Once states differ, only brokers that agree with a majority of the members, up or not, may continue. If there is no
+// such majority, all brokers must stop.
 
 import { Knob } from '../../../loglets/knob.ts'
+import { majority } from '../../../loglets/majority.ts'
 import { evictOldest } from '../../../wire/lru.ts'
 import type { HashSample } from '../state/state-hash.ts'
 
@@ -39,12 +41,14 @@ export class HashChecks {
 
   /**
    * Compares another session's sample. `live` lists all other brokers' sessions, including the sender's.
+   * `brokersTotal` counts the members that run a broker, up or not.
    * @returns whether the sample matches, and whether this broker must stop because it lacks a majority
    */
   compare(
     { at, hash }: HashSample,
     session: number,
     live: Iterable<number>,
+    brokersTotal = 0,
   ): { readonly same: boolean; readonly outvoted: boolean } {
     const own = this.samples.get(at)
     if (own === undefined) return { same: true, outvoted: false }
@@ -52,9 +56,9 @@ export class HashChecks {
     const others = new Set(live)
     for (const id of this.agreeing.keys()) if (!others.has(id)) this.agreeing.delete(id)
     const differing = [...this.agreeing.values()].filter(agrees => !agrees).length
-    const brokers = others.size + 1
-    const heardFromAll = this.agreeing.size === others.size
-    const outvoted = differing * 2 > brokers || (heardFromAll && differing * 2 === brokers)
+    const needed = majority(Math.max(others.size + 1, brokersTotal))
+    const lacksMajority = differing > 0 && others.size + 1 - differing < needed
+    const outvoted = differing >= needed || (lacksMajority && this.agreeing.size === others.size)
     return { same: own === hash, outvoted }
   }
 }

@@ -48,6 +48,19 @@ function targetOf(
   return { ...own, warnings, exchange: new CheckpointExchange({ ...common, ...own, logger }) }
 }
 
+it('does not count the checkpoint of a node that has not joined toward a trim', async () => {
+  const { disk, net } = targetOf(new CheckpointNode())
+  const exchange = new CheckpointExchange({
+    disk,
+    dir,
+    net: { ...net, call: async () => ({ applied: 7 }) },
+    others: () => ['n4'],
+    replicasNeeded: () => 2,
+    isJoining: node => node === 'n4',
+  })
+  await expect(exchange.spread(7)).rejects.toMatchObject({ details: { limit: 2, actual: 1 } })
+})
+
 it('fetches a format 1 checkpoint with the verbs of older releases', async () => {
   const source = new CheckpointNode()
   source.machine.level = compactStateLevel - 1

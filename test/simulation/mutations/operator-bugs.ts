@@ -20,7 +20,7 @@ export const operatorBugs: readonly PlantedBug[] = [
   {
     name: 'operator: an isolated broker keeps its clients',
     file: 'broker/cluster/availability.ts',
-    find: `isServed ||= isInMinority() && (await probe(stall.since))`,
+    find: `isServed ||= hasPartialView() && (await probe(stall.since))`,
     replace: ``,
     scenario: 'operator',
   },
@@ -50,6 +50,20 @@ export const operatorBugs: readonly PlantedBug[] = [
     file: 'broker/core/state/time/corrections.ts',
     find: `moveTime(moves, ceiling, lsn + 1)`,
     replace: `ceiling`,
+    scenario: 'clocks',
+  },
+  {
+    name: 'clocks: a majority of the connected nodes decides a jump',
+    file: 'broker/core/engine/time/other-clocks.ts',
+    find: `Math.max(total, sessions, this.overruledAmong)`,
+    replace: `Math.max(clocks.length, sessions)`,
+    scenario: 'clocks',
+  },
+  {
+    name: 'clocks: a broker follows small steps of its clock without a majority',
+    file: 'broker/core/engine/time/clock-guard.ts',
+    find: `this.others.majorityTime + clockLeadMsMax`,
+    replace: `Infinity`,
     scenario: 'clocks',
   },
 ]

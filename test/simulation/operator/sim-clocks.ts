@@ -1,6 +1,8 @@
 // Machines stop and continue in each way, with right and wrong clocks. New work follows the clock of the majority.
 // Once the clocks are right, health is `ok` without a command, and nothing has ended early.
 
+import { skewMsMax } from '../../../broker/core/engine/time/clock-guard.ts'
+import { majority } from '../../../loglets/majority.ts'
 import { check } from '../service/checks.ts'
 import { dayMs, SimDeadlines } from './sim-deadlines.ts'
 import type { SimDeployment } from './sim-deployment.ts'
@@ -19,6 +21,8 @@ export const stops = ['none', 'restart', 'reboot', 'replace', 'suspend', 'pauseV
 type Stop = (typeof stops)[number]
 
 const faults = ['outage', 'outage', 'outage', 'outage', 'minority', 'acceptedError'] as const
+/** Less than `clockJumpMaxMs`. */
+const stepMs = 550_000
 /** From a time zone to a clock that was never set. */
 const errorsMs = [0.4, 1, 8, 30, 3000, -0.4, -30, -19_000].map(days => days * dayMs)
 /** The manual's figure. */
@@ -75,7 +79,8 @@ export class SimClocks {
 
   private async runFault(): Promise<void> {
     const { deadlines, deployment } = this
-    const fault = deployment.rng.pick(faults)
+    const isLone = this.nodes.length >= 3 && deployment.rng.chance(0.4)
+    const fault = isLone ? 'loneMinority' : deployment.rng.pick(faults)
     deployment.count(`clocks: ${fault}`)
     await this[fault]()
     await this.settle()
@@ -119,8 +124,7 @@ export class SimClocks {
     if (stop === 'sigstop') return deployment.pause(node, 20_000)
     if (stop === 'restart') await deployment.stop(node, 'SIGTERM')
     if (stop === 'reboot') await deployment.powerOff(node)
-    // A broker follows a clock that is ahead by less than `clockJumpMaxMs`.
-    this.setError([node], stop === 'skew' ? 550_000 : rng.pick(errorsMs))
+    this.setError([node], stop === 'skew' ? stepMs : rng.pick(errorsMs))
     await this.start([node])
     if (stop !== 'skew') {
       await this.work(0)
@@ -133,6 +137,65 @@ export class SimClocks {
     this.errors.clear()
     await deployment.powerOff(node)
     await this.start([node])
+  }
+
+  /** A minority has the same wrong clock, and loses the other nodes. Just enough of them return for a quorum. */
+  private async loneMinority(): Promise<void> {
+    const { deployment, nodes } = this
+    const { clock, rng } = deployment
+    const first = rng.int(nodes.length)
+    const others = [...nodes.slice(first), ...nodes.slice(0, first)]
+    const wrong = others.splice(0, 1 + rng.int(nodes.length - majority(nodes.length)))
+    const returns: (() => unknown)[] = []
+    const goWrongAfter = rng.int(others.length + 1)
+    for (const [i, node] of [...others, undefined].entries()) {
+      if (i === goWrongAfter) await this.goWrong(wrong)
+      if (node !== undefined) returns.splice(rng.int(i + 1), 0, await this.disconnect(node))
+      await clock.latency(5000)
+    }
+    if (rng.chance(0.2)) {
+      for (const node of wrong) await deployment.powerOff(node)
+      for (const node of wrong) deployment.start(node, nodes)
+    }
+    for (const [i, reconnect] of returns.entries()) {
+      reconnect()
+      if (wrong.length + i + 1 !== majority(nodes.length)) continue
+      await clock.sleep(10_000)
+      await this.checkLogTime(wrong)
+    }
+    await this.start(nodes)
+    await this.checkLogTime(nodes)
+    await this.correct()
+  }
+
+  /** The clocks jump, or take steps that are too small to be jumps. */
+  private async goWrong(nodes: readonly string[]): Promise<void> {
+    const { clock, rng } = this.deployment
+    if (rng.chance(0.6)) return this.setError(nodes, rng.pick(errorsMs))
+    for (let step = 1, steps = rng.pick([1, 4]); step <= steps; step++) {
+      this.setError(nodes, step * stepMs)
+      await clock.sleep(1500)
+    }
+  }
+
+  /** @returns a function that brings the node back */
+  private async disconnect(node: string): Promise<() => unknown> {
+    const { deployment } = this
+    const how = deployment.rng.pick(['SIGTERM', 'SIGTERM', 'SIGKILL', 'freeze', 'isolate'] as const)
+    deployment.print(`${node} leaves: ${how}`)
+    if (how === 'freeze') return deployment.machine(node).pause()
+    if (how === 'isolate') return deployment.peers.isolate(node)
+    await deployment.stop(node, how)
+    return () => deployment.start(node, this.nodes)
+  }
+
+  private async checkLogTime(nodes: readonly string[]): Promise<void> {
+    for (const node of nodes) {
+      await this.deadlines.send('ping', {}, [], node)
+      const offMs =
+        (this.deployment.machine(node).node?.broker.clockGuard.now ?? this.now) - this.now
+      check(Math.abs(offMs) < skewMsMax, `a minority has moved the time of ${node} by ${offMs} ms`)
+    }
   }
 
   /** The clocks are wrong for longer than the wait. */

@@ -71,7 +71,7 @@ export async function clocksScenario(
   observe?: (guard: ClockGuard) => void,
 ): Promise<RunResult> {
   const world = new World(seed)
-  const deployment = new SimDeployment(world, seed % 3 === 0 ? 3 : 1)
+  const deployment = new SimDeployment(world, seed % 3 === 0 ? (seed % 4 === 0 ? 5 : 3) : 1)
   if (observe) deployment.observeClocks(observe).catch(error => world.fail(error))
   await runServices(world, () => deployment.run(['changeClocks', 'changeClocks']))
   return { digest: world.digest(), events: world.events, states: deployment.states }

@@ -22,7 +22,8 @@ export function clockFindings(
     return [finding('CLOCK_OVERRULED', text)]
   }
   if (status.kind === 'undecided') {
-    const cause = 'until all nodes are upgraded and most of their clocks agree'
+    const cause =
+      'until all nodes are upgraded, and a majority of them is up with clocks that agree'
     return [finding('CLOCK_UNDECIDED', `${remedy}: the broker uses ${used} ${cause}`)]
   }
   if (isLogAhead && status.kind === 'following' && now - clock.wall() > guard.toleranceMs) {

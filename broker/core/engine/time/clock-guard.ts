@@ -97,7 +97,7 @@ export class ClockGuard {
     if (isLegacy && isPlausible && (!source || this.others.isMajority(system, known))) {
       this.legacyDowntime = { after: logTime, ms: Math.ceil(ms), until: system + legacy.waitMs }
     }
-    this.wall.set(this.legacyDowntime === undefined ? known : system)
+    this.setTime(this.legacyDowntime === undefined ? known : system)
     this.lastStatus = { kind: 'undecided', after: machine.time.doubtedAfter ?? this.writtenUntil }
   }
 
@@ -163,9 +163,9 @@ export class ClockGuard {
     return this.status !== following || this.isLogAhead
   }
 
-  /** Whether another broker trusts its clock. */
+  /** Whether another broker trusts its clock, or the clocks of a majority overrule this one. */
   get hasTrustedPeer(): boolean {
-    return this.others.hasTrusted
+    return this.others.hasTrusted || (this.wall.distrusted && this.others.agreeWith(this.time))
   }
 
   /** Whether a correction may follow that changes the times which are taken now. */
@@ -224,7 +224,7 @@ export class ClockGuard {
     const { all, epoch } = this.corrections
     if (this.epoch === undefined || this.epoch === epoch) return
     this.epoch = epoch
-    this.wall.set(Math.max(this.options.machine.logTime, all.at(-1)?.to ?? 0))
+    this.setTime(Math.max(this.options.machine.logTime, all.at(-1)?.to ?? 0))
     this.others.ignoreStamps()
     this.lastStatus = following
     this.legacyDowntime = undefined
@@ -271,16 +271,18 @@ export class ClockGuard {
   }
 
   private async runCheck(): Promise<void> {
-    const { machine, propose, session, source } = this.options
+    const { machine, propose, session } = this.options
+    this.limitSteps()
     this.wall.advance()
+    this.others.trackOverruling(this.wall.distrusted ? this.time : undefined)
     this.lastStatus = this.status
-    // Old readings could outvote a jump that the others have just made.
-    if (this.lastStatus.kind === 'jumped') await source?.refreshClocks()
+    const hasJumped = this.lastStatus.kind === 'jumped'
+    if (hasJumped) await this.repeatVote()
     const hasAdopted = this.adoptOthersTime()
     if (session() === undefined) return
     this.stoppedAt = undefined
     // It is rejected only if another broker has corrected the time first.
-    if (this.status.kind === 'jumped') await propose(this.correction({}))
+    if (hasJumped && this.status.kind === 'jumped') await propose(this.correction({}))
     if (this.status === following) this.isRebooted = false
     const [own, report] = [session(), this.report(machine.level)]
     if (own === undefined) return
@@ -293,6 +295,26 @@ export class ClockGuard {
     else if (this.time - own.stamp > idleStampMs) await propose({ type: 'stamp' })
   }
 
+  /**
+   * Reads the members' clocks again, once the log accepts entries. A proposal cannot be withdrawn, so one from an outage
+   * could commit after the clocks were corrected. Old readings could also outvote a jump that the others have just made.
+   */
+  private async repeatVote(): Promise<void> {
+    const { propose, session, source } = this.options
+    if (source === undefined) return
+    if (session() !== undefined && source.memberClocks().total > 1) await propose({ type: 'stamp' })
+    await source.refreshClocks()
+  }
+
+  private limitSteps(): void {
+    this.wall.limit(this.others.majorityTime + clockLeadMsMax)
+  }
+
+  private setTime(time: number): void {
+    this.limitSteps()
+    this.wall.set(time)
+  }
+
   /** The others may have continued while this machine was suspended. @returns whether the time has changed */
   private adoptOthersTime(): boolean {
     const { time } = this
@@ -300,7 +322,7 @@ export class ClockGuard {
     const times = [...this.others.brokerTimes, ...(isFollowing ? [time] : [])]
     const agreed = Math.max(this.options.machine.logTime, lowerMedian(times) ?? time)
     if (Math.abs(agreed - time) <= (isFollowing ? this.toleranceMs : clockLeadMsMax)) return false
-    this.wall.set(agreed)
+    this.setTime(agreed)
     return true
   }
 

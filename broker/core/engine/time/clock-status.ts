@@ -22,7 +22,7 @@ interface Doubt {
 export interface Disagreement {
   readonly logTime: number
   readonly hasMajority: boolean
-  /** Whether another broker's system clock agrees with log time. */
+  /** Whether the system clock of another broker, or those of a majority, agree with log time. */
   readonly hasTrustedPeer: boolean
   /** Whether the log's feature level allows a jump. */
   readonly isSupported: boolean

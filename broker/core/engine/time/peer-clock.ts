@@ -1,16 +1,19 @@
 // What a node knows of another node's clocks. Times are in ms since the epoch.
 
 export interface PeerClockSource {
-  /** The clocks of the other nodes that are connected. */
-  peerClocks(): readonly PeerClock[]
+  /** The times of the other brokers that are connected, and know the time. */
+  brokerClocks(): readonly ClockReading[]
   /** Reads them again. Never rejects. */
   refreshClocks(): Promise<void>
+  memberClocks(): MemberClocks
 }
 
-export interface PeerClock {
-  readonly system: number
-  /** Absent unless the node runs a broker that knows the time. */
-  readonly broker?: ClockReading
+/** The system clocks that vote on the time. */
+export interface MemberClocks {
+  /** The number of members, up or not. */
+  readonly total: number
+  /** The clocks that were read recently, including this node's if it is a member. */
+  readonly clocks: readonly number[]
 }
 
 export interface ClockReading {

@@ -3,6 +3,9 @@
 // It follows the system clock while that roughly tracks the monotonic clock. After a large jump, it follows the
 // monotonic clock until the two agree again, or until it is set, so no stamp makes log time jump.
 //
+// In a cluster, it follows a smaller step forward only as far as the clocks of a majority. Log time is the median of the
+// live sessions' stamps, so the only live session could otherwise move it by any number of such steps.
+//
 // It never stops either, because locks and grace periods must keep expiring. If the system clock is set back, this
 // clock runs at half speed until the system clock catches up. The same happens when log time is ahead of the system
 // clock, for example because a broker with a fast clock was once the only live one.
@@ -16,6 +19,8 @@ export class WallClock {
   private monotonic: number
   private stamped = 0
   private stampedAt = 0
+  /** See {@link limit}. It is relative to the monotonic clock. */
+  private limitOffset = Infinity
 
   constructor(clock: Clock, jumpMaxMs: number) {
     this.clock = clock
@@ -24,11 +29,15 @@ export class WallClock {
     this.monotonic = clock.now()
   }
 
+  /** Follows a step forward only up to `time`, which advances with the monotonic clock. It never slows this clock. */
+  limit(time: number): void {
+    this.limitOffset = time - this.clock.now()
+  }
+
   /** Continues from `expected`, or from the system clock if that is close to it. */
   set(expected: number): void {
-    const actual = this.clock.wall()
-    this.wall = Math.abs(actual - expected) > this.jumpMaxMs ? expected : actual
     this.monotonic = this.clock.now()
+    this.wall = this.follow(expected, this.monotonic)
     this.stamped = 0
   }
 
@@ -69,8 +78,12 @@ export class WallClock {
 
   private timeAt(monotonic: number): number {
     const elapsed = monotonic - this.monotonic
-    const [expected, actual] = [this.wall + elapsed, this.clock.wall()]
+    return Math.max(this.follow(this.wall + elapsed, monotonic), this.wall + elapsed / 2)
+  }
+
+  private follow(expected: number, monotonic: number): number {
+    const actual = this.clock.wall()
     if (Math.abs(actual - expected) > this.jumpMaxMs) return expected
-    return Math.max(actual, this.wall + elapsed / 2)
+    return Math.min(actual, Math.max(expected, monotonic + this.limitOffset))
   }
 }

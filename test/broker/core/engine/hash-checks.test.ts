@@ -31,6 +31,16 @@ it('a tie among four stops all, but only after all have reported', () => {
   expect(four.compare(note('mine'), 4, [2, 3, 4])).toEqual({ same: true, outvoted: true })
 })
 
+it('two of five members are no majority, even if only one other broker is running', () => {
+  const two = checks()
+  expect(two.compare(note('mine'), 2, [2, 3], 5).outvoted).toBe(false)
+  expect(two.compare(note('other'), 3, [2, 3], 5).outvoted).toBe(true)
+  const three = checks()
+  three.compare(note('mine'), 2, [2, 3, 4], 5)
+  three.compare(note('mine'), 3, [2, 3, 4], 5)
+  expect(three.compare(note('other'), 4, [2, 3, 4], 5).outvoted).toBe(false)
+})
+
 it('ignores samples from closed sessions and samples that cannot be compared', () => {
   const left = checks()
   left.compare(note('other'), 2, [2, 3])
