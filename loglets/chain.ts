@@ -58,13 +58,18 @@ export interface Segment {
   /** An accepted loss of entries that had taken effect. They read as lost, and a replay must start after them. */
   readonly missing?: readonly LsnRange[]
   /** An accepted loss of the log's end, which reads as one gap. Each segment that it overlaps has the whole range. */
-  readonly discarded?: LsnRange & { readonly isPromotion?: true }
+  readonly discarded?: DiscardedRange
 }
 
 /** `[from, to)` */
 export interface LsnRange {
   readonly from: Lsn
   readonly to: Lsn
+}
+
+export interface DiscardedRange extends LsnRange {
+  /** The gap is no damage: it comes from a promotion, or from a start with `--assume-loss`. */
+  readonly isPromotion?: true
 }
 
 /** `[from, to)`: read as a gap. */
@@ -97,6 +102,10 @@ export interface Chain {
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
+  /** The nodes that an operator has added, until they are members of the metastore. */
+  readonly learners?: readonly Learner[]
+  /** The last recovery of each node that was restored from a backup. */
+  readonly recoveries?: readonly NodeRecovery[]
   /** The nodes that have a rack or labels, as they last announced them. */
   readonly topology?: readonly NodeTopology[]
   /** Present while this log has a mirror. */
@@ -105,6 +114,24 @@ export interface Chain {
   /** Present while this log is a mirror (mirror/mirror-chain.ts). */
   readonly mirrorOf?: MirrorSource
   readonly promotion?: Promotion
+}
+
+export interface Learner {
+  readonly node: string
+  /** The URL of its peer listener. */
+  readonly url: string
+}
+
+export interface NodeRecovery {
+  readonly node: string
+  /** Random for each restore. */
+  readonly id: string
+  /** The open segment at that time. The node's replicas up to this index may lack entries that they have acked. */
+  readonly index: number
+  /** Too few intact nodes were up, so those replicas count anyway. */
+  readonly isForced?: true
+  /** The position from which that has discarded the log. */
+  readonly lostFrom?: number
 }
 
 export interface MirrorSource {
@@ -368,6 +395,12 @@ export function dropCheckpoints({ checkpoints = [], ...chain }: Chain, covered: 
   return validate({ ...chain, version: chain.version + 1 })
 }
 
+/** Replaces the earlier recoveries of the same nodes. The version is unchanged. */
+export function withRecoveries(chain: Chain, added: readonly NodeRecovery[]): Chain {
+  const kept = chain.recoveries?.filter(({ node }) => added.every(each => each.node !== node)) ?? []
+  return added.length === 0 ? chain : { ...chain, recoveries: [...kept, ...added] }
+}
+
 /** Records a takeover. */
 export function withEpoch(chain: Chain, epoch: number): Chain {
   return validate({ ...chain, version: chain.version + 1, epoch })
@@ -386,6 +419,15 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of notes')
   if (!isListOf(chain.draining, node => typeof node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
+  if (
+    !isListOf(
+      chain.learners,
+      each => typeof each?.node === 'string' && typeof each.url === 'string',
+    )
+  )
+    throw new ChainInvalidError('the chain has an invalid list of joining nodes')
+  if (!isListOf(chain.recoveries, each => typeof each?.id === 'string' && isCount(each.index)))
+    throw new ChainInvalidError('the chain has an invalid list of recoveries')
   if (!isListOf(chain.topology, each => typeof each?.node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of racks and labels')
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))

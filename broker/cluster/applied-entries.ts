@@ -4,7 +4,7 @@
 import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import { LogletUnavailableError } from '../../loglets/contract.ts'
 import { majority } from '../../loglets/majority.ts'
-import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
+import { type ClusterMetaStore, countedMembers } from '../../loglets/metastore/cluster-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { segmentIdOf, segmentIndexOf } from '../../loglets/registry.ts'
@@ -30,7 +30,7 @@ export async function findApplier(
   if (segmentIndexOf(id) < (openSegment?.index ?? 0)) return undefined
   const applied = await positions()
   // The reconfiguration needs that many nodes anyway.
-  const needed = metaStore.isVoted ? majority(metaStore.members.length) : 1
+  const needed = metaStore.isVoted ? majority(countedMembers(metaStore.members).length) : 1
   if (applied.size < needed) {
     throw new LogletUnavailableError(
       `the end of loglet ${id} needs the applied positions of ${needed} nodes, but has ${applied.size}`,

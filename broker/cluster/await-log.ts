@@ -5,33 +5,59 @@ import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
 import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
+import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { invalidConfig } from '../core/config/setting-value.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { Membership } from './membership.ts'
+import type { PeerNetwork } from './node-ports.ts'
 
 const pollMs = 20
 const blockedPollMs = 250
-/** How long a new node waits for all others before it creates the log, so that the log is placed on all of them. */
+/** Nodes that start together take a moment to find each other, which is not worth a log line. */
+const quietMs = 500
+/**
+ * How long a new node waits for all others before it creates the log, so that the log is placed on all of them. A node
+ * without peers waits too: it may have founded a cluster and lost its disk, and then the members reconnect in this time.
+ */
 const firstStartWaitMs = 3000
 
+export interface StartConditions {
+  readonly clock: Clock
+  /** Whether the data directory had never seen the log when the process started. */
+  readonly isNew: boolean
+  /** See {@link MemberReconciler.nodesAhead}. */
+  readonly nodesAhead: () => readonly NodeId[]
+  readonly rejections: PeerNetwork['rejections']
+  /** Another reason to wait. It throws if the node must stop. */
+  readonly findOtherBlocker: () => string | undefined
+}
+
 /** Resolves when this node may open the log, or create it if there is none. */
-export async function awaitLog(cluster: Membership, clock: Clock): Promise<void> {
+export async function awaitLog(cluster: Membership, conditions: StartConditions): Promise<void> {
   const { config, metaStore, members, peers, logger } = cluster
+  const { clock, isNew, findOtherBlocker } = conditions
   // The members accept a joining node one by one. Until then, it would take their sequencer for failed.
-  const isJoining = config.join && (await metaStore.known()).version === 0
+  const isJoining = config.join && isNew
+  const startedAt = clock.now()
   let deadline = clock.now() + firstStartWaitMs
   const reminder = new LogThrottle(clock)
   for (;;) {
     const outage = await checkMetaStore(cluster)
     const known = await metaStore.known()
-    const blocker = outage ?? findBlocker(cluster, known)
+    const blocker =
+      findOtherBlocker() ??
+      outage ??
+      findBlocker(cluster, known) ??
+      (metaStore.isVoted && known.version === 0 ? findOtherLog(conditions) : undefined)
     if (blocker === undefined) {
       const healthy = members().filter(({ penalty }) => penalty === undefined)
-      const isComplete =
-        healthy.length >= Math.max(peers.all.size, known.members.length) || clock.now() >= deadline
+      const isAlone = metaStore.isVoted && peers.all.size === 1
+      const areAllUp = !isAlone && healthy.length >= Math.max(peers.all.size, known.members.length)
+      const isComplete = areAllUp || clock.now() >= deadline
       if ((known.version > 0 && !isJoining) || isComplete) return
-    } else if (reminder.isDue) logger.warn({ self: config.self }, blocker)
+    } else if (clock.now() - startedAt >= quietMs && reminder.isDue)
+      logger.warn({ self: config.self }, blocker)
     if (isJoining && blocker !== undefined) deadline = clock.now() + firstStartWaitMs
     await clock.sleep(blocker === undefined ? pollMs : blockedPollMs)
   }
@@ -51,6 +77,22 @@ async function checkMetaStore({ config, metaStore }: Membership): Promise<string
     if (!(error instanceof MetaStoreUnavailableError)) throw error
     return `waiting for the metastore: ${error.message}`
   }
+}
+
+/** An empty directory creates no log that a running node contradicts, however outdated `--peers` is. */
+function findOtherLog({ nodesAhead, rejections }: StartConditions): string | undefined {
+  const remedy = 'start this node with --join, and the current members in --peers'
+  const ahead = nodesAhead()
+  if (ahead.length > 0)
+    return `waiting for the cluster of ${ahead.join(', ')}, which has a log: ${remedy}`
+  const rejecting = [...rejections()].flatMap(([node, { code }]) =>
+    code === 'PEER_UNKNOWN' ? node : [],
+  )
+  if (rejecting.length === 0) return undefined
+  return (
+    `waiting for the cluster of ${rejecting.join(', ')}, which does not know this node: ` +
+    `run \`logloom cluster add\` and ${remedy}; in a new cluster, use the same --peers on all nodes`
+  )
 }
 
 /** Why the node must wait, without a time limit. @throws INVALID_CONFIG if it can never join */

@@ -64,13 +64,10 @@ export class BrokerDirectory {
     return this.roster.connected(node)?.kafkaAddress
   }
 
-  /** Whether this node has links to at most half of the cluster, itself included. */
+  /** Whether this node has links to at most half of the nodes that count, itself included. */
   get isInMinority(): boolean {
-    const { all, joining } = this.peers
-    const linked = [...all.keys()].filter(
-      node => !joining.has(node) && this.roster.view.isLinked(node),
-    )
-    return 2 * linked.length <= all.size - joining.size
+    const counted = this.roster.countedNodes()
+    return 2 * counted.filter(node => this.roster.view.isLinked(node)).length <= counted.length
   }
 
   /** Whether a broker that is not connected may be serving clients. */

@@ -23,7 +23,7 @@ import {
   type UnderReplicatedSegment,
   underReplicatedSegments,
 } from './segment-replicas.ts'
-import { canRemove, isQuorumLost, type Votes, votesOf } from './votes.ts'
+import { canRemove, countVotes, hasQuorum, isQuorumLost, type Votes, votesOf } from './votes.ts'
 
 export interface ClusterView {
   readonly self: NodeId
@@ -119,15 +119,16 @@ export function explainNotMember(
 
 /** Describes the problem if too few voters are up to change the metastore, and thus the log's chain. */
 function missingQuorum({ voters = [], members }: ClusterView): string | undefined {
-  const { needed, total, up } = votesOf(voters, members)
-  if (total === 0 || up.length >= needed) return undefined
-  return `${up.length} of ${total} are up, and moving or switching the log needs ${needed}`
+  const votes = votesOf(voters, members)
+  if (votes.total === 0 || hasQuorum(votes)) return undefined
+  return `${countVotes(votes)} of ${votes.total} are up, and moving or switching the log needs ${votes.needed}`
 }
 
-function quorumLostFinding(view: ClusterView, { replaced, total, needed }: Votes): Finding {
+function quorumLostFinding(view: ClusterView, votes: Votes): Finding {
+  const { replaced, total, needed } = votes
   const text = manualRecovery(
     replaced,
-    `${replaced.length} of ${total} metastore votes are lost, and ${needed} are needed`,
+    `${countVotes(votes, replaced)} of ${total} metastore votes are lost, and ${needed} are needed`,
   )
   // The log may be on a storage backend or on other nodes, and still writable.
   const isStopped = openSegmentFindings(view).some(({ level }) => level === 'unavailable')
@@ -274,11 +275,12 @@ function metaStoreFindings(view: ClusterView): readonly Finding[] {
  * lose its quorum.
  */
 function voteFindings({ members, voters = [] }: ClusterView): readonly Finding[] {
-  const { needed, replaced, up } = votesOf(voters, members)
+  const votes = votesOf(voters, members)
+  const { needed, replaced } = votes
   return replaced.map(node =>
     finding(
       'NODE_RECOVERING',
-      up.length >= needed
+      hasQuorum(votes)
         ? `do not stop another node yet: node ${node} has a new data directory, ` +
             `and automatically regains its metastore vote within seconds`
         : `start the nodes that are down: node ${node} has a new data directory, ` +

@@ -3,7 +3,11 @@
 
 import { setMaxListeners } from 'node:events'
 import { majority } from '../../loglets/majority.ts'
-import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
+import type {
+  ClusterMetaStore,
+  StoredMetaStoreState,
+} from '../../loglets/metastore/cluster-metastore.ts'
+import { noticeIn } from '../../loglets/metastore/handover.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
 import type { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
@@ -44,6 +48,7 @@ import { ChainNotifier } from './node/chain-notifier.ts'
 import { ClusterTopology } from './node/cluster-topology.ts'
 import {
   canWrite,
+  catchUpFindings,
   changeFindings,
   membershipFindings,
   networkFindings,
@@ -57,12 +62,19 @@ import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
 import { CommitEvidence } from './repair/commit-evidence.ts'
 import { Replication } from './repair/replication.ts'
+import { Recovery } from './restore/node-recovery.ts'
+import {
+  openRestoreRecord,
+  type RestoreOptions,
+  type RestoreRecord,
+} from './restore/restore-record.ts'
+import { recordSecondLog, rejectSecondLog } from './restore/second-log.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { TlsProbe } from './rpc/tls-probe.ts'
 import type { StandaloneLog } from './standalone-log.ts'
 
-export interface ClusterNodeOptions extends MembershipOptions {
+export interface ClusterNodeOptions extends MembershipOptions, RestoreOptions {
   /** The log of a standalone broker, to be imported into the cluster. */
   readonly standaloneLog?: StandaloneLog | undefined
   /** The admin token, if all nodes should have the same one. */
@@ -70,12 +82,13 @@ export interface ClusterNodeOptions extends MembershipOptions {
   readonly version: string
   /** Called when a sequencer on this node has replicated an entry to a quorum, with the time it took, ms. */
   readonly onReplicated?: (ms: number) => void
-  /** Whether the data directory is a copy, or the operator has said that it was rolled back. */
-  readonly isRestored?: boolean
-  /** The setting of this name. */
-  readonly acceptLoss?: string
   /** The position of the stored state at this start. */
   readonly storedPosition?: number
+}
+
+/** What the data directory holds at the start. */
+interface StoredNode extends StoredMetaStoreState {
+  readonly restore: RestoreRecord | undefined
 }
 
 /** Directory of the state checkpoints, relative to the data directory. */
@@ -101,7 +114,7 @@ export class ClusterNode {
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
-  /** @throws DATA_DIR_FOREIGN when a majority of the nodes says that the data directory belongs to another cluster */
+  /** @throws DATA_DIR_FOREIGN, LOG_DIVERGED once other nodes have shown that the data directory is not their cluster's */
   readonly checkDirectory: () => void
   private readonly topology: ClusterTopology
   private readonly tlsProbe: TlsProbe | undefined
@@ -113,6 +126,7 @@ export class ClusterNode {
   private availability: Availability | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
+  private readonly isNew: boolean
   private readonly commitEvidence: CommitEvidence
   private readonly stopping = new AbortController()
   private watching: Promise<void> = Promise.resolve()
@@ -127,7 +141,7 @@ export class ClusterNode {
     checkDirectory: () => void,
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
-    storedChain: Uint8Array | undefined,
+    { value: storedChain, version: storedVersion, restore }: StoredNode,
   ) {
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
@@ -146,16 +160,35 @@ export class ClusterNode {
     this.net = net
     this.self = config.self
     this.space = clusterSpace(members, options.logDirs, () => this.replication.isRejected)
+    this.isNew = storedVersion === 0
+    const recovery = new Recovery({
+      assumeLoss: options.assumeLoss,
+      acceptLoss: options.acceptLoss,
+      record: restore,
+      disk,
+      clock,
+      describe: name => this.roster.connected(name),
+      broadcast: () => this.roster.broadcast(),
+      nodesAhead: () => this.membership.reconciler.nodesAhead(),
+    })
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog
-      ? createLogServer({ ...options, net, dirs, incarnation, sequencers: () => this.sequencers })
+      ? createLogServer({
+          ...options,
+          net,
+          dirs,
+          incarnation,
+          sequencers: () => this.sequencers,
+          standingOf: restore && ((id, caller) => recovery.standingOf(id, caller)),
+        })
       : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, {
       localServer: this.logServer,
       onReplicated: options.onReplicated,
     })
     const topologyOf = (name: NodeId): NodeTopology => this.topology.of(name)
-    const node = { net, peers, incarnation, members, topologyOf }
+    const notifyChain = (changed: number): Promise<void> => this.chainNotifier.notify(changed)
+    const node = { net, peers, incarnation, members, topologyOf, recovery, notifyChain }
     const membership = new NodeMembership(options, node, () => this.availability)
     const { metaStore } = membership
     this.membership = membership
@@ -165,7 +198,7 @@ export class ClusterNode {
     this.topology = new ClusterTopology({
       membership,
       lastSeen: name => this.roster.lastSeen(name),
-      notifyChain: changed => this.chainNotifier.notify(changed),
+      notifyChain,
       clock,
       signal: this.stopping.signal,
     })
@@ -177,11 +210,8 @@ export class ClusterNode {
       logger,
       signal: this.stopping.signal,
       commitEvidence: this.commitEvidence,
-      logServers: () =>
-        this.roster
-          .logServerNodes()
-          .filter(node => !peers.joining.has(node) || members().some(each => each.node === node)),
-      notifyChain: changed => this.chainNotifier.notify(changed),
+      logServers: () => this.roster.logServerNodes().filter(node => !peers.joining.has(node)),
+      notifyChain,
     })
     this.balancer = new ClientBalancer({
       clock,
@@ -193,7 +223,7 @@ export class ClusterNode {
     this.roster = new Roster({
       net,
       clock,
-      isJoining: node => peers.joining.has(node),
+      isJoining: node => peers.joining.has(node) || node === membership.absentStandby,
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
@@ -216,6 +246,8 @@ export class ClusterNode {
         ...(servesLog ? { corruptReplicas: this.logServer?.corruptReplicas ?? [] } : {}),
         ...(standaloneLog !== undefined && this.announced === undefined ? { brings: true } : {}),
         ...this.describeBroker(),
+        ...recovery.describe(),
+        admitsLearners: true,
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
       }),
@@ -224,6 +256,7 @@ export class ClusterNode {
         this.brokers.update()
         this.announced?.gateway.announceBrokers()
         this.replication.wake()
+        membership.wake()
         this.topology.update()
       },
     })
@@ -248,10 +281,18 @@ export class ClusterNode {
       serversTotal: label =>
         this.roster
           .logServerNodes()
-          .filter(node => !membership.isDraining(node) && matchesLabel(topologyOf(node), label))
-          .length,
+          .filter(node => !membership.isDraining(node) && !peers.joining.has(node))
+          .filter(node => matchesLabel(topologyOf(node), label)).length,
+      isStandbyDown: () => {
+        const { absentStandby: node } = membership
+        return this.roster
+          .logServerNodes()
+          .some(each => each === node && !membership.isDraining(node))
+      },
       labelLevel: disasterRecoveryLevel,
-      acceptLoss: options.acceptLoss,
+      get acceptLoss() {
+        return recovery.acceptLoss
+      },
       findApplier: (id, position) => {
         const positions = (): Promise<ReadonlyMap<NodeId, number>> =>
           this.checkpoints.reachedPositions(this.sequencers.timeouts)
@@ -264,7 +305,7 @@ export class ClusterNode {
           ? this.preVote.sequencerState(id, node)
           : 'unknown',
     })
-    this.reconcilingMembers = membership.reconcile(clock, this.stopping.signal)
+    this.reconcilingMembers = membership.run(this.stopping.signal)
     this.checkpoints = new CheckpointExchange({
       net,
       disk,
@@ -276,7 +317,7 @@ export class ClusterNode {
     })
   }
 
-  /** Binds the peer listener, without contacting other nodes yet. @throws INVALID_CONFIG, PORT_IN_USE */
+  /** Binds the peer listener, without contacting other nodes yet. @throws INVALID_CONFIG, PORT_IN_USE, LOG_DIVERGED */
   static async start(options: ClusterNodeOptions): Promise<ClusterNode> {
     const { config, version, logger, disk, ports, onFatal } = options
     for (const warning of config.warnings) logger.warn({}, warning)
@@ -286,21 +327,27 @@ export class ClusterNode {
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
     const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
-    const { birth: storedBirth, value } = await options.metaStoreKind.stored(disk)
+    await rejectSecondLog(disk)
+    const known = await options.metaStoreKind.stored(disk)
+    const hasLog = known.version > 0 && noticeIn(known.value) === undefined
+    const restore = await openRestoreRecord({ disk, random: ports.random }, options, hasLog)
     const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
     let foreign: LogloomError | undefined
     const listening = ports.listen({
       self,
-      birth: () => node?.metaStore.birth ?? storedBirth,
+      birth: () => node?.metaStore.birth ?? known.birth,
+      history: () => node?.metaStore.history ?? known.history,
       // With discovery, only the metastore decides who is a member.
       ...(config.peerSource === 'registry'
         ? { isRegistered: peer => node?.membership.discovery?.admits(peer) === true }
         : {
             onForeign: error => {
               foreign = error
-              if (node?.membership.log !== undefined || !config.roles.has('broker')) onFatal(error)
+              const isStarted = node?.membership.log !== undefined || !config.roles.has('broker')
+              recordSecondLog(disk, error).then(() => isStarted && onFatal(error), onFatal)
             },
+            onDialer: peer => node?.membership.reconciler.onDialer(peer),
             onUnknown: by => void node?.membership.updateError(by),
           }),
       clusterId,
@@ -323,16 +370,10 @@ export class ClusterNode {
     const checkDirectory = (): void => {
       if (foreign !== undefined) throw foreign
     }
-    node = new ClusterNode(
-      options,
-      net,
-      list,
-      incarnation,
-      checkDirectory,
-      certificate,
-      dirs,
-      value,
-    )
+    node = new ClusterNode(options, net, list, incarnation, checkDirectory, certificate, dirs, {
+      ...known,
+      restore,
+    })
     return node
   }
 
@@ -379,7 +420,17 @@ export class ClusterNode {
       return
     }
     await this.pendingImport?.handOver(registry, openStandalone)
-    await awaitLog(this.membership, this.ports.clock)
+    const { membership, net, isNew } = this
+    await awaitLog(membership, {
+      clock: this.ports.clock,
+      isNew,
+      nodesAhead: () => membership.reconciler.nodesAhead(),
+      rejections: () => net.rejections(),
+      findOtherBlocker: () => {
+        this.checkDirectory()
+        return membership.recovery.blocker
+      },
+    })
   }
 
   /**
@@ -412,6 +463,7 @@ export class ClusterNode {
   findings(): readonly Finding[] {
     return [
       ...networkFindings(this),
+      ...catchUpFindings(this.membership, this.ports.clock.wall()),
       ...membershipFindings(this),
       ...this.replication.findings(),
       ...placementFindings(this),
@@ -464,7 +516,7 @@ export class ClusterNode {
       broker,
       roster,
       replication: this.replication,
-      notifyChain: version => this.chainNotifier.notify(version),
+      onChainChanged: membership.onChainChanged,
       isReplayable: () => this.isReplayable,
     })
     void this.availability.run(this.stopping.signal)
@@ -501,6 +553,8 @@ export class ClusterNode {
   /** Attaches the log: it is refreshed when another node changes the chain, and its placement is monitored. */
   async serve(log: VirtualLog): Promise<void> {
     this.membership.log = log
+    this.membership.recovery.onLogOpened()
+    this.checkDirectory()
     // A node without a log server runs sequencers too.
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
     log.onChain(() => this.topology.update())

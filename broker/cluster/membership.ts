@@ -1,13 +1,9 @@
-// Changes of the cluster's membership: adding nodes, and keeping the metastore's member list up to date.
-//
-// A member is identified by name and data directory, so that a node that lost its disk gets a new vote instead of using
-// its old one with empty state. The metastore decides each change, so any node may safely propose it.
+// The operator's changes of the cluster's membership. member-reconciler.ts turns a node that was added into a member.
 
+import type { Learner } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'
-import { type ClusterMetaStore, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
-import { OutcomeUnknownError } from '../../loglets/metastore/paxos/paxos-metastore.ts'
+import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
-import type { Clock } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
@@ -15,6 +11,7 @@ import { recoverySection } from './cluster-health.ts'
 import { type ClusterConfig, isPeerUrl } from './cluster-settings.ts'
 import type { NodeDescription } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
+import { annotateChain } from './stored-chain.ts'
 import { canRemove, isQuorumLost, type Votes } from './votes.ts'
 
 export interface Membership {
@@ -24,11 +21,11 @@ export interface Membership {
   /** The nodes that are up. */
   readonly members: () => readonly NodeDescription[]
   readonly logger: BrokerLogger
+  /** Has the brokers read the chain, after a change that has bypassed their logs. Never rejects. */
+  readonly onChainChanged: (version: number) => Promise<void>
 }
 
-const checkIntervalMs = 1000
-
-/** Durably allows a node to join; it becomes a member as soon as it is up. @throws NODE_EXISTS, INVALID_CONFIG */
+/** Durably allows a node to join; it becomes a member once it has caught up. @throws NODE_EXISTS, INVALID_CONFIG */
 export async function addNode(
   cluster: Membership,
   node: NodeId,
@@ -56,72 +53,33 @@ export async function addNode(
     throw new LogloomError('NODE_EXISTS', message, { node })
   }
   await beforeInvite()
+  // A learner needs the connections of all voters before it is a member, so they must know it.
+  if (cluster.metaStore.isVoted) {
+    await changeLearners(cluster, all => [...all.filter(each => each.node !== node), { node, url }])
+  }
   await peers.invite(node, url)
   logger.info({ node, url }, 'a node may join')
 }
 
-/**
- * Keeps the metastore's member list equal to the cluster's nodes, until the signal is aborted. Calls `onMembership` on
- * every check, with whether this node is a member. Never rejects.
- */
-export async function reconcileMembers(
-  { config, metaStore, members, peers, logger }: Membership,
-  clock: Clock,
-  onMembership: (isMember: boolean) => void,
-  signal: AbortSignal,
+/** Applies `step` to the chain's latest list of learners. @throws {MetaStoreUnavailableError} */
+export async function changeLearners(
+  cluster: Membership,
+  step: (learners: readonly Learner[]) => readonly Learner[],
 ): Promise<void> {
-  /** Set after a logged failure, so that it is logged only once until a change succeeds. */
-  let isStuck = false
-  while (!signal.aborted) {
-    await clock.sleep(checkIntervalMs, signal).catch(() => {})
-    if (signal.aborted) return
-    try {
-      await metaStore.refresh()
-      const up = new Map(members().map(member => [member.node, member]))
-      const { instance, members: current } = await metaStore.known()
-      if (instance > 0) {
-        onMembership(current.some(member => nodeOf(member) === config.self))
-        const peerUrls = new Map(
-          [...up.values()].flatMap(({ peers: known = {} }) => Object.entries(known)),
-        )
-        const changedNodes = await peers.follow(current.map(nodeOf), peerUrls)
-        if (changedNodes.length > 0)
-          logger.info({ nodes: [...peers.all.keys()] }, 'the cluster has changed')
-      }
-      // A joining node must not create the metastore: its peers may not be the cluster's first members.
-      if (instance === 0 && config.join) continue
-      // A join is proposed by the node that received the operator's request. For all other changes one proposer is
-      // enough: the first live node by name.
-      const joining = [...peers.joining].filter(node => up.has(node))
-      if ([...up.keys()].sort()[0] !== config.self && joining.length === 0) continue
-      // Add one node at a time, so that the quorums before and after the change overlap.
-      const desired = [...current, ...joining.slice(0, 1)].map(member => {
-        const { directory, store = directory } = up.get(nodeOf(member)) ?? {}
-        return store === undefined ? member : `${nodeOf(member)}@${store}`
-      })
-      if (desired.join() === current.join()) continue
-      const changed = await metaStore.changeMembers(current, desired)
-      isStuck = false
-      // A new cluster records the directories of its nodes once, which is not worth a log line.
-      if (!current.some(member => member.includes('@'))) continue
-      logger.info({ members: changed }, 'the metastore members have changed')
-    } catch (error) {
-      // The change raced with writes of the chain, as in a new cluster. The next check retries it if necessary.
-      if (error instanceof OutcomeUnknownError) continue
-      if (!signal.aborted && !isStuck)
-        logger.warn(
-          { error: (error as Error).message },
-          'the metastore members could not be changed',
-        )
-      isStuck = true
-    }
-  }
+  const version = await annotateChain(cluster.metaStore, chain => {
+    const { learners: before = [], ...rest } = chain
+    const learners = step(before)
+    if (JSON.stringify(learners) === JSON.stringify(before)) return chain
+    return { ...rest, ...(learners.length > 0 && { learners }) }
+  })
+  if (version !== undefined) await cluster.onChainChanged(version)
 }
 
 /** The voters need a quorum both to remove the node and after it is removed. @throws TOO_FEW_NODES */
 export function checkRemoval(votes: Votes, node: NodeId): void {
   if (canRemove(votes, node)) return
-  const { total, needed, up, replaced } = votes
+  const { members, needed, up, replaced } = votes
+  const total = members.length
   const rest = up.filter(each => each !== node).length
   const limit = Math.max(majority(total - 1), up.includes(node) ? needed - 1 : needed)
   const lost =

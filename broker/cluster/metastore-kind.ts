@@ -13,8 +13,15 @@ import type {
   StoredMetaStoreState,
 } from '../../loglets/metastore/cluster-metastore.ts'
 import type { MetaStore, NoteStore } from '../../loglets/metastore/metastore.ts'
-import { Acceptor, readAcceptorState } from '../../loglets/metastore/paxos/acceptor.ts'
-import { PaxosMetaStore } from '../../loglets/metastore/paxos/paxos-metastore.ts'
+import {
+  Acceptor,
+  type AcceptorOptions,
+  readAcceptorState,
+} from '../../loglets/metastore/paxos/acceptor.ts'
+import {
+  PaxosMetaStore,
+  type PaxosMetaStoreOptions,
+} from '../../loglets/metastore/paxos/paxos-metastore.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
@@ -24,7 +31,9 @@ import { notOwner } from '../core/engine/not-owner.ts'
 import { ephemeralDisk } from '../core/host/ephemeral-disk.ts'
 import { peersFile } from './rpc/peer-list.ts'
 
-export interface MetaStorePorts {
+export interface MetaStorePorts
+  extends Pick<AcceptorOptions, 'abstains' | 'onDecided'>,
+    Pick<PaxosMetaStoreOptions, 'forcedRecovery'> {
   readonly net: Net
   readonly disk: Disk
   readonly clock: Clock

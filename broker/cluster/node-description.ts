@@ -27,6 +27,14 @@ export interface NodeDescription extends NodeTopology {
   readonly corruptReplicas?: readonly string[]
   /** True while it has a standalone log to import into the cluster. */
   readonly brings?: boolean
+  /** Present until a node that was restored from a backup counts again; `id` is that of `NodeRecovery`. */
+  readonly restored?: { readonly id: string; readonly hasVote: boolean }
+  /** True while it starts with a flag that accepts the loss of the log's end. */
+  readonly acceptsLoss?: boolean
+  /** The index of the open segment, while it forces a recovery; see restore/node-recovery.ts. */
+  readonly forcedIndex?: number
+  /** Absent up to release 0.23.0. */
+  readonly admitsLearners?: boolean
   /** False when it runs no broker. */
   readonly broker?: boolean
   /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
@@ -70,6 +78,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
   if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
   const rack = typeof message.rack === 'string' ? message.rack : ''
   const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
+  const { id: restoreId, hasVote } = (message.restored ?? {}) as Message
   return {
     incarnation,
     ...pickTopology({ node, rack, labels }),
@@ -82,6 +91,12 @@ export function parseDescription(message: Message): NodeDescription | undefined 
       : {}),
     ...(Array.isArray(corruptReplicas) ? { corruptReplicas: corruptReplicas.map(String) } : {}),
     ...(brings === true ? { brings } : {}),
+    ...(typeof restoreId === 'string' && {
+      restored: { id: restoreId, hasVote: hasVote === true },
+    }),
+    ...(message.acceptsLoss === true && { acceptsLoss: true }),
+    ...(typeof message.forcedIndex === 'number' && { forcedIndex: message.forcedIndex }),
+    ...(message.admitsLearners === true && { admitsLearners: true }),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),
     ...(typeof message.kafkaAddress === 'string' ? { kafkaAddress: message.kafkaAddress } : {}),

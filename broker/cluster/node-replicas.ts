@@ -6,6 +6,7 @@ import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
+import type { ReplicaStoreOptions } from '../../loglets/native/replica-store.ts'
 import type { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
@@ -28,7 +29,7 @@ export interface NodeLogServerOptions {
   readonly net: Net
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store'>
-  readonly isRestored?: boolean
+  readonly standingOf: ReplicaStoreOptions['standingOf']
   readonly dirs: ReplicaDirs
   readonly incarnation: string
   readonly sequencers: () => Sequencers
@@ -61,7 +62,7 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     disk,
     clock: ports.clock,
     store: directory.store,
-    isRestored: options.isRestored,
+    standingOf: options.standingOf,
     root: logletsRoot,
     files: dirs.dataFiles,
     dirs,

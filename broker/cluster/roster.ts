@@ -25,6 +25,7 @@ export const describeVerb = 'cluster.describe'
 export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
   readonly nodes: () => readonly NodeId[]
+  /** Whether majorities leave the node out: it has not joined yet, or is a standby that is down. */
   readonly isJoining: (node: NodeId) => boolean
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
@@ -138,12 +139,17 @@ export class Roster implements PeerClockSource {
     return this.nodesWith(({ store }) => store !== undefined)
   }
 
-  /** Number of nodes with a broker, counted in the same way. */
-  brokersTotal(): number {
-    return this.brokerNodes().length
+  /** The nodes that a majority is taken of, up or not. */
+  countedNodes(): readonly NodeId[] {
+    return this.options.nodes().filter(node => !this.options.isJoining(node))
   }
 
-  /** The nodes that {@link brokersTotal} counts. */
+  /** How many of the {@link countedNodes} run a broker. */
+  brokersTotal(): number {
+    return this.brokerNodes().filter(node => !this.options.isJoining(node)).length
+  }
+
+  /** The nodes with a broker: all except those that reported having none. */
   brokerNodes(): readonly NodeId[] {
     return this.nodesWith(({ broker }) => broker !== false)
   }

@@ -2,45 +2,61 @@
 // directory: a node that lost its disk needs a new vote, which only a quorum of the existing voters can grant.
 
 import { majority } from '../../loglets/majority.ts'
-import { type MetaStoreMember, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
+import {
+  countedMembers,
+  type MetaStoreMember,
+  nodeOf,
+} from '../../loglets/metastore/cluster-metastore.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { NodeDescription } from './roster.ts'
 
+/** The lists include the standby (see `countedMembers`), and the numbers do not. */
 export interface Votes {
+  readonly members: readonly NodeId[]
   readonly total: number
   readonly needed: number
   /** Nodes that are up with the data directory that holds the vote. */
   readonly up: readonly NodeId[]
   /** Nodes that are up with a different data directory. */
   readonly replaced: readonly NodeId[]
+  /** Nodes that are up with a restored data directory, and have not recovered their vote. */
+  readonly restored: readonly NodeId[]
 }
 
 export function votesOf(
   voters: readonly MetaStoreMember[],
   members: readonly NodeDescription[],
 ): Votes {
-  const directories = new Map(members.map(({ node, directory }) => [node, directory]))
-  const live = voters.filter(voter => directories.has(nodeOf(voter)))
-  const isReplaced = (voter: MetaStoreMember): boolean => {
-    // The directory is unknown until the metastore has recorded it, and for nodes that run an older version.
+  const found = { up: [] as NodeId[], replaced: [] as NodeId[], restored: [] as NodeId[] }
+  for (const voter of voters) {
     const [node = '', voterDirectory] = voter.split('@')
-    const directory = directories.get(node)
-    return voterDirectory !== undefined && directory !== undefined && voterDirectory !== directory
+    const member = members.find(each => each.node === node)
+    if (member === undefined) continue
+    // The directory is unknown until the metastore has recorded it, and for nodes that run an older version.
+    const { directory = voterDirectory, restored } = member
+    if (directory !== (voterDirectory ?? directory)) found.replaced.push(node)
+    else found[restored?.hasVote === false ? 'restored' : 'up'].push(node)
   }
-  return {
-    total: voters.length,
-    needed: majority(voters.length),
-    up: live.filter(voter => !isReplaced(voter)).map(nodeOf),
-    replaced: live.filter(isReplaced).map(nodeOf),
-  }
+  const total = countedMembers(voters).length
+  return { members: voters.map(nodeOf), total, needed: majority(total), ...found }
+}
+
+/** How many of these nodes have a vote that counts. */
+export function countVotes(votes: Votes, nodes = votes.up): number {
+  return countedMembers(votes.members).filter(node => nodes.includes(node)).length
+}
+
+export function hasQuorum(votes: Votes, nodes = votes.up): boolean {
+  return countVotes(votes, nodes) >= votes.needed
 }
 
 /** Whether so many voters lost their data directories that the rest can never form a quorum. */
-export function isQuorumLost({ total, needed, replaced }: Votes): boolean {
-  return total > 0 && total - replaced.length < needed
+export function isQuorumLost(votes: Votes): boolean {
+  return votes.total > 0 && votes.total - countVotes(votes, votes.replaced) < votes.needed
 }
 
-/** Whether the live voters have a quorum to remove `node`, and still have one without it. */
-export function canRemove({ total, needed, up }: Votes, node: NodeId): boolean {
-  return up.length >= needed && up.filter(each => each !== node).length >= majority(total - 1)
+/** Whether the live voters have a quorum to remove `node`, and are a majority of the members that stay. */
+export function canRemove(votes: Votes, node: NodeId): boolean {
+  const { members, up } = votes
+  return hasQuorum(votes) && up.filter(each => each !== node).length >= majority(members.length - 1)
 }

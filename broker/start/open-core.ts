@@ -41,7 +41,7 @@ import { LogStats } from '../metrics/log-stats.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
 import type { OpenLog, OpenLogOptions } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
-import { hasState, openStore, shrinkStoreIfFull, statePosition } from './open-store.ts'
+import { hasState, inspectState, openStore, shrinkStoreIfFull } from './open-store.ts'
 import type { FlagListener, ObjectCheck } from './plan/facts.ts'
 import { describeOtherMirror } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
@@ -175,7 +175,10 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
   await shrinkStoreIfFull(directory)
   const logDirs = resources.use(await openLogDirs(settings, directory, options))
   const { disk } = logDirs.dirs.data
-  const storedPosition = await statePosition(logDirs.dirs.data)
+  const { position: storedPosition, hasRunOnCopy } = await inspectState(
+    logDirs.dirs.data,
+    directory.origin.copyId,
+  )
   const logDirStatus = (): readonly LogDirStatus[] => describeLogDirs(logDirs.dirs)
   const local = { ...stats, disk, logDirs, logDirStatus, storedPosition }
   const { config, imported, onLogMoved } = steps
@@ -185,6 +188,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     directory,
     disk,
     ...restoreOptionsOf(settings, directory.origin),
+    hasRunOnCopy,
     storedPosition,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),

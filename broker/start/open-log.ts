@@ -191,7 +191,14 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
         if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
       },
     },
-    async () => (await check()) ?? planTailLoss(options, metastore, registry),
+    async () => {
+      const { recovery } = cluster.membership
+      const { acceptLoss = '' } = recovery
+      const loss =
+        (await check()) ??
+        (await planTailLoss({ ...options, settings: { acceptLoss } }, metastore, registry))
+      return loss && recovery.complete(loss)
+    },
     logger,
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {

@@ -11,6 +11,7 @@ import { localStatePosition } from '../core/engine/checkpoints/load-state.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import { diskSpace } from '../core/host/disk-space.ts'
 import { makeDirectory } from '../core/host/make-directory.ts'
+import { History } from '../core/state/history/history.ts'
 import type { StateStore } from '../core/state/store/store.ts'
 
 /** Path of the state store in the data directory. It is created the first time the broker reaches the log. */
@@ -22,17 +23,27 @@ export function hasState({ path }: Pick<DataDirectory, 'path'>): boolean {
   return existsSync(`${path}/${storeDir}`)
 }
 
+export interface StoredState {
+  readonly position: number
+  /** Whether a broker has run on the copy of a data directory that has the given id. */
+  readonly hasRunOnCopy: boolean
+}
+
 /** Creates no state store: see {@link hasState}. */
-export async function statePosition(directory: LogDir): Promise<number> {
+export async function inspectState(directory: LogDir, copyId?: string): Promise<StoredState> {
   const store = hasState(directory) ? await openStore(directory) : undefined
   try {
-    return await localStatePosition(store, { disk: directory.disk, checkpointsDir })
+    return {
+      position: await localStatePosition(store, { disk: directory.disk, checkpointsDir }),
+      hasRunOnCopy:
+        store !== undefined && copyId !== undefined && new History(store).hasCopy(copyId),
+    }
   } finally {
     await store?.close()
   }
 }
 
-/** Like {@link statePosition}, but it opens a temporary copy, because opening a store writes to it. */
+/** The position of {@link inspectState}. It opens a temporary copy, because opening a store writes to it. */
 export async function peekStatePosition(path: string): Promise<number> {
   const [file, checkpoints] = [
     `${path}/${storeDir}/data.mdb`,

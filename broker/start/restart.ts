@@ -28,7 +28,8 @@ export async function startWithRestarts<T extends Restartable>(
   const restart = async (): Promise<void> => {
     await current.close()
     if (isStopped) return
-    current = await start({ ...changed, port: current.port }, handleFatal)
+    // The first start has dealt with the loss.
+    current = await start({ ...changed, assumeLoss: false, port: current.port }, handleFatal)
     if (isStopped) await current.close()
   }
   const stop = (error: Error): void => {

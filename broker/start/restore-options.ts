@@ -1,7 +1,7 @@
 // What the settings and the origin of the data directory tell a node and its broker about a restore. The simulated
 // machines call these functions too.
 
-import type { ClusterNodeOptions } from '../cluster/cluster-node.ts'
+import type { RestoreOptions } from '../cluster/restore/restore-record.ts'
 import type { Settings } from '../core/config/settings.ts'
 import type { DirectoryOrigin } from '../core/host/directory-origin.ts'
 
@@ -9,10 +9,11 @@ type Origin = Pick<DirectoryOrigin, 'copyId'>
 
 /** For `ClusterNode.start`. */
 export function restoreOptionsOf(
-  { acceptLoss, assumeLoss }: Settings,
+  { acceptLoss, assumeLoss, storage }: Settings,
   { copyId }: Origin,
-): Pick<ClusterNodeOptions, 'acceptLoss' | 'isRestored'> {
-  return { acceptLoss, isRestored: assumeLoss || copyId !== undefined }
+): RestoreOptions {
+  // With `storage`, a node has neither a vote nor replicas.
+  return storage === '' ? { acceptLoss, assumeLoss, copyId } : { acceptLoss }
 }
 
 /** For `BrokerOptions.directoryCopyId`. With `storage`, the directory is only a cache. */

@@ -5,6 +5,7 @@ import { decodeChain, LogElsewhereError, lastSegment } from '../chain.ts'
 import type { ClusterMetaStore, KnownMetaStoreState, MetaStoreMember } from './cluster-metastore.ts'
 import { contentOf, handOver, noticeIn } from './handover.ts'
 import { MetaStoreUnavailableError, type NoteStore, type WriteResult } from './metastore.ts'
+import type { History } from './paxos/lineage.ts'
 
 export interface ForwardingOptions<T extends ClusterMetaStore> {
   readonly origin: ClusterMetaStore
@@ -53,6 +54,10 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
     return this.origin.members
   }
 
+  get history(): History | undefined {
+    return this.origin.history
+  }
+
   get trouble(): string | undefined {
     return this.current.trouble
   }
@@ -74,6 +79,10 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
     }
   }
 
+  async learnFrom(node: string): Promise<void> {
+    await this.origin.learnFrom?.(node)
+  }
+
   read(): Promise<{ readonly value: Uint8Array | undefined; readonly version: number }> {
     return this.forward(store => store.read())
   }
@@ -89,8 +98,9 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
   changeMembers(
     expected: readonly MetaStoreMember[],
     members: readonly MetaStoreMember[],
+    expectedVersion?: number,
   ): Promise<readonly MetaStoreMember[]> {
-    return this.origin.changeMembers(expected, members)
+    return this.origin.changeMembers(expected, members, expectedVersion)
   }
 
   async flush(): Promise<void> {

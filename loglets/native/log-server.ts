@@ -2,7 +2,7 @@
 // replica-store.ts creates and deletes the replicas, and backfill/ checks and repairs them.
 
 import { position, type Slice } from '../contract.ts'
-import type { Message } from '../ports/net.ts'
+import type { Message, NodeId } from '../ports/net.ts'
 import { RepairService, type RepairServiceOptions } from './backfill/repair-service.ts'
 import {
   countField,
@@ -23,6 +23,7 @@ import { type LinkListener, type ReplicaLink, serveStreamLink } from './replica-
 import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
 import { SentEntries } from './sent-entries.ts'
 import { SharedTimeouts } from './shared-timeouts.ts'
+import { restoredError } from './standing.ts'
 import { StoreSession } from './store-session.ts'
 
 export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOptions {
@@ -69,8 +70,10 @@ export class LogServer implements LocalServer {
     this.replicas = new ReplicaStore(options)
     this.repair = new RepairService(options, this.replicas, id => this.markCorrupt(id))
     this.timeouts = new SharedTimeouts(options.clock, this.closing.signal)
-    const serve = (verb: string, handle: (request: Message) => Promise<Message>): (() => void) =>
-      options.net.handle(verb, async (_, request) => handle(request))
+    const serve = (
+      verb: string,
+      handle: (request: Message, from: NodeId) => Promise<Message>,
+    ): (() => void) => options.net.handle(verb, async (from, request) => handle(request, from))
     this.unregisters = [
       serve(verbs.create, request => this.create(request)),
       serve(verbs.store, request => this.storeEntries(request)),
@@ -78,8 +81,8 @@ export class LogServer implements LocalServer {
         const sent = request.references === true ? this.sentEntries : undefined
         return serveStreamLink(stream, sent, listener => this.openLink(request, listener))
       }),
-      serve(verbs.seal, request => this.seal(request)),
-      serve(verbs.tail, async request => stateMessage((await this.replica(request)).state)),
+      serve(verbs.seal, (request, from) => this.seal(request, from)),
+      serve(verbs.tail, (request, from) => this.tail(request, from)),
       serve(verbs.wait, request => this.wait(request)),
       serve(verbs.sync, request => this.sync(request)),
       serve(verbs.read, request => this.read(request)),
@@ -104,7 +107,9 @@ export class LogServer implements LocalServer {
   }
 
   findReplica(id: string, store: string): Replica | undefined {
-    return store === this.options.store ? this.replicas.current(id) : undefined
+    const replica = store === this.options.store ? this.replicas.current(id) : undefined
+    // Its caller would bypass the checks of `tail`.
+    return replica?.standing === 'intact' ? replica : undefined
   }
 
   openLink(request: Message, listener: LinkListener): ReplicaLink {
@@ -132,8 +137,23 @@ export class LogServer implements LocalServer {
     return stateMessage(replica.state)
   }
 
-  private async seal(request: Message): Promise<Message> {
+  /** Returns whether the replica is restored. @throws {NativeError} if it does not count for the caller */
+  private requireCounted(id: string, from: NodeId): boolean {
+    const standing = this.options.standingOf?.(id, from) ?? 'intact'
+    if (standing === 'unknown' || standing === 'excluded') throw restoredError()
+    return standing === 'restored'
+  }
+
+  private async tail(request: Message, from: NodeId): Promise<Message> {
+    const isRestored = this.requireCounted(this.replicas.validatedId(request), from)
+    const replica = await this.replica(request)
+    // It may have forgotten its seal.
+    return stateMessage(isRestored ? await replica.seal() : replica.state)
+  }
+
+  private async seal(request: Message, from: NodeId): Promise<Message> {
     const id = this.replicas.validatedId(request)
+    this.requireCounted(id, from)
     const isAbsent = await this.replicas.isAbsent(id)
     // A loglet with two replicas was created on both, so a missing one is lost. Alone, it would end the loglet at 0.
     if (isAbsent && decodePlacement(stringField(request, 'placement')).servers.length !== 2) {

@@ -51,6 +51,8 @@ export const nativeErrors = {
   closing: 'LOG_SERVER_CLOSING',
   /** The node does not run this sequencer, or no longer does. Nothing was appended. */
   noSequencer: 'NO_SEQUENCER',
+  /** The replica was restored from a backup, and counts in no quorum. */
+  restored: 'REPLICA_RESTORED',
   sealed: 'LOGLET_SEALED',
   refused: 'LOGLET_REFUSED',
   /** A slice extends past its entry. */
@@ -72,6 +74,13 @@ export class NativeError extends Error {
 /** The server has no replica at all: it was never created there, is lost, or was removed with its segment. */
 export function isUnknownLoglet(error: unknown): boolean {
   return error instanceof RemoteError && error.code === nativeErrors.unknownLoglet
+}
+
+/** Whether the server is up, but will not count in the loglet's quorums. */
+export function isExcluded(error: unknown): boolean {
+  return (
+    isUnknownLoglet(error) || (error instanceof RemoteError && error.code === nativeErrors.restored)
+  )
 }
 
 /** The state of one log server's replica. */

@@ -10,7 +10,7 @@ import { LogletUnavailableError } from '../contract.ts'
 import { majority } from '../majority.ts'
 import type { Message, Net, NodeId } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
-import { isUnknownLoglet, stateMessage, verbs } from './messages.ts'
+import { isExcluded, stateMessage, verbs } from './messages.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { ReadOrder } from './read-order.ts'
 import type { Replica } from './replica.ts'
@@ -180,7 +180,7 @@ export async function callQuorum<T>(
           settled()
         },
         error => {
-          if (fallbackResponses < needed && !isUnknownLoglet(error) && context.isUp(server.node)) {
+          if (fallbackResponses < needed && !isExcluded(error) && context.isUp(server.node)) {
             fallbackResponses = needed
           }
           failures.push(`${server.node}: ${(error as Error).message}`)

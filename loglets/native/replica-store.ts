@@ -13,7 +13,7 @@ import type { FileLogletProvider } from '../file/file-provider.ts'
 import { dataDirId } from '../file/log-dir.ts'
 import { syncIntervalOf } from '../file/sync-interval.ts'
 import { makeDir } from '../metastore/atomic-file.ts'
-import type { Message } from '../ports/net.ts'
+import type { Message, NodeId } from '../ports/net.ts'
 import type { Disk } from '../ports/ports.ts'
 import { NativeError, nativeErrors, stringField } from './messages.ts'
 import { decodePlacement } from './placement.ts'
@@ -32,6 +32,7 @@ import {
   readMetadata,
   writeMetadata,
 } from './replica-metadata.ts'
+import type { Standing } from './standing.ts'
 
 export interface ReplicaStoreOptions {
   readonly disk: Disk
@@ -43,8 +44,8 @@ export interface ReplicaStoreOptions {
   readonly files: FileLogletProvider
   /** Without it, all segment files are in `root`. */
   readonly dirs?: ReplicaDirs
-  /** The data directory is a copy or was rolled back, so its replicas may lack entries that they have acked. */
-  readonly isRestored?: boolean | undefined
+  /** The standing of a loglet's replica; with a `caller`, in the quorums of that node. Default: `intact`. */
+  readonly standingOf?: ((id: string, caller?: NodeId) => Standing) | undefined
 }
 
 /** What is known about a replica that has no tombstone. With neither `replica` nor `error`, it is not open yet. */
@@ -305,7 +306,7 @@ export class ReplicaStore {
     }
     if ('dir' in location) await makeDir(disk, `${root}/${id}`)
     const metadata = { placement, options, ...location }
-    await this.install(id, metadata, await openReplica(loglet, metadata, this.options))
+    await this.install(id, metadata, await openReplica(id, loglet, metadata, this.options))
   }
 
   private async createEmpty(id: string, metadata: ReplicaMetadata): Promise<Replica> {
@@ -314,7 +315,7 @@ export class ReplicaStore {
       paramsOf(metadata),
       metadataFileName,
     )
-    const replica = await openReplica(loglet, metadata, this.options)
+    const replica = await openReplica(id, loglet, metadata, this.options)
     await closeOnError(replica, replica.seal())
     return replica
   }
@@ -383,7 +384,7 @@ export class ReplicaStore {
 
   private async openFiles(id: string, metadata: ReplicaMetadata): Promise<Replica> {
     const loglet = await this.filesOf(id, metadata).openCopy(id, paramsOf(metadata))
-    return openReplica(loglet, metadata, this.options)
+    return openReplica(id, loglet, metadata, this.options)
   }
 
   /** Corrupt metadata is empty, like that of a lost replica. */
@@ -454,16 +455,17 @@ class KeyedQueue {
 }
 
 async function openReplica(
+  id: string,
   loglet: FileLoglet,
   metadata: ReplicaMetadata,
-  { isRestored = false }: ReplicaStoreOptions,
+  { standingOf }: ReplicaStoreOptions,
 ): Promise<Replica> {
   const { incarnation } = decodePlacement(metadata.placement).sequencer
   const acksEarly = syncIntervalOf(paramsOf(metadata)) !== undefined
   const replica = await Replica.open(loglet, incarnation, {
     acksEarly,
     cut: metadata.cut === true,
-    isRestored,
+    ...(standingOf && { standing: () => standingOf(id) }),
   })
   replica.end = metadata.end
   return replica

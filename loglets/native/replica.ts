@@ -28,6 +28,7 @@ import { TailWatch } from '../tail-watch.ts'
 import { HeadCache } from './head-cache.ts'
 import type { ReplicaState, StoreStatus } from './messages.ts'
 import { ReplicaFiles } from './replica-files.ts'
+import { restoredError, type Standing } from './standing.ts'
 
 export interface StoreRequest {
   readonly incarnation: string
@@ -46,8 +47,8 @@ export interface ReplicaOptions {
   readonly acksEarly: boolean
   /** A power failure may have destroyed entries past its tail. */
   readonly cut: boolean
-  /** See `ReplicaStoreOptions`. */
-  readonly isRestored?: boolean
+  /** Default: `intact`. */
+  readonly standing?: () => Standing
 }
 
 export class Replica {
@@ -113,10 +114,14 @@ export class Replica {
       knownTail: this.known.tail,
       trimmed: this.loglet.trimPoint,
       cut: this.options.cut,
-      original: this.local.sealed && this.options.isRestored !== true,
+      original: this.local.sealed && this.standing === 'intact',
       following: this.local.sealed && this.isFollowing,
       end: this.end,
     }
+  }
+
+  get standing(): Standing {
+    return this.options.standing?.() ?? 'intact'
   }
 
   /** The first position that it has not received. */
@@ -132,6 +137,10 @@ export class Replica {
   /** Reports `stored` once the entries are durable here, or why they are not. `done` may be called synchronously. */
   store(request: StoreRequest, done: StoreCallback): void {
     const { at, entries, repair } = request
+    const standing = repair ? 'intact' : this.standing
+    if (standing === 'unknown') return done(restoredError())
+    // It may have forgotten its seal.
+    if (standing !== 'intact') return this.refuseBySeal(done)
     const refusal = this.findRefusal(request)
     if (refusal !== undefined) return done(refusal)
     if (at > this.staged && !repair) {

@@ -117,6 +117,11 @@ async function repairIntact(
     (await Promise.all(others.map(server => sealOne(context, server, signal))))
       .filter(response => typeof response !== 'string')
       .filter(({ value }) => !value.cut)
+  // A restored replica may lack acked entries, so a quorum with it need not have all of them.
+  if (responses.some(({ value }) => value.original !== true)) {
+    const all = [...responses, ...(await sealOthers())]
+    return decidedEnd(all) ?? { tail: position(await repair(context, all, signal)), sealed: true }
+  }
   const needsRepair = new Set(responses.map(({ value }) => value.tail)).size > 1
   if (needsRepair && others.every(server => readOrder.isHealthy(server))) {
     const added = await withTimeout(clock, othersWaitMs, sealOthers(), () => [])

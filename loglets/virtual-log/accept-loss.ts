@@ -11,13 +11,16 @@ import { crc32 } from '../../wire/bytes/crc32.ts'
 import {
   type Chain,
   ChainConflictError,
+  type DiscardedRange,
   extend,
   holesMax,
   type LsnRange,
   lastSegment,
   lostSpan,
+  type NodeRecovery,
   type Segment,
   validate,
+  withRecoveries,
 } from '../chain.ts'
 import { LogletLostError, lsn } from '../contract.ts'
 import type { ChainView } from './chain-view.ts'
@@ -31,8 +34,10 @@ export interface Loss {
   readonly openId: string
   /** The new `Segment.missing`, by segment id. */
   readonly missing: ReadonlyMap<string, readonly LsnRange[]>
-  readonly discarded: LsnRange | undefined
+  readonly discarded: DiscardedRange | undefined
   readonly successors: readonly string[]
+  /** The restored nodes that count again once the loss is recorded. */
+  readonly recoveries?: readonly NodeRecovery[]
 }
 
 type Evidence = Pick<Completeness, 'chain' | 'missing' | 'stateAt' | 'successors'>
@@ -63,11 +68,12 @@ export function planLoss(found: Evidence, mayDiscard: boolean): Loss {
 }
 
 /** Marks the loss in the segments. The version is unchanged, and the open segment is not ended. */
-export function withLoss(chain: Chain, { missing, discarded, successors }: Loss): Chain {
+export function withLoss(chain: Chain, loss: Loss): Chain {
+  const { missing, discarded, successors, recoveries = [] } = loss
   const { checkpoints, abandoned = [] } = chain
   const cut = discarded?.from ?? Infinity
   return {
-    ...chain,
+    ...withRecoveries(chain, recoveries),
     segments: chain.segments.map(segment => ({
       ...segment,
       ...(missing.has(segment.id) && { missing: missing.get(segment.id) ?? [] }),

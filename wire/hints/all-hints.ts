@@ -94,6 +94,9 @@ export const hints = {
   PEER_UNKNOWN: 'add the node to the peer lists of all the others',
   NODE_REMOVED:
     'stop the node; to rejoin, run `logloom cluster add` on another node, then start with an empty --data and --join',
+  LOG_DIVERGED:
+    'move the data and log directories of this node aside, since they may hold records that the cluster lacks, ' +
+    'and start it with empty ones, --join, and the current members in --peers',
   NODE_FENCED:
     'this is expected in a rollout; to run several brokers, give them a cluster secret and different --node names',
   WRONG_PORT:

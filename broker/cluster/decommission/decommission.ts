@@ -23,7 +23,7 @@ import { logUnexpected, unavailableCodes } from '../../core/host/background-prop
 import { type Finding, finding } from '../../core/host/health.ts'
 import { operationsLevel } from '../../core/state/feature-level.ts'
 import { requireLabeledServers } from '../labeled-servers.ts'
-import { checkRemoval, type Membership } from '../membership.ts'
+import { changeLearners, checkRemoval, type Membership } from '../membership.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
 import type { Replication } from '../repair/replication.ts'
 import type { Roster } from '../roster.ts'
@@ -39,7 +39,6 @@ export interface DecommissionOptions extends Membership {
   readonly replication: Pick<Replication, 'survey' | 'progress' | 'isTracking'>
   /** False if the state cannot be rebuilt from the log alone. */
   readonly isReplayable: () => boolean
-  readonly notifyChain: (version: number) => Promise<void>
 }
 
 /** How many removed nodes stay on the list. */
@@ -98,6 +97,8 @@ export class Decommission {
       const canDrain = broker.levels.has(operationsLevel)
       if (canDrain) await this.avoid(node, force)
       await sendRemovalNotice(this.options, node, 'removing')
+      // From here on, no node can promote it.
+      await changeLearners(this.options, all => all.filter(each => each.node !== node))
       losses = await this.removeVoter(node, force, canDrain)
     } catch (error) {
       const isRejected = hasCode(error, ['TOO_FEW_NODES', 'NODE_EXISTS'])
@@ -189,8 +190,8 @@ export class Decommission {
   }
 
   private async changeDraining(step: Parameters<VirtualLog['changeDraining']>[0]): Promise<void> {
-    const { log, notifyChain } = this.options
-    if (await log.changeDraining(step)) await notifyChain(log.chain.version)
+    const { log, onChainChanged } = this.options
+    if (await log.changeDraining(step)) await onChainChanged(log.chain.version)
   }
 
   /** The nodes that stay must be able to run the cluster. @throws TOO_FEW_NODES */
@@ -292,7 +293,7 @@ export class Decommission {
    * for it. False if the chain has changed.
    */
   private async dropLastCopies(node: NodeId, losses: readonly SegmentLoss[]): Promise<boolean> {
-    const { broker, log, members, notifyChain, peers } = this.options
+    const { broker, log, members, onChainChanged, peers } = this.options
     const { segments, version } = log.chain
     const lost = new Set(losses.flatMap(({ index, loses }) => (loses === 'records' ? [index] : [])))
     const affected = segments.slice(0, -1).filter(({ index }) => lost.has(index))
@@ -309,7 +310,7 @@ export class Decommission {
       return [segment.id, placement] as const
     })
     if (!(await log.replacePlacements(version, new Map(placements)))) return false
-    await notifyChain(log.chain.version)
+    await onChainChanged(log.chain.version)
     return true
   }
 }

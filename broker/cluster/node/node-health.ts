@@ -8,13 +8,15 @@ import { disasterRecoveryLevel } from '../../core/state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
 import { linkFindings } from '../links/link-findings.ts'
 import { type LinkView } from '../links/link-view.ts'
+import { findPromotionBlocker } from '../member-changes.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { possibleLiveServers, possibleServers } from '../placement-rules.ts'
 import type { Replication } from '../repair/replication.ts'
+import { recoveryFindings } from '../restore/recovery-findings.ts'
 import type { Roster } from '../roster.ts'
 import { describeMissingQuorum } from '../segment-replicas.ts'
 import { topologyFindings } from '../topology-findings.ts'
-import { votesOf } from '../votes.ts'
+import { hasQuorum, votesOf } from '../votes.ts'
 import type { NodeMembership } from './node-membership.ts'
 
 interface HealthSources {
@@ -31,7 +33,7 @@ export function canWrite(membership: NodeMembership): boolean {
   const { discovery, log, metaStore, view } = membership
   if (discovery?.fence.signal.aborted === true) return false
   const votes = votesOf(metaStore.members, membership.members())
-  if (metaStore.isVoted && votes.up.length < votes.needed) return false
+  if (metaStore.isVoted && !hasQuorum(votes)) return false
   const open = log?.chain.segments.at(-1)
   return open === undefined || describeMissingQuorum(view, open) === undefined
 }
@@ -102,6 +104,27 @@ export function placementFindings(sources: HealthSources): readonly Finding[] {
     voters: metaStore.isVoted ? metaStore.members.map(nodeOf) : [],
     isEnforced: membership.members().every(({ level = 0 }) => level >= disasterRecoveryLevel),
   })
+}
+
+/** The findings about the nodes that are up, but do not count yet: learners and restored ones. */
+export function catchUpFindings(membership: NodeMembership, now: number): readonly Finding[] {
+  const { log, metaStore, peers } = membership
+  const { isVoted, members } = metaStore
+  if (log === undefined) return []
+  const view = { up: membership.members(), members, isVoted, chain: log.chain }
+  const learners = view.up.filter(
+    ({ node }) => isVoted && peers.joining.has(node) && !membership.isDraining(node),
+  )
+  return [
+    ...recoveryFindings(view, now),
+    ...learners.map(learner =>
+      finding(
+        'NODE_RECOVERING',
+        findPromotionBlocker(view, learner) ??
+          `do not stop a node yet: node ${learner.node} gets its metastore vote within seconds`,
+      ),
+    ),
+  ]
 }
 
 /** The findings about draining nodes, discovery, and a move to a bucket. */

@@ -4,13 +4,12 @@
 import type { Segment } from '../../../loglets/chain.ts'
 import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
-import type { ClusterMetaStore } from '../../../loglets/metastore/cluster-metastore.ts'
+import { type ClusterMetaStore, nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import { type NodeTopology, pickTopology } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
@@ -25,10 +24,12 @@ import type { ClusterConfig } from '../cluster-settings.ts'
 import type { Decommission } from '../decommission/decommission.ts'
 import { RemovalListener } from '../decommission/removal-notice.ts'
 import { Discovery, type DiscoveryOptions } from '../discovery.ts'
-import { addNode, type Membership, reconcileMembers } from '../membership.ts'
+import { MemberReconciler } from '../member-reconciler.ts'
+import { addNode, type Membership } from '../membership.ts'
 import type { MetaStoreKind } from '../metastore-kind.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import type { ReplicaDirsOptions } from '../node-replicas.ts'
+import type { Recovery } from '../restore/node-recovery.ts'
 import type { NodeDescription, Roster } from '../roster.ts'
 import type { PeerList } from '../rpc/peer-list.ts'
 import {
@@ -50,7 +51,8 @@ export interface MembershipOptions extends ReplicaDirsOptions {
   readonly logger: BrokerLogger
 }
 
-interface LocalNode extends Pick<NodeMembership, 'peers' | 'members' | 'topologyOf'> {
+interface LocalNode extends Pick<NodeMembership, 'peers' | 'members' | 'topologyOf' | 'recovery'> {
+  readonly notifyChain: (version: number) => Promise<void>
   readonly net: PeerNetwork
   readonly incarnation: string
 }
@@ -64,6 +66,9 @@ export class NodeMembership implements Membership {
   readonly topologyOf: (node: NodeId) => NodeTopology
   readonly logger: BrokerLogger
   readonly view: MembershipView
+  readonly recovery: Recovery
+  readonly reconciler: MemberReconciler
+  readonly onChainChanged: Membership['onChainChanged']
   /** Set once the node has opened the log. */
   log: VirtualLog | undefined
   isClosing = false
@@ -76,12 +81,13 @@ export class NodeMembership implements Membership {
   notMemberError: LogloomError | undefined
   /** Whether a metastore on a storage backend lists this node as a member. */
   private isMember = true
+  private readonly net: PeerNetwork
   private readonly removal: RemovalListener
   private readonly leavingFixedPeers = new AbortController()
 
   constructor(
     options: MembershipOptions,
-    { net, peers, incarnation, members, topologyOf }: LocalNode,
+    { net, peers, incarnation, members, topologyOf, recovery, notifyChain }: LocalNode,
     availability: () => Availability | undefined,
   ) {
     const { config, disk, previousIncarnation, logger, onFatal } = options
@@ -91,6 +97,19 @@ export class NodeMembership implements Membership {
     this.members = members
     this.topologyOf = topologyOf
     this.logger = logger
+    this.net = net
+    this.recovery = recovery
+    this.onChainChanged = async version => {
+      // A broker that misses the change reads it with its next one.
+      const isOutdated = version > (this.log?.chain.version ?? version)
+      await Promise.allSettled([notifyChain(version), isOutdated && this.log?.refresh()])
+    }
+    this.reconciler = new MemberReconciler({
+      cluster: this,
+      clock,
+      onMembership: isMember => this.onMembership(isMember),
+      isPaused: () => recovery.forcedRecovery !== undefined,
+    })
     this.view = { members, nodes: () => new Set(peers.all.keys()) }
     const origin = options.metaStoreKind.open({
       net,
@@ -101,6 +120,9 @@ export class NodeMembership implements Membership {
       incarnation,
       initialMembers: config.peerSource === 'registry' ? [] : [...config.peers.keys()].sort(),
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
+      abstains: proposer => recovery.abstains(proposer),
+      forcedRecovery: () => recovery.forcedRecovery,
+      onDecided: () => this.wake(),
     })
     const peerUrl = config.listen && peers.all.get(config.self)
     const self = {
@@ -130,18 +152,37 @@ export class NodeMembership implements Membership {
     )
   }
 
-  /** See {@link reconcileMembers}. */
-  reconcile(clock: Clock, stopping: AbortSignal): Promise<void> {
-    if (this.config.peerSource === 'registry') return Promise.resolve()
-    const onMembership = (isMember: boolean): void => {
-      if (!isMember) this.removal.onNotMember()
-      // Paxos voters reject a removed node's connections. A storage backend does not, so check the member list.
-      if (this.metaStore.isVoted || this.log === undefined || isMember === this.isMember) return
-      this.isMember = isMember
-      void this.updateError(isMember ? [] : ['the metastore'])
-    }
+  /** Reconciles the members, and recovers from a restore, until the signal is aborted. Never rejects. */
+  async run(stopping: AbortSignal): Promise<void> {
+    if (this.config.peerSource === 'registry') return
     const signal = AbortSignal.any([stopping, this.leavingFixedPeers.signal])
-    return reconcileMembers(this, clock, onMembership, signal)
+    await Promise.all([this.reconciler.run(signal), this.recovery.run(this, signal)])
+  }
+
+  /** Call it when the nodes that are up have changed. */
+  wake(): void {
+    this.reconciler.wake()
+    this.recovery.wake()
+  }
+
+  private onMembership(isMember: boolean): void {
+    if (!isMember) this.removal.onNotMember()
+    // Paxos voters reject a removed node's connections. A storage backend does not, so check the member list.
+    if (this.metaStore.isVoted || this.log === undefined || isMember === this.isMember) return
+    this.isMember = isMember
+    void this.updateError(isMember ? [] : ['the metastore'])
+  }
+
+  /**
+   * The metastore's standby, while it is not connected. The other majorities then leave it out too, so that a fourth
+   * node costs no availability. Two nodes need each other, or records would have a single replica.
+   */
+  get absentStandby(): NodeId | undefined {
+    const { isVoted, members } = this.metaStore
+    if (!isVoted || members.length < 4 || members.length % 2 === 1) return undefined
+    const node = nodeOf(members.at(-1) as string)
+    const isUp = this.net.peers().some(peer => peer.node === node && peer.connected)
+    return isUp || node === this.config.self ? undefined : node
   }
 
   get openSegment(): Segment | undefined {
@@ -196,9 +237,15 @@ export class NodeMembership implements Membership {
     })
   }
 
-  /** The nodes that can get new replicas and sequencers: those that are up and not draining. */
+  /** The nodes that can get new replicas and sequencers: those that are up, have their vote, and are not draining. */
   placeable(): readonly NodeDescription[] {
-    return this.members().filter(({ node }) => !this.isDraining(node))
+    const isForced = this.recovery.forcedRecovery !== undefined
+    return this.members().filter(
+      ({ node, restored }) =>
+        !this.isDraining(node) &&
+        !this.peers.joining.has(node) &&
+        (restored?.hasVote !== false || isForced),
+    )
   }
 
   /** Whether nothing shows that the node's broker is serving. */

@@ -2,7 +2,6 @@
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { otherMetaStoreReason } from './handshake.ts'
 import type { PeerNetOptions } from './peer-net-options.ts'
 import { isCertificateError } from './tls-errors.ts'
 
@@ -24,11 +23,6 @@ export class DialFailures {
     this.node = node
     this.url = url
     this.options = options
-  }
-
-  /** Whether the last attempt found that the two data directories belong to different clusters. */
-  get isForeign(): boolean {
-    return this.rejection?.details.reason === otherMetaStoreReason
   }
 
   /** Whether the attempts have failed for a while, the last one because the node does not know this one. */

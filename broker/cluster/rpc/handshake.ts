@@ -7,11 +7,18 @@
 // is up to the network or TLS. These are pure functions over frames, without sockets or timers.
 
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import {
+  contradicts,
+  type History,
+  type HistoryHead,
+  isSkipped,
+} from '../../../loglets/metastore/paxos/lineage.ts'
 import { type NodeId, nodeIdPattern } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { namePattern } from '../../core/host/cluster-file.ts'
+import { isSocketUrl } from './socket-url.ts'
 
 /** The protocol versions that a node supports, both ends inclusive. */
 export interface ProtocolRange {
@@ -36,6 +43,10 @@ export interface Identity {
    * name and secret. It is not covered by the proof: it prevents mix-ups, but not attacks by anyone who has the secret.
    */
   readonly birth: () => string | undefined
+  /** The decisions of a Paxos metastore that this node knows. Like `birth`, they are not covered by the proof. */
+  readonly history?: (() => History | undefined) | undefined
+  /** The URL of this node's listener, for a node that has lost its list of peers. */
+  readonly url?: string | undefined
 }
 
 /** The authenticated identity of the other side. */
@@ -44,10 +55,16 @@ export interface Peer {
   readonly incarnation: string
   readonly protocol: number
   readonly version: string
+  /** The latest metastore instance that a dialer knows. Releases up to 0.23.0 show only whether there is one. */
+  readonly instance?: number
+  /** The URL of a dialer's listener; absent up to release 0.23.0. */
+  readonly url?: string
 }
 
 /** The `reason` of a PEER_CLUSTER error that means that the two nodes have different metastore ids. */
 export const otherMetaStoreReason = 'birth'
+/** The same for two histories of one metastore. */
+export const divergedReason = 'diverged'
 
 /** The first version with streams. */
 export const streamProtocol = 2
@@ -98,6 +115,8 @@ export function helloFrame(
     nonce: dialerNonce,
     proof: proveHello(me.secret, me, to, dialerNonce, challenge, channel),
     birth: me.birth() ?? null,
+    url: me.url ?? null,
+    ...headFields(me),
   }
 }
 
@@ -159,11 +178,13 @@ export function checkHello(
       'PEER_CLUSTER',
       `the data directories of node ${node} (metastore id ${birth}) and node ${me.node} (metastore id ${ownBirth}) ` +
         `belong to different clusters named ${clusterId}`,
-      { expected: ownBirth, actual: birth, reason: otherMetaStoreReason },
+      { expected: ownBirth, actual: birth, reason: otherMetaStoreReason, node },
       {
         hint: 'start the node with the directory that it had in this cluster, or with an empty one',
       },
     )
+  const head = checkHead(me, node, frame)
+  const url = optStr(frame, 'url')
   const welcome = {
     op: 'peer-welcome',
     protocol,
@@ -172,13 +193,22 @@ export function checkHello(
     version: me.version,
     // Use the secret that the dialer used.
     proof: proveWelcome(secret, me, protocol, node, nonce, challenge),
+    ...headFields(me),
   }
-  return { peer: { node, incarnation, protocol, version }, channel, welcome }
+  const peer = {
+    node,
+    incarnation,
+    protocol,
+    version,
+    ...(birth !== undefined && { instance: head?.instance ?? 1 }),
+    ...(url !== undefined && isSocketUrl(url) && { url }),
+  }
+  return { peer, channel, welcome }
 }
 
 /**
  * Checks the acceptor's response to our hello.
- * @throws BAD_FRAME, PEER_SECRET, PEER_MISDIRECTED, or the rejection that was received instead
+ * @throws BAD_FRAME, PEER_SECRET, PEER_MISDIRECTED, PEER_CLUSTER, or the rejection that was received instead
  */
 export function checkWelcome(
   me: Identity,
@@ -207,7 +237,35 @@ export function checkWelcome(
       supported: [me.protocols.min, me.protocols.max],
       actual: peer.protocol,
     })
+  checkHead(me, to, frame)
   return peer
+}
+
+function headFields(me: Identity): { instance?: number; record?: string } {
+  const history = me.history?.()
+  return history === undefined ? {} : { instance: history.instance, record: history.id }
+}
+
+/** Only the node with the longer history can tell, so both sides check. @throws PEER_CLUSTER */
+function checkHead(me: Identity, node: NodeId, frame: Frame): HistoryHead | undefined {
+  const [id, history] = [optStr(frame, 'record'), me.history?.()]
+  if (id === undefined) return undefined
+  const head = { instance: uint(frame, 'instance'), id }
+  if (history === undefined || !contradicts(history, head)) return head
+  const isFenced = isSkipped(history, head)
+  throw new LogloomError(
+    'PEER_CLUSTER',
+    `the histories of node ${node} and node ${me.node} have diverged: ` +
+      (isFenced
+        ? `the cluster of ${me.node} has accepted a loss while ${node} was absent`
+        : 'one of them has continued from a disk that was rolled back'),
+    { reason: divergedReason, node, ...(isFenced && { isFenced }) },
+    {
+      hint:
+        `stop ${isFenced ? `node ${node}` : 'the node that differs from the majority'}, ` +
+        'move its directories aside, and start it with empty ones and --join',
+    },
+  )
 }
 
 /** Sent instead of the next handshake frame; the connection is then closed. */

@@ -1,7 +1,7 @@
 // The cluster's nodes and their addresses (architecture.md 4.3, "members"). The metastore decides the membership. This
 // list adds the addresses, which the nodes exchange, and persists both.
 //
-//   joining   added by an operator on this node; may connect, but has no vote until it is up and in the metastore
+//   joining   added by an operator; may connect, but has no vote and no replicas until it has caught up
 //   member    listed in the metastore
 //   removed   no longer listed in the metastore: its connections are closed, and it may not reconnect
 
@@ -111,6 +111,27 @@ export class PeerList {
     } else {
       this.links.addPeer(node, url)
       this.urls.set(node, url)
+    }
+  }
+
+  /** Adds a node that knows a later membership than this one. The next {@link follow} keeps it or removes it. */
+  admit(node: NodeId, url: string): void {
+    this.track(node, url)
+    this.unsaved = true
+  }
+
+  /** Replaces the joining nodes with the chain's, at these URLs. Call {@link follow} next. */
+  setJoining(nodes: ReadonlyMap<NodeId, string>): void {
+    for (const node of this.joiningNodes) {
+      if (nodes.has(node)) continue
+      this.joiningNodes.delete(node)
+      this.unsaved = true
+    }
+    for (const [node, url] of nodes) {
+      if (this.joiningNodes.has(node) && this.urls.get(node) === url) continue
+      if (node !== this.self) this.track(node, url)
+      this.joiningNodes.add(node)
+      this.unsaved = true
     }
   }
 

@@ -1,5 +1,6 @@
 // The options of a `PeerNet`, and their validation.
 
+import type { History } from '../../../loglets/metastore/paxos/lineage.ts'
 import { type NodeId, nodeIdPattern } from '../../../loglets/ports/net.ts'
 import type { Clock, Random } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -49,9 +50,13 @@ export interface PeerNetOptions {
   readonly version?: string
   /** See {@link Identity}; undefined without a metastore. */
   readonly birth?: () => string | undefined
+  /** See {@link Identity}. */
+  readonly history?: () => History | undefined
+  /** Called for each authenticated dialer before it is admitted, so that it can still be added to the peers. */
+  readonly onDialer?: (peer: Peer) => void
   /**
-   * Called once, when a majority of all nodes says that this node's data directory belongs to another cluster. The node
-   * cannot participate then. Nothing has been changed at that point.
+   * Called once, when other nodes show that this node's data directory belongs to another cluster or history; see
+   * contradictions.ts. The node cannot participate then. Nothing has been changed at that point.
    */
   readonly onForeign?: (error: LogloomError) => void
   /**
@@ -90,6 +95,8 @@ export function parseIdentity(options: PeerNetOptions): Identity {
     otherSecret: options.otherClusterSecret,
     protocols: options.protocols ?? protocolRange,
     birth: options.birth ?? (() => undefined),
+    history: options.history,
+    url: options.peers.get(self),
   }
 }
 

@@ -23,6 +23,7 @@ import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { dialPeer } from '../../../wire/transport/peer-socket.ts'
 import { CallTable } from './call-table.ts'
+import { findContradictingNode, judgeContradictions } from './contradictions.ts'
 import { DialFailures, isDiscoveryLag } from './dial-failures.ts'
 import type { Identity, Peer } from './handshake.ts'
 import { codedError } from './messages.ts'
@@ -50,6 +51,8 @@ export class PeerNet implements Net {
   private readonly connectionListeners = new Set<() => void>()
   /** The sessions that are open, or still have running handlers. */
   private readonly sessions = new Set<PeerSession>()
+  /** See `Contradictions`. */
+  private readonly outsiders = new Set<NodeId>()
   private boundPort = 0
   private ticker: ReturnType<typeof setInterval> | undefined
   private readonly tickDelay: TickDelay
@@ -70,10 +73,20 @@ export class PeerNet implements Net {
       certificate: options.certificate,
       peerTimeoutMs: this.peerTimeoutMs,
       now: () => clock.now(),
-      admit: peer => this.admit(peer),
+      admit: peer => {
+        this.outsiders.delete(peer.node)
+        if (peer.node !== self && this.closing === undefined) options.onDialer?.(peer)
+        return this.admit(peer)
+      },
       onConnection: (connection, channel) =>
         this.entries.get(connection.peer.node)?.accept(connection, channel),
-      onRejection: (error, address) => this.logRejection(error, address),
+      onRejection: (error, address) => {
+        this.logRejection(error, address)
+        const node = findContradictingNode(error)
+        if (node === undefined || node === self || this.entries.has(node)) return
+        this.outsiders.add(node)
+        this.checkForeign()
+      },
     })
     for (const [node, url] of options.peers) if (node !== self) this.addPeer(node, url)
   }
@@ -152,8 +165,8 @@ export class PeerNet implements Net {
         options.logger.info({ node, direction, reason }, 'a peer connection timed out'),
       onChange: event => this.announce(event),
       onInternalError: (verb, error) => this.logInternalError(node, verb, error),
-      onFailure: error => {
-        this.checkForeign(error)
+      onFailure: () => {
+        this.checkForeign()
         this.checkUnknown()
       },
     })
@@ -291,19 +304,16 @@ export class PeerNet implements Net {
     return [...this.entries].flatMap(([node, entry]) => (matches(entry) ? [node] : []))
   }
 
-  private checkForeign(error: Error): void {
-    const reporters = this.nodesWhere(({ failures }) => failures.isForeign)
-    if (this.foreign || reporters.length < majority(this.entries.size + 1)) return
-    this.foreign = true
-    this.options.onForeign?.(
-      new LogloomError(
-        'DATA_DIR_FOREIGN',
-        `this data directory and those of nodes ${reporters.join(', ')} belong to different clusters ` +
-          `named ${this.options.clusterId}; its log was not changed`,
-        { nodes: reporters },
-        { cause: error },
-      ),
+  private checkForeign(): void {
+    if (this.foreign) return
+    const { self, outsiders, options } = this
+    const peers = new Map(
+      [...this.entries].map(([node, entry]) => [node, entry.failures.rejection]),
     )
+    const error = judgeContradictions({ self, clusterId: options.clusterId, peers, outsiders })
+    if (error === undefined) return
+    this.foreign = true
+    options.onForeign?.(error)
   }
 
   /**

@@ -334,8 +334,15 @@ export const findingCodes = {
   NODE_RECOVERING: {
     level: 'degraded',
     runbook:
-      'A node is still loading the state or regaining its metastore vote. Start any nodes that are down, and stop ' +
-      'none until `logloom health --wait` succeeds.',
+      'A node that is new, has lost its disk, or was [restored](cluster.md#a-node-is-restored-from-a-backup) does not ' +
+      'count in the quorums yet. Start any nodes that are down, and stop none until `logloom health --wait` succeeds.',
+  },
+  LOSS_ACCEPTED: {
+    level: 'note',
+    runbook:
+      'The log has continued from [restored nodes](cluster.md#a-node-is-restored-from-a-backup), so acknowledged ' +
+      'records may be lost, and offsets have jumped. Remove `--assume-loss` from the flags. A node that was absent ' +
+      'may [stop when it returns](cluster.md#a-node-has-diverged). The finding ends after a day.',
   },
   ADMIN_TOKEN_MISMATCH: {
     level: 'note',

@@ -14,27 +14,24 @@
 
 import { assert } from '../../../wire/assert.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
-import type { Message, RpcNet } from '../../ports/net.ts'
+import type { Message, NodeId, RpcNet } from '../../ports/net.ts'
 import { nodeClock } from '../../ports/node-clock.ts'
 import type { Clock, Disk } from '../../ports/ports.ts'
 import { type CancelTimer, runAfter } from '../../ports/timers.ts'
 import { makeDir, readFile, replaceFile } from '../atomic-file.ts'
-import {
-  ForeignMetaStoreError,
-  type MetaStoreMember,
-  type StoredMetaStoreState,
-} from '../cluster-metastore.ts'
-import { MetaStoreCorruptError } from '../metastore.ts'
+import type { MetaStoreMember, StoredMetaStoreState } from '../cluster-metastore.ts'
+import { MetaStoreCorruptError, MetaStoreUnavailableError } from '../metastore.ts'
+import type { History } from './lineage.ts'
 import {
   type Ballot,
   ballotMessage,
   isBelow,
-  isSameMetaStore,
   noBallot,
   type PaxosRecord,
   parseBallot,
   parseRecord,
   recordMessage,
+  requireSameHistory,
 } from './record.ts'
 
 export const paxosVerbs = {
@@ -55,6 +52,10 @@ export interface AcceptorOptions {
   readonly store: string
   /** The voters of the first instance; must be the same on all nodes of a new cluster. */
   readonly initialMembers: readonly string[]
+  /** Whether this node may have forgotten its votes, and must therefore not count in the quorums of that proposer. */
+  readonly abstains?: ((proposer: NodeId) => boolean) | undefined
+  /** Called when this node has learned of a decision. */
+  readonly onDecided?: (() => void) | undefined
 }
 
 interface State {
@@ -73,8 +74,8 @@ export async function readAcceptorState(disk: Disk, dir: string): Promise<Stored
   try {
     if (bytes !== undefined) {
       const { decided } = JSON.parse(new TextDecoder().decode(bytes)) as StoredState
-      const { birth, version, value } = fromPlain(decided)
-      return { birth, version, value }
+      const { birth, version, value, ...history } = fromPlain(decided)
+      return { birth, version, value, history }
     }
   } catch {
     // The acceptor state is corrupt; `Acceptor` reports that when it loads the file.
@@ -87,7 +88,7 @@ export class Acceptor {
   private readonly unregisters: readonly (() => void)[]
   private state: State | undefined
   /** Kept while `state` is being replaced. */
-  private knownBirth: string | undefined
+  private known: PaxosRecord | undefined
   private knownMembers: readonly MetaStoreMember[] = []
   private readonly queue = new SerialQueue()
   /** Set while `state` has a decision that is not stored. */
@@ -96,11 +97,14 @@ export class Acceptor {
 
   constructor(options: AcceptorOptions) {
     this.options = options
-    const { net } = options
+    const { net, abstains } = options
     const serve = (verb: string, handle: (state: State, request: Message) => Promise<Message>) =>
-      net.handle(verb, (_, request) =>
-        this.queue.run(async () => handle(await this.load(), request)),
-      )
+      net.handle(verb, async (from, request) => {
+        if (verb !== paxosVerbs.learn && abstains?.(from) === true) {
+          throw new MetaStoreUnavailableError('it was restored, and has not recovered its vote')
+        }
+        return this.queue.run(async () => handle(await this.load(), request))
+      })
     this.unregisters = [
       serve(paxosVerbs.read, async state => this.respond(state, 'open')),
       serve(paxosVerbs.prepare, (state, request) =>
@@ -123,7 +127,12 @@ export class Acceptor {
 
   /** See {@link PaxosRecord}; undefined until a record was decided and the disk has been read. */
   get birth(): string | undefined {
-    return this.state?.decided.birth ?? this.knownBirth
+    return this.known?.birth
+  }
+
+  /** Undefined until the disk has been read. */
+  get history(): History | undefined {
+    return this.known
   }
 
   /** The voters, as far as this node knows; empty until the disk has been read. */
@@ -179,11 +188,14 @@ export class Acceptor {
 
   /** @throws {ForeignMetaStoreError} because another metastore must never get this one's votes or overwrite it */
   private async catchUp(state: State, record: PaxosRecord): Promise<State> {
-    if (!isSameMetaStore(state.decided, record))
-      throw new ForeignMetaStoreError(
-        `this node's metastore has id ${state.decided.birth}, but the record is from one with id ${record.birth}`,
-      )
+    requireSameHistory(state.decided, record)
     if (record.instance <= state.decided.instance) return state
+    const learned = await this.adopt(state, record)
+    this.options.onDecided?.()
+    return learned
+  }
+
+  private async adopt(state: State, record: PaxosRecord): Promise<State> {
     const learned = { decided: record, promised: noBallot, accepted: undefined }
     const { birth, members } = state.decided
     // A start reads the metastore's id and members from the file.
@@ -194,6 +206,7 @@ export class Acceptor {
       unref: true,
     })
     this.state = learned
+    this.known = record
     return learned
   }
 
@@ -236,6 +249,7 @@ export class Acceptor {
       bytes === undefined
         ? { decided: first, promised: noBallot, accepted: undefined }
         : this.decode(bytes)
+    this.known = this.state.decided
     this.knownMembers = this.state.decided.members
     return this.state
   }
@@ -257,7 +271,7 @@ export class Acceptor {
     this.cancelDelay?.()
     this.cancelDelay = undefined
     this.state = undefined
-    this.knownBirth = decided.birth
+    this.known = decided
     await replaceFile(disk, dir, fileName, [new TextEncoder().encode(text)])
     this.state = state
     this.knownMembers = decided.members

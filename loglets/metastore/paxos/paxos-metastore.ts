@@ -4,34 +4,36 @@
 // Each instance decides one record, however many nodes propose. A write that resolved `ok` is stored on a quorum. A
 // read sees every write that ended before it began, and completes any write that may have. Safe under concurrent
 // proposers, lost and duplicated messages and restarts; available while a quorum responds. The membership is part of
-// the record.
+// the record, and its quorums are those of `isMemberQuorum`.
 
 import { setMaxListeners } from 'node:events'
 import { assert } from '../../../wire/assert.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { AdaptiveTimeouts } from '../../adaptive-timeouts.ts'
 import { majority } from '../../majority.ts'
-import type { Message, RpcNet } from '../../ports/net.ts'
+import type { Message, NodeId, RpcNet } from '../../ports/net.ts'
 import type { Clock, Random } from '../../ports/ports.ts'
 import {
   type ClusterMetaStore,
-  ForeignMetaStoreError,
+  countedMembers,
+  isMemberQuorum,
   type KnownMetaStoreState,
   type MetaStoreMember,
   nodeOf,
 } from '../cluster-metastore.ts'
 import { MetaStoreUnavailableError, type NoteStore, type WriteResult } from '../metastore.ts'
 import { type Acceptor, paxosVerbs } from './acceptor.ts'
+import { extendLineage, type History, skippedInstances } from './lineage.ts'
 import {
   type Ballot,
   ballotMessage,
   isBelow,
-  isSameMetaStore,
   noBallot,
   type PaxosRecord,
   parseBallot,
   parseRecord,
   recordMessage,
+  requireSameHistory,
 } from './record.ts'
 
 export interface PaxosMetaStoreOptions {
@@ -43,6 +45,11 @@ export interface PaxosMetaStoreOptions {
   /** Identifies this process. */
   readonly incarnation: string
   readonly notes?: NoteStore
+  /**
+   * Whether restored nodes vote for this one, so that quorums need not overlap. Each request then waits for all members
+   * that respond, and with `fence`, a write skips past the instances that the absent ones may have decided.
+   */
+  readonly forcedRecovery?: (() => 'resume' | 'fence' | undefined) | undefined
 }
 
 /** A quorum responded, but later changes hide whether this one was decided. */
@@ -55,6 +62,7 @@ const backoff = { baseMs: 5, maxMs: 250 }
 const valueBytesMax = 8 << 20
 
 interface Reply {
+  readonly member: MetaStoreMember
   readonly status: string
   readonly decided: PaxosRecord
   readonly promised: Ballot
@@ -108,6 +116,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
     return this.options.acceptor.members
   }
 
+  get history(): History | undefined {
+    return this.options.acceptor.history
+  }
+
   known(): Promise<KnownMetaStoreState> {
     return this.options.acceptor.decided()
   }
@@ -115,6 +127,15 @@ export class PaxosMetaStore implements ClusterMetaStore {
   /** Nothing to poll: decisions are pushed to the members. */
   refresh(): Promise<void> {
     return Promise.resolve()
+  }
+
+  /** @throws {NetError}, {RemoteError}, {ForeignMetaStoreError} */
+  async learnFrom(node: NodeId): Promise<void> {
+    const { acceptor, net } = this.options
+    const request = { record: recordMessage(await acceptor.decided()) }
+    const options = { timeoutMs: callTimeoutMs, signal: this.closing.signal }
+    const { decided } = await this.timeouts.call(net, node, paxosVerbs.learn, request, options)
+    await acceptor.hear(parseRecord(decided))
   }
 
   /** @throws {MetaStoreUnavailableError} */
@@ -134,9 +155,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
         `the value has ${value.length} bytes, the limit is ${valueBytesMax} (valueBytesMax): trim the log`,
       )
     const id = this.newId()
+    const step = this.options.forcedRecovery?.() === 'fence' ? skippedInstances : 1
     const written = await this.change(id, latest =>
       latest.version === expectedVersion
-        ? { ...successor(latest, id), version, value: value.slice() }
+        ? { ...successor(latest, id, step), version, value: value.slice() }
         : undefined,
     )
     if (written.id === id) return { ok: true, version: written.version }
@@ -149,16 +171,18 @@ export class PaxosMetaStore implements ClusterMetaStore {
     if (rejectionOf(prepared.promises, known, 'promised') === undefined) this.prepared = prepared
   }
 
-  /** Replaces the voters with `members` if they still equal `expected`. */
   async changeMembers(
     expected: readonly MetaStoreMember[],
     members: readonly MetaStoreMember[],
+    expectedVersion?: number,
   ): Promise<readonly MetaStoreMember[]> {
     if (members.length === 0) throw new RangeError('a metastore needs at least one member')
     const id = this.newId()
-    const same = (other: readonly MetaStoreMember[]): boolean => other.join() === expected.join()
+    const isExpected = (record: PaxosRecord): boolean =>
+      record.members.join() === expected.join() &&
+      record.version === (expectedVersion ?? record.version)
     const written = await this.change(id, record =>
-      same(record.members) ? { ...successor(record, id), members } : undefined,
+      isExpected(record) ? { ...successor(record, id), members } : undefined,
     )
     return written.members
   }
@@ -302,22 +326,21 @@ export class PaxosMetaStore implements ClusterMetaStore {
     verb: string,
     request: Message,
   ): Promise<readonly Reply[]> {
-    const { net } = this.options
-    const { members } = known
-    const quorum = majority(members.length)
+    const { net, forcedRecovery } = this.options
+    const { instance, members } = known
+    // Nodes that have lost their votes can be a quorum before the first record, so any member may know better.
+    const waitsForAll = instance === 0 || forcedRecovery?.() !== undefined
     const replies: Reply[] = []
-    const failures: string[] = []
+    const failures = new Map<MetaStoreMember, string>()
     return new Promise((resolve, reject) => {
       const done = (): void => {
+        const isPending = waitsForAll && replies.length + failures.size < members.length
         // A decided record needs no quorum, and the members that this node knows may have been removed since.
-        if (replies.length >= quorum || newer(replies, known) !== undefined)
-          resolve(replies.slice())
-        else if (members.length - failures.length < quorum)
-          reject(
-            new MetaStoreUnavailableError(
-              `${quorum} of ${members.length} nodes are needed: ${failures.join('; ')}`,
-            ),
-          )
+        if (newer(replies, known) !== undefined) resolve(replies.slice())
+        else if (isPending) return
+        else if (isQuorum(replies, known)) resolve(replies.slice())
+        else if (!hasQuorum(known, member => !failures.has(member)))
+          reject(noQuorumError(known, failures))
       }
       for (const member of members) {
         const options = { timeoutMs: callTimeoutMs, signal: this.closing.signal }
@@ -330,7 +353,7 @@ export class PaxosMetaStore implements ClusterMetaStore {
               done()
             },
             error => {
-              failures.push(`${member}: ${(error as Error).message}`)
+              failures.set(member, (error as Error).message)
               done()
             },
           )
@@ -361,13 +384,37 @@ export class PaxosMetaStore implements ClusterMetaStore {
 }
 
 /** The successor of `record`, with the same content. */
-function successor(record: PaxosRecord, id: string): PaxosRecord {
-  const { instance, birth } = record
-  return { ...record, instance: instance + 1, id, birth: instance === 0 ? id : birth }
+function successor(record: PaxosRecord, id: string, step = 1): PaxosRecord {
+  const head = { instance: record.instance + step, id }
+  const birth = record.instance === 0 ? id : record.birth
+  return { ...record, ...head, birth, lineage: extendLineage(record, head) }
 }
 
-function isQuorum(replies: readonly Reply[], { members }: PaxosRecord, status: string): boolean {
-  return 2 * replies.filter(reply => reply.status === status).length > members.length
+/** A new cluster has no standby, or the first of two nodes would create it alone. */
+function hasQuorum(
+  { instance, members }: PaxosRecord,
+  has: (member: MetaStoreMember) => boolean,
+): boolean {
+  return instance === 0
+    ? members.filter(has).length >= majority(members.length)
+    : isMemberQuorum(members, has)
+}
+
+/** Whether the replies, or those with that status, come from a quorum. */
+function isQuorum(replies: readonly Reply[], known: PaxosRecord, status?: string): boolean {
+  const matching = replies.filter(reply => status === undefined || reply.status === status)
+  return hasQuorum(known, member => matching.some(reply => reply.member === member))
+}
+
+function noQuorumError(
+  { instance, members }: PaxosRecord,
+  failures: ReadonlyMap<MetaStoreMember, string>,
+): MetaStoreUnavailableError {
+  const { length } = instance === 0 ? members : countedMembers(members)
+  const reasons = [...failures].map(([member, reason]) => `${member}: ${reason}`).join('; ')
+  return new MetaStoreUnavailableError(
+    `${majority(length)} of ${length} nodes are needed: ${reasons}`,
+  )
 }
 
 /** Undefined if the quorum agreed; otherwise the reason why it did not. */
@@ -392,19 +439,17 @@ function newer(replies: readonly Reply[], known: PaxosRecord): Outcome | undefin
   return { kind: 'behind', record: first.decided }
 }
 
-/** @throws if the reply comes from a data directory other than the member's, or from another metastore */
+/** @throws if the reply comes from a data directory other than the member's, or from another history */
 function parseReply(reply: Message, member: MetaStoreMember, known: PaxosRecord): Reply {
   const { status, store } = reply
   const decided = parseRecord(reply.decided)
   const [, expectedStore] = member.split('@')
   if (expectedStore !== undefined && expectedStore !== store)
     throw new Error(`its data directory is not the one that holds the vote (${expectedStore})`)
-  if (!isSameMetaStore(known, decided))
-    throw new ForeignMetaStoreError(
-      `it belongs to another cluster: its metastore has id ${decided.birth}, this one has ${known.birth}`,
-    )
+  requireSameHistory(known, decided)
   const accepted = reply.accepted as { ballot: never; record: never } | null
   return {
+    member,
     status: typeof status === 'string' ? status : '',
     decided,
     promised: parseBallot(reply.promised),

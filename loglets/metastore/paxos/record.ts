@@ -3,9 +3,10 @@
 // with that data directory, so a node that lost its disk cannot vote with empty state.
 
 import type { MessageValue } from '../../ports/net.ts'
-import type { MetaStoreMember } from '../cluster-metastore.ts'
+import { ForeignMetaStoreError, type MetaStoreMember } from '../cluster-metastore.ts'
+import { type History, haveDiverged, type Lineage, type Run } from './lineage.ts'
 
-export interface PaxosRecord {
+export interface PaxosRecord extends History {
   readonly instance: number
   readonly version: number
   readonly value: Uint8Array | undefined
@@ -36,9 +37,18 @@ export function isBelow(a: Ballot, b: Ballot): boolean {
   return a.round < b.round || (a.round === b.round && a.by < b.by)
 }
 
-/** Whether two records can belong to the same metastore: false only if both have a `birth` and these differ. */
-export function isSameMetaStore(a: PaxosRecord, b: PaxosRecord): boolean {
-  return a.birth === undefined || b.birth === undefined || a.birth === b.birth
+/** @throws {ForeignMetaStoreError} if the decided records are from different metastores, or from diverged histories */
+export function requireSameHistory(own: PaxosRecord, other: PaxosRecord): void {
+  if (own.birth !== undefined && other.birth !== undefined && own.birth !== other.birth) {
+    throw new ForeignMetaStoreError(
+      `the record belongs to another cluster: its metastore has id ${other.birth}, this one has ${own.birth}`,
+    )
+  }
+  if (haveDiverged(own, other)) {
+    throw new ForeignMetaStoreError(
+      `the histories have diverged: record ${other.instance} (${other.id}) contradicts ${own.instance} (${own.id})`,
+    )
+  }
 }
 
 /** A malformed message: it comes from a peer with another version, or from something that is not a peer. */
@@ -48,7 +58,7 @@ export class PaxosMessageError extends Error {
 }
 
 export function recordMessage(record: PaxosRecord): MessageMap {
-  const { instance, version, value, members, id, birth } = record
+  const { instance, version, value, members, id, birth, lineage } = record
   return {
     instance,
     version,
@@ -56,12 +66,13 @@ export function recordMessage(record: PaxosRecord): MessageMap {
     members: [...members],
     id,
     birth: birth ?? null,
+    lineage: lineage === undefined ? null : { ...lineage },
   }
 }
 
 /** @throws {PaxosMessageError} */
 export function parseRecord(value: MessageValue | undefined): PaxosRecord {
-  const { instance, version, value: content, members, id, birth } = parseMap(value)
+  const { instance, version, value: content, members, id, birth, lineage } = parseMap(value)
   if (
     !isCount(instance) ||
     !isCount(version) ||
@@ -79,7 +90,24 @@ export function parseRecord(value: MessageValue | undefined): PaxosRecord {
     members,
     id,
     birth: birth ?? undefined,
+    ...(lineage !== null && lineage !== undefined && { lineage: parseLineage(lineage) }),
   }
+}
+
+function parseLineage(value: MessageValue): Lineage {
+  const { runs, skipped } = parseMap(value)
+  const isRange = (each: unknown): each is [number, number] =>
+    Array.isArray(each) && isCount(each[0]) && isCount(each[1])
+  const isRun = (each: unknown): each is Run => isRange(each) && typeof each.at(2) === 'string'
+  if (
+    Array.isArray(runs) &&
+    runs.every(isRun) &&
+    Array.isArray(skipped) &&
+    skipped.every(isRange)
+  ) {
+    return { runs, skipped }
+  }
+  throw new PaxosMessageError('the metastore record has no valid lineage')
 }
 
 export function ballotMessage({ round, by }: Ballot): MessageMap {

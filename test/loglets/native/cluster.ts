@@ -4,6 +4,7 @@ import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
 import { type LocalServer, LogServer } from '../../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../../loglets/native/native-provider.ts'
 import { Sequencers } from '../../../loglets/native/sequencers.ts'
+import type { Standing } from '../../../loglets/native/standing.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
@@ -106,6 +107,7 @@ function serverOf(
   { boot = 'first boot', isRestored = false, onSeal = (_id: string): void => {} } = {},
 ): LogServer {
   const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot })
-  const storage = { disk, store: 'disk', root: 'loglets', files, isRestored, onSeal }
+  const standingOf = (): Standing => (isRestored ? 'restored' : 'intact')
+  const storage = { disk, store: 'disk', root: 'loglets', files, standingOf, onSeal }
   return new LogServer({ net, clock: nodeClock, incarnation: `server-${servers++}`, ...storage })
 }
