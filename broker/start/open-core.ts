@@ -46,6 +46,7 @@ import type { FlagListener, ObjectCheck } from './plan/facts.ts'
 import { describeOtherMirror } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import type { ResourceStack } from './resource-stack.ts'
+import { directoryCopyIdOf, restoreOptionsOf } from './restore-options.ts'
 
 /** What differs between the ways in which a broker starts. */
 export interface CoreSteps extends Pick<ClusterNodeOptions, 'onLogMoved'> {
@@ -183,8 +184,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     config,
     directory,
     disk,
-    isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
-    acceptLoss: settings.acceptLoss,
+    ...restoreOptionsOf(settings, directory.origin),
     storedPosition,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
@@ -286,8 +286,7 @@ function createBrokerOptions(
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
     readOnly,
     nodeId,
-    // With `storage`, the directory is only a cache.
-    directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
+    directoryCopyId: directoryCopyIdOf(settings, directory?.origin),
     firstTopicId: options.randomTopicIds === true ? randomInt(2 ** 14, 2 ** 20) : 1,
     settings: {
       ...settings,

@@ -21,6 +21,7 @@ import { describePlan, logPlan } from './plan/describe-plan.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
 import { makePlan } from './plan/make-plan.ts'
 import { ResourceStack } from './resource-stack.ts'
+import { restoreOptionsOf } from './restore-options.ts'
 
 export interface RunningLogServer {
   /** URL of the peer listener. */
@@ -82,7 +83,7 @@ export async function startLogServer({
       openStorage: storage => openDetachedMetaStore(storage, engines),
       disk: logDirs.dirs.data.disk,
       directory,
-      isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
+      ...restoreOptionsOf(settings, directory.origin),
       logDirs: logDirs.dirs,
       version: packageVersion(),
       logger,
