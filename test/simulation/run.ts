@@ -23,6 +23,7 @@ import { mirrorScenario } from './mirror/mirror-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
+import { proceduresScenario } from './procedures/procedures-scenario.ts'
 import { quorumsScenario } from './quorums-scenario.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
@@ -62,6 +63,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   cluster: clusterScenario,
   quorums: quorumsScenario,
   operator: operatorScenario,
+  procedures: proceduresScenario,
   clocks: clocksScenario,
   racks: racksScenario,
   network: networkScenario,

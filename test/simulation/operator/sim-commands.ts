@@ -4,6 +4,7 @@ import { type ClusterAdmin, removeNode } from '../../../broker/cli/admin/remove-
 import type { LogloomError } from '../../../wire/errors.ts'
 import type { Commands } from '../../support/operator/deployment.ts'
 import type { Codes } from '../strict.ts'
+import type { SimClient } from './sim-client.ts'
 import type { SimDeployment } from './sim-deployment.ts'
 import { diskBytes, peerUrlOf } from './sim-machine.ts'
 
@@ -23,12 +24,7 @@ export function simCommands(deployment: SimDeployment): Commands {
   const run = async (name: string, codes: Codes, work: () => Promise<unknown>): Promise<boolean> =>
     (await strict.call(name, [...temporaryErrors, ...codes], () => work().then(() => true))) ??
     false
-  const adminOf = (via: string): ClusterAdmin => ({
-    describeCluster: () => request(via, 'describeCluster', {}),
-    drainNode: node => request(via, 'drainNode', { node }),
-    describeDrain: node => request(via, 'describeDrain', { node }),
-    removeNode: (node: string) => request(via, 'removeNode', { node }) as Promise<never>,
-  })
+  const adminOf = (via: string): ClusterAdmin => clusterAdminOf(request, via)
   return {
     add: (via, node) =>
       run('add', [], () => request(via, 'addNode', { node, peerUrl: peerUrlOf(node) })),
@@ -77,6 +73,15 @@ export function simCommands(deployment: SimDeployment): Commands {
       run('delete', [], () =>
         request(via, 'deleteTopic', { topic }).catch(onCode('UNKNOWN_TOPIC', true)),
       ),
+  }
+}
+
+export function clusterAdminOf(request: SimClient['request'], via: string): ClusterAdmin {
+  return {
+    describeCluster: () => request(via, 'describeCluster', {}),
+    drainNode: node => request(via, 'drainNode', { node }),
+    describeDrain: node => request(via, 'describeDrain', { node }),
+    removeNode: (node: string) => request(via, 'removeNode', { node }) as Promise<never>,
   }
 }
 

@@ -3,20 +3,16 @@
 
 import type { ClockGuard } from '../../../broker/core/engine/time/clock-guard.ts'
 import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
-import { runAfter } from '../../../loglets/ports/timers.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Commands, Deployment } from '../../support/operator/deployment.ts'
 import { checkDisks } from '../../support/operator/disk-oracle.ts'
 import { Operator, type Task, tasks } from '../../support/operator/operator.ts'
 import { brokerLogLines } from '../broker-errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { check } from '../service/checks.ts'
-import type { Response } from '../service/responses.ts'
 import { runServices } from '../service/service-cluster.ts'
-import { SimConnection } from '../service/sim-connection.ts'
 import { type LogLines, Strict } from '../strict.ts'
 import { Process, type Rng, World } from '../world.ts'
+import { SimClient } from './sim-client.ts'
 import { SimClocks } from './sim-clocks.ts'
 import { simCommands } from './sim-commands.ts'
 import { SimLoad } from './sim-load.ts'
@@ -80,7 +76,7 @@ export async function clocksScenario(
 /** For a cluster with its own racks, labels or settings. */
 export interface Layout extends Partial<Pick<MachineOptions, 'flags' | 'diskBytes'>> {
   readonly specs: readonly string[]
-  readonly topologyOf: (name: string) => ReturnType<NonNullable<MachineOptions['topology']>>
+  readonly topologyOf: (name: string) => ReturnType<NonNullable<MachineOptions['startFlags']>>
 }
 
 export class SimDeployment implements Deployment {
@@ -92,6 +88,8 @@ export class SimDeployment implements Deployment {
   readonly specs: readonly string[]
   readonly operator: Operator
   readonly peers: SimPeers
+  readonly connect: SimClient['connect']
+  readonly request: SimClient['request']
   readonly load = new SimLoad(this)
   readonly states = new Map<string, number>()
   private readonly clocks = new SimClocks(this)
@@ -107,6 +105,15 @@ export class SimDeployment implements Deployment {
     this.clock = new Process(world)
     this.strict = new Strict(world, state => this.count(state))
     this.peers = new SimPeers(world)
+    const client = new SimClient({
+      world,
+      clock: this.clock,
+      requestTimeoutMs,
+      nodeOf: name => this.machines.get(name)?.node,
+      print: line => this.print(line),
+    })
+    this.connect = client.connect
+    this.request = client.request
     this.layout = layout
     this.specs =
       layout?.specs ?? (rng.chance(0.15) ? ['native,replicas=1', 'native'] : replicatedSpecs)
@@ -152,34 +159,6 @@ export class SimDeployment implements Deployment {
     return this.machines.get(name) as SimMachine
   }
 
-  /** @throws CONNECTION_CLOSED */
-  async connect(name: string): Promise<SimConnection> {
-    await this.clock.latency(1)
-    const { node } = this.machines.get(name) ?? {}
-    if (node === undefined) throw new LogloomError('CONNECTION_CLOSED', `${name} does not listen`)
-    const connection = new SimConnection(this, node)
-    await connection.request('hello', { protocol: 1, client: 'simulation' })
-    return connection
-  }
-
-  /** One request on a connection of its own. */
-  readonly request = async <Op extends string>(
-    via: string,
-    op: Op,
-    fields: Frame,
-  ): Promise<Response<Op>> => {
-    const connection = await this.connect(via)
-    runAfter(this.clock, requestTimeoutMs, () => connection.close())
-    try {
-      return await connection.request(op, fields)
-    } catch (error) {
-      this.print(`${op} on ${via}: ${(error as Error).message}`)
-      throw error
-    } finally {
-      connection.close()
-    }
-  }
-
   async problems(name: string): Promise<readonly string[]> {
     const { status, problems = ['it does not listen'] } =
       this.machines.get(name)?.node?.broker.health() ?? {}
@@ -205,7 +184,7 @@ export class SimDeployment implements Deployment {
           join: !this.founders.includes(name),
           loglet: this.initialSpec,
         },
-        topology: () => this.layout?.topologyOf(name) ?? {},
+        startFlags: () => this.layout?.topologyOf(name) ?? {},
         isServing: url => this.machines.get(new URL(url).hostname)?.node?.broker.isReady === true,
       })
     this.machines.set(name, machine)

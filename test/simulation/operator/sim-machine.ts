@@ -14,27 +14,30 @@ import {
   type ClockStore,
 } from '../../../broker/core/host/boot-clock.ts'
 import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
-import { MemoryStore } from '../../../broker/core/state/store/memory-store.ts'
+import { featureLevel } from '../../../broker/core/state/feature-level.ts'
 import { openNode } from '../../../broker/start/core-steps.ts'
 import { clusterOptionsOf } from '../../../broker/start/open-core.ts'
 import { openLog } from '../../../broker/start/open-log.ts'
+import { directoryCopyIdOf, restoreOptionsOf } from '../../../broker/start/restore-options.ts'
 import { stopBroker } from '../../../broker/start/stop-broker.ts'
 import { dataDirId, LogDir } from '../../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from '../crash.ts'
 import { ServiceNode } from '../service/service-node.ts'
-import { SimDisk } from '../sim-disk.ts'
+import type { SimDisk } from '../sim-disk.ts'
 import { SimStore } from '../sim-store.ts'
 import type { Strict } from '../strict.ts'
 import { Process, type World } from '../world.ts'
+import { announceLevel, newerLevelError } from './older-release.ts'
+import { emptyDirectory, type SimDirectory } from './sim-directory.ts'
 import type { SimPeers } from './sim-peers.ts'
 
 export { peerUrlOf } from '../network/sim-transport.ts'
 
 export const diskBytes = 2 << 20
 /** What may end a process: a trim past its state, or a start on a disk that another program has filled. */
-const fatalErrors = ['STATE_BEHIND', 'ENOSPC', 'STORAGE_FULL']
+export const fatalErrors = ['STATE_BEHIND', 'ENOSPC', 'STORAGE_FULL']
 const restartMs = 500
 const probeTimeoutMs = 700
 
@@ -51,23 +54,29 @@ export interface MachineOptions {
   readonly diskBytes?: number | undefined
   readonly flags: Partial<Settings>
   /** Read at each start. */
-  readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss'>>
+  readonly startFlags?: () => Partial<Settings>
+  /** Called with the error that ends a process. By default, only `fatalErrors` are allowed. */
+  readonly onFailure?: (error: unknown) => void
   /** Whether the broker with this URL would report that it serves. */
   readonly isServing: (url: string) => boolean
 }
 
 export class SimMachine {
-  disk: SimDisk
+  directory: SimDirectory
+  /** The highest feature level of the installed release. Read at each start. */
+  releaseLevel: number = featureLevel
+  /** The factor for the disk's latency. */
+  diskSlowdown = 1
+  isDiskHung = false
+  /** Whether its latest process has stopped because the node was removed. */
+  isRemoved = false
   /** Set while it accepts clients. */
   node: ServiceNode | undefined
   /** The log of its latest process. */
   log: VirtualLog | undefined
   private readonly options: MachineOptions
   private readonly settings: Settings
-  private readonly store = new MemoryStore()
-  private readonly storeId: string
   private readonly diskMs: number
-  private level = 1
   private boot = 0
   private savedClock:
     | { readonly boot: number; readonly at: number; readonly state: ClockState }
@@ -79,20 +88,26 @@ export class SimMachine {
   constructor(options: MachineOptions) {
     const { flags, name, world } = options
     this.options = options
-    this.disk = new SimDisk(options.diskBytes ?? diskBytes)
-    this.storeId = `s-${world.rng.hex(4)}`
+    this.directory = emptyDirectory(world.rng, options.diskBytes ?? diskBytes)
     this.diskMs = world.rng.pick([0.5, 2, 10])
     const fixed = { node: name, clusterSecret: 's'.repeat(32), memoryBudgetBytes: 1 << 30 }
     this.settings = resolveSettings({ flags: { ...flags, ...fixed } })
+  }
+
+  get disk(): SimDisk {
+    return this.directory.disk
   }
 
   start(delayMs = 0): void {
     if (this.process !== undefined) return
     const process = new Process(this.options.world, this.options.wallMs)
     this.process = process
+    this.isRemoved = false
+    const { strict, onFailure = strict.handler('the process ended with', fatalErrors) } =
+      this.options
     const fail = (error: unknown): void => {
       if (!process.alive) return
-      this.options.strict.handler('the process ended with', fatalErrors)(error)
+      onFailure(error)
       this.exit()
       this.start(restartMs)
     }
@@ -120,9 +135,16 @@ export class SimMachine {
   snapshot({ keepsState = false } = {}): () => Promise<void> {
     const disk = this.disk.fork()
     return async () => {
-      this.disk = disk
-      if (!keepsState) await this.store.clear()
+      this.directory = { ...this.directory, disk }
+      if (!keepsState) await this.directory.state.clear()
     }
+  }
+
+  /** The default is an empty directory. The process MUST have stopped. */
+  replaceDirectory(directory?: SimDirectory): void {
+    const { options } = this
+    this.directory = directory ?? emptyDirectory(options.world.rng, options.diskBytes ?? diskBytes)
+    this.reboot(true)
   }
 
   /** Like SIGSTOP. @returns a function that resumes the process */
@@ -165,19 +187,25 @@ export class SimMachine {
 
   private async run(process: Process, onFatal: (error: unknown) => void): Promise<void> {
     const { logger, name, peers, world } = this.options
-    const settings = { ...this.settings, ...this.options.topology?.() }
-    const disk = process.disk(this.disk, () => this.diskMs)
+    const settings = { ...this.settings, ...this.options.startFlags?.() }
+    const { directory, releaseLevel } = this
+    const disk = process.disk(
+      this.disk,
+      () => this.diskMs * this.diskSlowdown,
+      () => this.isDiskHung,
+    )
     const host = { disk, clock: process, random: world.rng, logger, onFatal }
     const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
     await logDirs.refresh()
     refreshRegularly(logDirs, process).catch(onFatal)
     const raiseLevel = (level: number): void => {
-      this.level = Math.max(this.level, level)
+      if (level > releaseLevel) onFatal(newerLevelError(level, releaseLevel))
+      else directory.level = Math.max(directory.level, level)
     }
-    const applied = await localStatePosition(this.store, { disk: this.disk, checkpointsDir })
+    const applied = await localStatePosition(directory.state, { disk: this.disk, checkpointsDir })
     const cluster = await ClusterNode.start({
       ...host,
-      acceptLoss: settings.acceptLoss,
+      ...restoreOptionsOf(settings, directory.origin),
       storedPosition: applied,
       ports: {
         ...host,
@@ -190,10 +218,11 @@ export class SimMachine {
       openStorage: () => {
         throw new Error('buckets are not simulated here')
       },
-      directory: { store: this.storeId, level: () => this.level, raiseLevel },
+      directory: { store: directory.store, level: () => directory.level, raiseLevel },
       logDirs,
       version: '0.0.0',
     })
+    const older = releaseLevel < featureLevel && { members: announceLevel(cluster, releaseLevel) }
     const observer = { synced: () => {}, replicated: () => {}, event: () => {} }
     const unused = { directory: undefined, logDirs: undefined, backendLoglets: [], observer }
     const { log, probe } = await openLog({ ...host, ...unused, settings, cluster, applied })
@@ -201,14 +230,16 @@ export class SimMachine {
     const options = {
       ...host,
       ...clusterOptionsOf(cluster),
+      ...older,
       defer: process.defer,
       clockStore: this.clockStore(),
       log,
-      store: new SimStore(this.store, process),
+      store: new SimStore(directory.state, process),
       applications: applications.flatMap(({ state }) => state ?? []),
       checkpointsDir,
       onLevel: raiseLevel,
       nodeId: name,
+      directoryCopyId: directoryCopyIdOf(settings, directory.origin),
       settings: { ...settings, shared: true },
       space: cluster.space,
       prove: probe,
@@ -242,7 +273,10 @@ export class SimMachine {
     this.node = node
     this.shutDown = shutDown
     this.onExit = node.onCrash
-    cluster.membership.removed.then(shutDown).catch(onFatal)
+    const onRemoved = (): void => {
+      if (process.alive) this.isRemoved = true
+    }
+    cluster.membership.removed.then(shutDown).then(onRemoved, onFatal)
   }
 }
 

@@ -74,7 +74,7 @@ export class SimNodes implements Simulated {
         loglet: `native,replicas=${Math.min(3, names.length)}`,
       },
       wallMs: () => this.clockOffsetsMs.get(name) ?? 0,
-      topology: () => this.flags.get(name) ?? {},
+      startFlags: () => this.flags.get(name) ?? {},
       isServing: url => this.machine(new URL(url).hostname).node?.broker.isReady === true,
     })
     this.machines.set(name, machine)

@@ -1,0 +1,132 @@
+// The procedures of docs/reference/cluster.md, "Failures": nodes lose their directories, and start empty or restored.
+//
+// Two cases are left out, because no node can detect them and the manual says so: a disk that is rolled back in place
+// and started without `--assume-loss`, and a majority of empty nodes that starts while the others are down.
+
+import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
+import { StalledError } from '../world.ts'
+import { recover } from './advice.ts'
+import { switchLog } from './commands.ts'
+import { crashSoon, takeOffline } from './faults.ts'
+import type { Host } from './host.ts'
+import type { Site } from './site.ts'
+
+/** How long a node may take to notice another history, once the other nodes are running. */
+const meetingMsMax = 5000
+const recoveryStartMsMax = 30_000
+
+/** A node loses its disk. Its service restarts it with the old flags, or the operator updates them first. */
+export async function wipe(site: Site, host = site.pick()): Promise<void> {
+  const { acks, context } = site
+  const { clock, rng } = context
+  const others = site.hosts.filter(each => each !== host)
+  const absent = rng.pick([[], [], [site.pick(host)], others])
+  const hasOldFlags = rng.chance(0.6)
+  const mayFound = hasOldFlags && host.flags.join !== true && host.flags.peers.length === 1
+  await site.replaceDirectory(host, `wipe ${host.name}`)
+  await Promise.all(absent.map(each => each.stop()))
+  if (!hasOldFlags) host.flags = { peers: site.names, join: rng.chance(0.5) }
+  // While all other nodes are down, nothing tells a founder with an empty directory that it once had a cluster.
+  const isUndetectable = mayFound && others.every(({ isStarted }) => !isStarted)
+  if (isUndetectable) acks.exempt.add(host.name)
+  await clock.latency(3000)
+  host.start()
+  context.count(mayFound ? 'a wiped founder lists only itself' : 'a node was wiped')
+  if (rng.chance(0.25)) await crashSoon(site, host, 2500)
+  await clock.latency(6000)
+  if (!isUndetectable) return
+  for (const each of others) each.start()
+  await clock.sleep(meetingMsMax)
+  acks.exempt.delete(host.name)
+}
+
+/** A node is restored from a backup, while the nodes that have the latest writes may be down. */
+export async function restore(site: Site, backups: Map<Host, SimDirectory>): Promise<void> {
+  const { context } = site
+  const { clock, rng } = context
+  const host = site.pick()
+  const older = rng.chance(0.3) ? backups.get(host) : undefined
+  const backup = older ?? (await backUp(site, host))
+  const lagging = rng.chance(0.75) ? site.pick(host) : undefined
+  const bringBack = lagging && (await takeOffline(site, lagging))
+  await clock.latency(2000)
+  if (rng.chance(0.4)) await switchLog(site)
+  await clock.latency(3000)
+  const absent = site.hosts.filter(each => each !== host && each !== lagging && rng.chance(0.7))
+  const signal = rng.pick(['SIGTERM', 'SIGKILL', 'SIGKILL'] as const)
+  await Promise.all([host, ...absent].map(each => each.stop(signal)))
+  const kind = rng.pick(['a copy', 'a copy with --assume-loss', 'a rollback with --assume-loss'])
+  const directory = await (kind.startsWith('a copy')
+    ? copyDirectory(backup, rng)
+    : snapshotDirectory(backup))
+  const age = older === undefined ? 'latest' : 'first'
+  await site.replaceDirectory(
+    host,
+    `restore the ${age} backup of ${host.name} as ${kind}`,
+    directory,
+  )
+  context.count(`restored ${kind}`)
+  host.flags = { ...host.flags, assumeLoss: kind !== 'a copy' }
+  bringBack?.()
+  host.start()
+  if (rng.chance(0.2)) await crashSoon(site, host, 2500)
+  await context.waitFor(8000, () => host.isServing)
+  await clock.latency(3000)
+  await recover(site)
+  removeLossFlags(site)
+}
+
+/** "Two of three data directories are lost", with a backup. */
+export async function loseTwoOfThree(site: Site): Promise<void> {
+  const { context } = site
+  const { clock, rng } = context
+  const survivor = site.pick()
+  const restored = site.pick(survivor)
+  const third = site.pick(survivor, restored)
+  const backup = await backUp(site, restored)
+  if (rng.chance(0.5)) await survivor.stop()
+  if (rng.chance(0.4)) await switchLog(site)
+  await clock.latency(3000)
+  // The operator may be wrong about the third directory, whose machine then boots again later.
+  const isThirdLost = rng.chance(0.6)
+  await Promise.all([
+    site.replaceDirectory(restored, `wipe ${restored.name}`),
+    isThirdLost ? site.replaceDirectory(third, `wipe ${third.name}`) : third.stop('SIGKILL'),
+  ])
+  if (isThirdLost && survivor.isStarted && rng.chance(0.4)) {
+    context.count('two empty nodes were restarted by their services')
+    for (const host of [restored, third]) host.start()
+    await clock.latency(8000)
+    await site.replaceDirectory(third, `wipe ${third.name}`)
+  }
+  await Promise.all(site.hosts.map(host => host.stop()))
+  const copy = await copyDirectory(backup, rng)
+  await site.replaceDirectory(restored, `restore the backup of ${restored.name} as a copy`, copy)
+  for (const host of [survivor, restored]) {
+    host.flags = { ...host.flags, assumeLoss: true }
+    host.start()
+    await clock.latency(1500)
+  }
+  if (rng.chance(0.2)) await crashSoon(site, site.pick(third), 2500)
+  if (!(await context.waitFor(recoveryStartMsMax, () => survivor.isServing && restored.isServing)))
+    throw new StalledError('the two nodes do not serve with --assume-loss')
+  context.count('two of three directories were recovered')
+  await clock.latency(3000)
+  if (isThirdLost) third.flags = { peers: site.names, join: true }
+  await recover(site)
+  removeLossFlags(site)
+}
+
+/** Takes a snapshot of the directory, and lets the clients write on. */
+async function backUp({ context }: Site, host: Host): Promise<SimDirectory> {
+  context.step(`back up ${host.name}`)
+  const backup = await snapshotDirectory(host.machine.directory)
+  await context.clock.latency(2000)
+  return backup
+}
+
+/** The manual's last step, which the operator may forget. */
+function removeLossFlags({ context, hosts }: Site): void {
+  if (context.rng.chance(0.3)) return
+  for (const host of hosts) host.flags = { ...host.flags, assumeLoss: false, acceptLoss: '' }
+}
