@@ -1,5 +1,5 @@
 // Brings the cluster back to `ok` by doing only what its nodes advise: in their findings, in the error of a failed start,
-// and in the warnings of a start that waits. Then checks the records on all nodes.
+// and in the warnings of a start that waits.
 
 import { featureLevel } from '../../../broker/core/state/feature-level.ts'
 import { checkEqual } from '../service/checks.ts'
@@ -15,6 +15,7 @@ type Rule = (site: Site, host: Host, report: Report) => (() => Promise<unknown>)
 const recoveryMsMax = 90_000
 /** How long the operator waits for `ok` before each action. */
 const actionIntervalMs = 4000
+const readAttemptsMax = 10
 
 /** The first rule that matches a report wins. */
 const rules: readonly Rule[] = [
@@ -35,6 +36,14 @@ const rules: readonly Rule[] = [
   },
   (site, host, { text }) =>
     text.includes(`logloom cluster add ${host.name}`) ? () => addAgain(site, host) : undefined,
+  // A `cluster add` that has failed may have taken effect.
+  (site, _, { text }) =>
+    text.startsWith(`start node ${site.nextName} with --join`) ? () => addSpare(site) : undefined,
+  (site, host, { text }) => {
+    const [, node] = /^start node (\w+) with --join/.exec(text) ?? []
+    const isAbandoned = node !== undefined && !site.names.includes(node)
+    return isAbandoned ? () => remove(site, node, { via: host.name }) : undefined
+  },
   (site, _, { text }) =>
     /add a (node|log server)/.test(text) && site.hosts.every(({ isServing }) => isServing)
       ? () => addSpare(site)
@@ -52,13 +61,22 @@ export async function recover(site: Site): Promise<void> {
     await clock.latency(1500)
   }
   const deadline = clock.now() + recoveryMsMax
-  const isHealthy = (): boolean => site.checkHealth()
-  while (!((await context.waitFor(actionIntervalMs, isHealthy)) && (await checkRecords(site)))) {
+  while (!(await context.waitFor(actionIntervalMs, () => site.checkHealth()))) {
     if (clock.now() > deadline) throw new StalledError('the advice does not lead back to ok')
     await findAction(site)?.()
-    await clock.sleep(100)
   }
   context.step(`(${site.names.join()} are ok)`)
+}
+
+/** Recovers the cluster, and checks the records on each node. @throws StalledError, InvariantError */
+export async function recoverAndCheck(site: Site): Promise<void> {
+  const { clock } = site.context
+  for (let attempt = 0; attempt < readAttemptsMax; attempt++) {
+    await recover(site)
+    if (await checkRecords(site)) return
+    await clock.sleep(1000)
+  }
+  throw new StalledError('all nodes are ok, but one cannot write or read')
 }
 
 export async function upgradeNode(host: Host): Promise<void> {

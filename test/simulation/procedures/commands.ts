@@ -11,17 +11,26 @@ import type { Site } from './site.ts'
 
 type Command = (via: string) => Promise<boolean>
 
+interface RemoveOptions {
+  readonly timeoutMs?: number
+  readonly via?: string
+}
+
 const commonErrors = [...temporaryErrors, 'LOG_DIVERGED', 'TOO_FEW_NODES']
 
 export function addNode(site: Site, node: string): Promise<boolean> {
-  return run(site, `cluster add ${node}`, ['NODE_EXISTS'], node, async via => {
+  return run(site, `cluster add ${node}`, ['NODE_EXISTS'], pickNode(site, node), async via => {
     await site.client.request(via, 'addNode', { node, peerUrl: peerUrlOf(node) })
     return true
   })
 }
 
 /** The operator presses Ctrl-C after `timeoutMs`. */
-export function remove(site: Site, node: string, timeoutMs = 15_000): Promise<boolean> {
+export function remove(
+  site: Site,
+  node: string,
+  { timeoutMs = 15_000, via: first }: RemoveOptions = {},
+): Promise<boolean> {
   const { clock, world } = site.context
   const cli = new Process(world)
   const request: SimClient['request'] = async (via, op, fields) => {
@@ -29,7 +38,7 @@ export function remove(site: Site, node: string, timeoutMs = 15_000): Promise<bo
     return site.client.request(via, op, fields)
   }
   const codes = ['INVALID_REQUEST', 'NODE_EXISTS', 'UNKNOWN_NODE']
-  return run(site, `cluster remove ${node}`, codes, node, via => {
+  return run(site, `cluster remove ${node}`, codes, first ?? pickNode(site, node), via => {
     const removed = removeNode({
       node,
       force: false,
@@ -44,30 +53,39 @@ export function remove(site: Site, node: string, timeoutMs = 15_000): Promise<bo
 }
 
 export function cancelRemoval(site: Site, node: string): Promise<boolean> {
-  return run(site, `cluster remove ${node} --cancel`, ['UNKNOWN_NODE'], node, async via => {
-    await site.client.request(via, 'drainNode', { node, cancel: true })
-    return true
-  })
+  return run(
+    site,
+    `cluster remove ${node} --cancel`,
+    ['UNKNOWN_NODE'],
+    pickNode(site, node),
+    async via => {
+      await site.client.request(via, 'drainNode', { node, cancel: true })
+      return true
+    },
+  )
 }
 
 export function switchLog(site: Site): Promise<boolean> {
   const spec = site.context.rng.pick(site.specs)
-  return run(site, `log switch ${spec}`, ['RECONFIGURE_CONFLICT'], undefined, async via => {
+  return run(site, `log switch ${spec}`, ['RECONFIGURE_CONFLICT'], pickNode(site), async via => {
     await site.client.request(via, 'switchLog', { spec })
     return true
   })
 }
 
+function pickNode({ context, hosts }: Site, except?: string): string | undefined {
+  const listening = hosts.filter(({ machine, name }) => machine.node && name !== except)
+  return listening.length === 0 ? undefined : context.rng.pick(listening).name
+}
+
 async function run(
-  { context, hosts }: Site,
+  { context }: Site,
   line: string,
   codes: Codes,
-  except: string | undefined,
+  via: string | undefined,
   command: Command,
 ): Promise<boolean> {
-  const listening = hosts.filter(({ machine, name }) => machine.node && name !== except)
-  if (listening.length === 0) return false
-  const via = context.rng.pick(listening).name
+  if (via === undefined) return false
   const name = line.split(' ', 2).join(' ')
   context.step(`${line} via ${via}`)
   try {

@@ -58,7 +58,9 @@ export class Host {
   private readonly startReports = new Map<string, Report>()
 
   constructor(context: Context, { name, flags, loglet, peers, isServing, onReport }: HostOptions) {
-    const { strict, world } = context
+    const { rng, strict, world } = context
+    // Without a tail cache, reads go to the replicas.
+    const tailCacheBytes = rng.pick([0, 1 << 20])
     this.context = context
     this.name = name
     this.flags = flags
@@ -70,8 +72,7 @@ export class Host {
       strict,
       isServing,
       logger: this.createLogger(),
-      // Without a tail cache, reads go to the replicas.
-      flags: { loglet, tailCacheBytes: 0, peers: peerFlags(flags) },
+      flags: { loglet, tailCacheBytes, peers: peerFlags(flags) },
       startFlags: () => ({ ...this.flags, peers: peerFlags(this.flags) }),
       onFailure: error => this.onFailure(error),
     })
@@ -85,14 +86,14 @@ export class Host {
     return this.machine.node?.broker.isReady === true
   }
 
-  /** The findings that need action, or why the node does not start. */
+  /** The findings, or why the node does not start. */
   reports(): readonly Report[] {
     const { findings } = this.machine.node?.broker.health() ?? {}
     if (findings === undefined) return this.isStarted ? [...this.startReports.values()] : []
     this.startReports.clear()
     const reports = findings.map(({ code, text }): Report => ({ source: 'health', code, text }))
     for (const report of reports) this.onReport(report)
-    return reports.filter((_, i) => findings[i]?.level !== 'note')
+    return reports
   }
 
   start(): void {

@@ -55,7 +55,7 @@ export async function decommission(site: Site): Promise<void> {
   const fault = rng.pick(['none', 'down', 'crash', 'Ctrl-C'] as const)
   if (fault === 'down') await host.stop()
   let [isRemoved] = await Promise.all([
-    remove(site, host.name, fault === 'Ctrl-C' ? rng.next() * 1000 : undefined),
+    remove(site, host.name, fault === 'Ctrl-C' ? { timeoutMs: rng.next() * 1000 } : {}),
     fault === 'crash' && crashSoon(site, site.pick(), 1500),
   ])
   const next = isRemoved ? 'done' : rng.pick(['retry', 'cancel', 'abandon'] as const)

@@ -10,7 +10,7 @@ import type { RunResult } from '../log-scenario.ts'
 import { type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { runServices } from '../service/service-cluster.ts'
 import { World } from '../world.ts'
-import { recover, upgradeNode } from './advice.ts'
+import { recover, recoverAndCheck, upgradeNode } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { Context } from './context.ts'
 import { crashSoon, impairDisk } from './faults.ts'
@@ -57,7 +57,7 @@ const procedures: readonly Procedure[] = [
 export async function proceduresScenario(seed: number): Promise<RunResult> {
   const world = new World(seed)
   const context = new Context(world)
-  const size = world.rng.pick([1, 1, 3, 3, 3, 3, 3, 3, 4, 5])
+  const size = world.rng.pick([1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 4, 5])
   const site = new Site(context, size === 5 && world.rng.chance(0.5) ? 5 : 3)
   try {
     await runServices(world, () => operate(site, size))
@@ -87,8 +87,8 @@ async function operate(site: Site, size: number): Promise<void> {
     await clock.latency(1500)
     const { name, run } = await drawProcedure(site)
     await runWithFaults(site, name, () => run(site, backups))
-  } while (rng.chance(0.4))
-  await recover(site)
+  } while (rng.chance(0.3))
+  await recoverAndCheck(site)
 }
 
 /** Health is polled as by a monitoring system, which also sees the findings that end by themselves. */

@@ -5,7 +5,7 @@
 
 import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { StalledError } from '../world.ts'
-import { recover } from './advice.ts'
+import { recoverAndCheck } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { crashSoon, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
@@ -72,7 +72,7 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
   if (rng.chance(0.2)) await crashSoon(site, host, 2500)
   await context.waitFor(8000, () => host.isServing)
   await clock.latency(3000)
-  await recover(site)
+  await recoverAndCheck(site)
   removeLossFlags(site)
 }
 
@@ -113,7 +113,7 @@ export async function loseTwoOfThree(site: Site): Promise<void> {
   context.count('two of three directories were recovered')
   await clock.latency(3000)
   if (isThirdLost) third.flags = { peers: site.names, join: true }
-  await recover(site)
+  await recoverAndCheck(site)
   removeLossFlags(site)
 }
 

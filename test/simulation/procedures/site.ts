@@ -32,8 +32,8 @@ export class Site {
     const { clock, print, rng, world } = context
     this.context = context
     this.replicas = replicas
-    this.specs = ['native', 'native', 'striped:auto:native', 'striped:2:native'].map(spec =>
-      replicas === 5 ? `${spec},replicas=5` : spec,
+    this.specs = ['native', 'native', 'native', 'striped:auto:native', 'striped:2:native'].map(
+      spec => (replicas === 5 ? `${spec},replicas=5` : spec),
     )
     this.loglet = rng.pick(this.specs)
     this.peers = new SimPeers(world)
