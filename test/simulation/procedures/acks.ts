@@ -19,6 +19,9 @@ interface Ack extends StoredRecord {
   readonly at: number
 }
 
+/** How long a node may take to notice another history, once it can reach the other nodes. */
+export const meetingMsMax = 5000
+
 /** The codes that report lost records, in a finding or an error. */
 const lossCodes = [
   'DATA_DIR_FOREIGN',
@@ -76,34 +79,38 @@ export class Acks {
   }
 
   /** Call it before the partition is read, and call the result with all its records. */
-  beginRead(): (records: readonly StoredRecord[]) => void {
+  beginRead(): (records: readonly StoredRecord[]) => Promise<void> {
     const acks = [...this.byOffset.values()]
     return records => this.checkLog(acks, records)
   }
 
   /** Forgets the acknowledgements whose loss was legitimate. */
-  private checkLog(acks: readonly Ack[], records: readonly StoredRecord[]): void {
+  private async checkLog(acks: readonly Ack[], records: readonly StoredRecord[]): Promise<void> {
     const values = new Map(records.map(({ offset, value }) => [offset, value]))
     for (const ack of acks) {
       const found = values.get(ack.offset)
       if (found === ack.value) continue
       check(found === undefined, `an offset was reused: ${describe(ack)}, which now has ${found}`)
-      this.checkLoss(ack, records)
+      await this.checkLoss(ack, records)
       this.byOffset.delete(ack.offset)
       this.context.count('a record was lost with a jump and a report')
     }
   }
 
-  private checkLoss(ack: Ack, records: readonly StoredRecord[]): void {
+  private async checkLoss(ack: Ack, records: readonly StoredRecord[]): Promise<void> {
     const lost = `${describe(ack)}, but the log lacks it`
     const before = records.findLast(({ offset }) => offset < ack.offset)?.offset ?? -1
     const after = records.find(({ offset }) => offset > ack.offset)?.offset ?? -1
     check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
-    if (this.lossReportedAt >= ack.at) return
-    // If no directory with the record is left, the nodes know only that the operator has accepted a loss.
     const [witness] = [...this.witnessed].find(([, values]) => values.includes(ack.value)) ?? []
-    check(witness === undefined, `a loss without a finding: ${lost}, and ${witness} had it`)
-    check(this.lossAcceptedAt >= ack.at, `a loss without a warning: ${lost}`)
+    const isReported = (): boolean => this.lossReportedAt >= ack.at
+    if (witness === undefined) {
+      // No directory with the record is left, so the nodes may know only that the operator has accepted a loss.
+      check(isReported() || this.lossAcceptedAt >= ack.at, `a loss without a warning: ${lost}`)
+    } else {
+      const problem = `a loss without a finding: ${lost}, and ${witness} had it`
+      check(await this.context.waitFor(meetingMsMax, isReported), problem)
+    }
   }
 }
 

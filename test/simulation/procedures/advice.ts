@@ -73,7 +73,7 @@ export async function recoverAndCheck(site: Site): Promise<void> {
   const { clock } = site.context
   for (let attempt = 0; attempt < readAttemptsMax; attempt++) {
     await recover(site)
-    if (await checkRecords(site)) return
+    if ((await checkRecords(site)) && site.checkHealth()) return
     await clock.sleep(1000)
   }
   throw new StalledError('all nodes are ok, but one cannot write or read')
@@ -141,6 +141,6 @@ async function checkRecords({ acks, clients, hosts }: Site): Promise<boolean> {
     checkEqual(`two histories: a record on ${name}`, records[differing], previous[differing])
     previous = records
   }
-  checkLog(previous)
+  await checkLog(previous)
   return true
 }

@@ -58,9 +58,9 @@ export async function proceduresScenario(seed: number): Promise<RunResult> {
   const world = new World(seed)
   const context = new Context(world)
   const size = world.rng.pick([1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 4, 5])
-  const site = new Site(context, size === 5 && world.rng.chance(0.5) ? 5 : 3)
+  const site = new Site(context, size)
   try {
-    await runServices(world, () => operate(site, size))
+    await runServices(world, () => operate(site))
   } catch (cause) {
     const failure = new Error(`${(cause as Error).message}\n${describeRun(site)}`, { cause })
     throw Object.assign(failure, { name: (cause as Error).name })
@@ -68,10 +68,10 @@ export async function proceduresScenario(seed: number): Promise<RunResult> {
   return { digest: world.digest(), events: world.events, states: context.states }
 }
 
-async function operate(site: Site, size: number): Promise<void> {
+async function operate(site: Site): Promise<void> {
   const { clock, rng, world } = site.context
-  const isOld = size > 1 && rng.chance(0.1)
-  const peers = Array.from({ length: size }, (_, i) => `n${i + 1}`)
+  const { founders: peers } = site
+  const isOld = peers.length > 1 && rng.chance(0.1)
   for (const _ of peers) {
     const host = site.install({ peers })
     if (isOld) host.machine.releaseLevel = featureLevel - 1

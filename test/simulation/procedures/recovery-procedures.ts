@@ -5,14 +5,13 @@
 
 import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { StalledError } from '../world.ts'
+import { meetingMsMax } from './acks.ts'
 import { recoverAndCheck } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { crashSoon, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Site } from './site.ts'
 
-/** How long a node may take to notice another history, once the other nodes are running. */
-const meetingMsMax = 5000
 const recoveryStartMsMax = 30_000
 
 /** A node loses its disk. Its service restarts it with the old flags, or the operator updates them first. */
@@ -34,10 +33,7 @@ export async function wipe(site: Site, host = site.pick()): Promise<void> {
   context.count(mayFound ? 'a wiped founder lists only itself' : 'a node was wiped')
   if (rng.chance(0.25)) await crashSoon(site, host, 2500)
   await clock.latency(6000)
-  if (!isUndetectable) return
-  for (const each of others) each.start()
-  await clock.sleep(meetingMsMax)
-  acks.exempt.delete(host.name)
+  if (isUndetectable) await meetOthers(site, host)
 }
 
 /** A node is restored from a backup, while the nodes that have the latest writes may be down. */
@@ -67,11 +63,18 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
   )
   context.count(`restored ${kind}`)
   host.flags = { ...host.flags, assumeLoss: kind !== 'a copy' }
+  // A backup from the time when the node was the whole cluster names no other node to wait for.
+  const isUndetectable =
+    older !== undefined &&
+    site.founders.length === 1 &&
+    site.hosts.every(each => !each.isStarted || each === lagging)
+  if (isUndetectable) site.acks.exempt.add(host.name)
   bringBack?.()
   host.start()
   if (rng.chance(0.2)) await crashSoon(site, host, 2500)
   await context.waitFor(8000, () => host.isServing)
   await clock.latency(3000)
+  if (isUndetectable) await meetOthers(site, host)
   await recoverAndCheck(site)
   removeLossFlags(site)
 }
@@ -115,6 +118,14 @@ export async function loseTwoOfThree(site: Site): Promise<void> {
   if (isThirdLost) third.flags = { peers: site.names, join: true }
   await recoverAndCheck(site)
   removeLossFlags(site)
+}
+
+/** Starts the other nodes. Soon afterwards, the node must no longer acknowledge writes to a second log. */
+async function meetOthers({ acks, context, hosts }: Site, host: Host): Promise<void> {
+  for (const each of hosts) each.start()
+  context.count('a second log has met the cluster')
+  await context.clock.sleep(meetingMsMax)
+  acks.exempt.delete(host.name)
 }
 
 /** Takes a snapshot of the directory, and lets the clients write on. */

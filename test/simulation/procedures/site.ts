@@ -19,6 +19,8 @@ export class Site {
   readonly clients: Clients
   /** The specs that the log is switched between. */
   readonly specs: readonly string[]
+  /** The nodes that create the cluster. */
+  readonly founders: readonly string[]
   /** The machines that should be members, whether they are started or not. */
   hosts: readonly Host[] = []
   /** The nodes that have lost their directory or were removed since the cluster was last healthy. */
@@ -28,12 +30,13 @@ export class Site {
   private readonly replicas: number
   private readonly loglet: string
 
-  constructor(context: Context, replicas: 3 | 5) {
+  constructor(context: Context, size: number) {
     const { clock, print, rng, world } = context
     this.context = context
-    this.replicas = replicas
+    this.founders = Array.from({ length: size }, (_, i) => `n${i + 1}`)
+    this.replicas = size === 5 && rng.chance(0.5) ? 5 : 3
     this.specs = ['native', 'native', 'native', 'striped:auto:native', 'striped:2:native'].map(
-      spec => (replicas === 5 ? `${spec},replicas=5` : spec),
+      spec => (this.replicas === 5 ? `${spec},replicas=5` : spec),
     )
     this.loglet = rng.pick(this.specs)
     this.peers = new SimPeers(world)
