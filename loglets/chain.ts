@@ -104,7 +104,7 @@ export interface Chain {
   readonly draining?: readonly string[]
   /** The nodes that an operator has added, until they are members of the metastore. */
   readonly learners?: readonly Learner[]
-  /** The last recovery of each node that was restored from a backup. */
+  /** The last restore from a backup that each node has recovered from, or has detected. */
   readonly recoveries?: readonly NodeRecovery[]
   /** The nodes that have a rack or labels, as they last announced them. */
   readonly topology?: readonly NodeTopology[]
@@ -130,8 +130,10 @@ export interface NodeRecovery {
   readonly index: number
   /** Too few intact nodes were up, so those replicas count anyway. */
   readonly isForced?: true
-  /** The position from which that has discarded the log. */
+  /** The position from which acked entries may be lost. */
   readonly lostFrom?: number
+  /** The node was not restored. It has entries that the log lost when the disk of another node was rolled back. */
+  readonly isWitness?: true
 }
 
 export interface MirrorSource {

@@ -18,7 +18,6 @@ import { matchesLabel, type NodeTopology, pickTopology } from '../../loglets/nat
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { type LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import type { LogloomError } from '../../wire/errors.ts'
 import type { BrokerCore } from '../core/api.ts'
 import { stateBytesMax } from '../core/engine/space/heap-gate.ts'
 import type { Finding } from '../core/host/health.ts'
@@ -62,13 +61,14 @@ import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
 import { CommitEvidence } from './repair/commit-evidence.ts'
 import { Replication } from './repair/replication.ts'
+import { Divergence, rejectDiverged } from './restore/diverged.ts'
 import { Recovery } from './restore/node-recovery.ts'
 import {
   openRestoreRecord,
   type RestoreOptions,
   type RestoreRecord,
 } from './restore/restore-record.ts'
-import { recordSecondLog, rejectSecondLog } from './restore/second-log.ts'
+import { checkRollbacks, type RollbackCheck } from './restore/rollback-check.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { TlsProbe } from './rpc/tls-probe.ts'
@@ -114,8 +114,7 @@ export class ClusterNode {
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
-  /** @throws DATA_DIR_FOREIGN, LOG_DIVERGED once other nodes have shown that the data directory is not their cluster's */
-  readonly checkDirectory: () => void
+  readonly diverged: Divergence
   private readonly topology: ClusterTopology
   private readonly tlsProbe: TlsProbe | undefined
   private readonly sequencers: Sequencers
@@ -127,6 +126,7 @@ export class ClusterNode {
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
   private readonly isNew: boolean
+  private readonly stored: Pick<RollbackCheck, 'storedChain' | 'storedPosition'>
   private readonly commitEvidence: CommitEvidence
   private readonly stopping = new AbortController()
   private watching: Promise<void> = Promise.resolve()
@@ -138,7 +138,7 @@ export class ClusterNode {
     net: PeerNetwork,
     peers: PeerList,
     incarnation: string,
-    checkDirectory: () => void,
+    diverged: Divergence,
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
     { value: storedChain, version: storedVersion, restore }: StoredNode,
@@ -146,7 +146,7 @@ export class ClusterNode {
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
     this.incarnation = incarnation
-    this.checkDirectory = checkDirectory
+    this.diverged = diverged
     this.certificate = certificate
     this.tlsProbe =
       certificate && new TlsProbe(certificate, () => net.peers(), this.stopping.signal)
@@ -161,6 +161,7 @@ export class ClusterNode {
     this.self = config.self
     this.space = clusterSpace(members, options.logDirs, () => this.replication.isRejected)
     this.isNew = storedVersion === 0
+    this.stored = { storedChain, storedPosition }
     const recovery = new Recovery({
       assumeLoss: options.assumeLoss,
       acceptLoss: options.acceptLoss,
@@ -269,7 +270,7 @@ export class ClusterNode {
     })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
-      standaloneLog && new LogImport({ ...importer, standaloneLog, check: checkDirectory })
+      standaloneLog && new LogImport({ ...importer, standaloneLog, check: () => diverged.check() })
     this.provider = new NativeLogletProvider({
       net,
       clock,
@@ -327,13 +328,19 @@ export class ClusterNode {
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
     const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
-    await rejectSecondLog(disk)
+    await rejectDiverged(disk)
     const known = await options.metaStoreKind.stored(disk)
     const hasLog = known.version > 0 && noticeIn(known.value) === undefined
     const restore = await openRestoreRecord({ disk, random: ports.random }, options, hasLog)
     const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
-    let foreign: LogloomError | undefined
+    const isStarted = (): boolean =>
+      node?.membership.log !== undefined || !config.roles.has('broker')
+    const diverged = new Divergence({
+      disk,
+      logger,
+      onFatal: error => isStarted() && onFatal(error),
+    })
     const listening = ports.listen({
       self,
       birth: () => node?.metaStore.birth ?? known.birth,
@@ -342,11 +349,7 @@ export class ClusterNode {
       ...(config.peerSource === 'registry'
         ? { isRegistered: peer => node?.membership.discovery?.admits(peer) === true }
         : {
-            onForeign: error => {
-              foreign = error
-              const isStarted = node?.membership.log !== undefined || !config.roles.has('broker')
-              recordSecondLog(disk, error).then(() => isStarted && onFatal(error), onFatal)
-            },
+            onForeign: error => void diverged.stop(error, error.details.isSecondLog === true),
             onDialer: peer => node?.membership.reconciler.onDialer(peer),
             onUnknown: by => void node?.membership.updateError(by),
           }),
@@ -367,10 +370,7 @@ export class ClusterNode {
     })
     if (listen?.port === 0) peers.set(self, `${peers.get(self)}`.replace(/:0$/, `:${net.port}`))
     const list = new PeerList(self, peers, stored?.joining ?? [], net, disk)
-    const checkDirectory = (): void => {
-      if (foreign !== undefined) throw foreign
-    }
-    node = new ClusterNode(options, net, list, incarnation, checkDirectory, certificate, dirs, {
+    node = new ClusterNode(options, net, list, incarnation, diverged, certificate, dirs, {
       ...known,
       restore,
     })
@@ -427,7 +427,7 @@ export class ClusterNode {
       nodesAhead: () => membership.reconciler.nodesAhead(),
       rejections: () => net.rejections(),
       findOtherBlocker: () => {
-        this.checkDirectory()
+        this.diverged.check()
         return membership.recovery.blocker
       },
     })
@@ -552,9 +552,18 @@ export class ClusterNode {
 
   /** Attaches the log: it is refreshed when another node changes the chain, and its placement is monitored. */
   async serve(log: VirtualLog): Promise<void> {
-    this.membership.log = log
-    this.membership.recovery.onLogOpened()
-    this.checkDirectory()
+    const { diverged, membership, net } = this
+    await checkRollbacks({
+      ...this.stored,
+      cluster: membership,
+      diverged,
+      log,
+      net,
+      applied: () => this.announced?.broker.applied,
+    })
+    diverged.check()
+    membership.log = log
+    membership.recovery.onLogOpened(log.chain)
     // A node without a log server runs sequencers too.
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
     log.onChain(() => this.topology.update())

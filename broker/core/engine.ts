@@ -324,6 +324,8 @@ export class Engine {
     const fenced = options.fence?.signal
     const { signal } = this.stopping
     fenced?.addEventListener('abort', () => onFatal(fenced.reason as Error), { signal })
+    const { diverged } = options
+    diverged?.addEventListener('abort', () => this.fail(diverged.reason as Error), { signal })
     this.unsubscribe = log.onChain(() => {
       this.applier.onChainChanged()
       this.logOperations.onChainChanged()
@@ -418,7 +420,7 @@ export class Engine {
       ),
     )
     // During `open`, the error is thrown from there instead.
-    if (this.isOpen) this.options.onFatal(error)
+    if (this.isOpen && error !== this.options.diverged?.reason) this.options.onFatal(error)
   }
 
   /** Compares another broker's state hash with the local one. Diverged brokers must not both continue (invariant 8). */

@@ -42,6 +42,7 @@ export class Lifecycle {
       const lifecycle = new Lifecycle(engine)
       try {
         options.fence?.signal.throwIfAborted()
+        options.diverged?.throwIfAborted()
         await engine.space.state?.load()
         await lifecycle.replay()
         await lifecycle.checkpointAfterLoss()

@@ -351,6 +351,8 @@ export function clusterOptionsOf(
   | 'isGone'
   | 'preVote'
   | 'fence'
+  | 'diverged'
+  | 'isLossRecorded'
 > {
   const { checkpoints, fence, replayStart } = cluster
   return {
@@ -367,6 +369,8 @@ export function clusterOptionsOf(
     isGone: node => cluster.membership.isGone(node, cluster.roster),
     preVote: segment => cluster.preVote.decide(segment),
     ...(fence && { fence }),
+    diverged: cluster.diverged.signal,
+    isLossRecorded: cluster.membership.recovery.isLossRecorded,
   }
 }
 

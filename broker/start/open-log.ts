@@ -202,13 +202,16 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     logger,
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {
-      cluster.checkDirectory()
+      cluster.diverged.check()
       cluster.fence?.signal.throwIfAborted()
       return true
     },
   )
   opened = log
-  await cluster.serve(log)
+  await cluster.serve(log).catch(async (error: unknown) => {
+    await log.close()
+    throw error
+  })
   const probe = async (spec: string): Promise<void> => {
     rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)

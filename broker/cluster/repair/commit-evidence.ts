@@ -61,7 +61,7 @@ export class CommitEvidence {
   }
 }
 
-function findLastSegmentId(value: Uint8Array | undefined): string | undefined {
+export function findLastSegmentId(value: Uint8Array | undefined): string | undefined {
   try {
     return value && lastSegment(decodeChain(value)).id
   } catch (error) {

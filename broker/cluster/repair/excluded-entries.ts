@@ -1,5 +1,5 @@
-// Finds the segments that half of their servers have ended below the tail of the other half (docs/design/log.md,
-// "Restored replicas"). The entries in between were never acknowledged, unless a disk was rolled back. Pure.
+// Finds the segments that end below the tail of a replica, after an accepted loss or a seal by half of their servers
+// (docs/design/membership.md). The later entries were never acknowledged, unless a disk was rolled back. Pure.
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
@@ -23,22 +23,26 @@ export function findExcludedEntries(
   reports: Reports,
   evidence: Pick<CommitEvidence, 'has'> | undefined,
 ): readonly ExcludedEntries[] {
-  return leaves.flatMap(({ id, end, segment, toLsn }) => {
+  return leaves.flatMap(({ id, segment, toLsn, ...leaf }) => {
+    const { discarded } = segment
+    const end = discarded === undefined ? leaf.end : leaf.to
     // No entry of another stripe was acknowledged before the first one after the end.
-    if (end === undefined || toLsn(end) !== segment.end) return []
+    if (end === undefined || toLsn(end) !== (discarded?.from ?? segment.end)) return []
     const longer = [...reports.values()].flatMap(({ node, replicas }) => {
       const status = replicas.get(id)
       return status !== undefined && status.tail > end ? [{ node, ...status }] : []
     })
+    const nodes = longer.map(({ node }) => node).sort()
+    const found = { segmentId: segment.id, index: segment.index, from: toLsn(end), nodes }
+    // The operator has accepted the loss, and offsets have jumped.
+    if (discarded !== undefined) return nodes.length > 0 ? [{ ...found, isCommitted: false }] : []
     // A later tail check may have copied the entries to the half that has ended the segment.
     const isHalf = longer.some(
       ({ servers }) => servers > 0 && servers % 2 === 0 && longer.length >= servers / 2,
     )
     const isCommitted =
       (isHalf && evidence?.has(segment.id)) || longer.some(({ knownTail }) => knownTail > end)
-    if (!isCommitted && !isHalf) return []
-    const nodes = longer.map(({ node }) => node).sort()
-    return [{ segmentId: segment.id, index: segment.index, from: toLsn(end), nodes, isCommitted }]
+    return isCommitted || isHalf ? [{ ...found, isCommitted }] : []
   })
 }
 

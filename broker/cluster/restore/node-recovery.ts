@@ -10,6 +10,7 @@ import {
   lastSegment,
   type NodeRecovery,
   type Segment,
+  segmentByIndex,
   withRecoveries,
 } from '../../../loglets/chain.ts'
 import { isNative } from '../../../loglets/native/placement.ts'
@@ -54,6 +55,8 @@ const absentWaitMs = 5000
 export class Recovery {
   /** Why this node must not open the log yet. */
   blocker: string | undefined
+  /** Whether this node's recovery has discarded the end of the log, which makes offsets jump. */
+  isLossRecorded = false
   private readonly options: RecoveryOptions
   private record: RestoreRecord | undefined
   private stored: RestoreRecord | undefined
@@ -133,7 +136,10 @@ export class Recovery {
   }
 
   /** A loss can only be recorded while the log is being opened. */
-  onLogOpened(): void {
+  onLogOpened(chain: Chain): void {
+    const own = chain.recoveries?.find(({ id }) => id === this.record?.id)
+    const isOwn = own?.lostFrom !== undefined && this.options.assumeLoss === true
+    this.isLossRecorded = isOwn && segmentByIndex(chain, own.index)?.discarded !== undefined
     this.hasOpenedLog = true
     this.forced = undefined
     this.wake()

@@ -1,6 +1,7 @@
 // The findings about nodes that were restored from a backup. Pure.
 
-import { segmentByIndex } from '../../../loglets/chain.ts'
+import { type NodeRecovery, segmentByIndex } from '../../../loglets/chain.ts'
+import { nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
 import {
   describeRecovery,
@@ -16,11 +17,14 @@ const lossShownMs = 24 * 3_600_000
 export function recoveryFindings(view: RecoveryView, now: number): readonly Finding[] {
   const { chain } = view
   const excluded = excludedNodes(view)
-  const losses = (chain.recoveries ?? []).filter(({ index, lostFrom }) => {
+  const { recoveries = [] } = chain
+  const losses = recoveries.filter(({ index, lostFrom, isWitness }) => {
     const { createdAt = 0 } = segmentByIndex(chain, index + 1) ?? {}
-    return lostFrom !== undefined && now - createdAt < lossShownMs
+    return lostFrom !== undefined && !isWitness && now - createdAt < lossShownMs
   })
-  const found: Finding[] = []
+  const found = recoveries
+    .filter(({ index, isWitness }) => isWitness && segmentByIndex(chain, index) !== undefined)
+    .map(rollback => rollbackFinding(view, rollback))
   if (excluded.length > 0) {
     found.push(finding('NODE_RECOVERING', describeRecovery(planRecovery(view), excluded)))
   }
@@ -31,4 +35,12 @@ export function recoveryFindings(view: RecoveryView, now: number): readonly Find
     found.push(finding('LOSS_ACCEPTED', text))
   }
   return found
+}
+
+function rollbackFinding({ members, up }: RecoveryView, rollback: NodeRecovery): Finding {
+  const { node, index, lostFrom } = rollback
+  const lost = `a disk was rolled back, so segment ${index} ends at position ${lostFrom}, and later acknowledged records are lost`
+  return members.map(nodeOf).includes(node) && up.every(each => each.node !== node)
+    ? finding('SEGMENT_LOST', `back up the directories of ${node}, and rebuild its state: ${lost}`)
+    : finding('SEGMENT_TRUNCATED', `reset the consumers that had read past the rollback: ${lost}`)
 }

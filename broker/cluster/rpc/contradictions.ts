@@ -6,6 +6,7 @@
 import { majority } from '../../../loglets/majority.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { divergedFile } from '../restore/diverged.ts'
 import { divergedReason, otherMetaStoreReason } from './handshake.ts'
 
 export interface Contradictions {
@@ -57,5 +58,10 @@ export function judgeContradictions(found: Contradictions): LogloomError | undef
     `node ${self} stops, because it runs a second log: it is also a member of the cluster of ${nodes.join(', ')}, ` +
       'which has other records; its data was not changed',
     { nodes, isSecondLog: true },
+    {
+      hint:
+        'move the directories of this node aside, and start it with empty ones and --join; to keep this log ' +
+        `instead, stop those nodes, and delete the file ${divergedFile} in the data directory`,
+    },
   )
 }

@@ -119,6 +119,10 @@ export interface BrokerObserver {
 export interface BrokerOptions {
   readonly disk: Disk
   readonly clock: Clock
+  /** Aborted once this node's history is known to differ from its cluster's. The caller reports the reason. */
+  readonly diverged?: AbortSignal
+  /** Whether the chain records the loss that `assumeLoss` declares, so that offsets have jumped already. */
+  readonly isLossRecorded?: boolean
   /** Called if `assumeLoss` is set, but has no effect. */
   readonly onAssumeLossUnused?: (reason: string) => void
   /** Without it, each start counts as a reboot. */

@@ -16,6 +16,7 @@ type StarterOptions = Pick<
   | 'clock'
   | 'directoryCopyId'
   | 'firstTopicId'
+  | 'isLossRecorded'
   | 'log'
   | 'logger'
   | 'nodeId'
@@ -126,13 +127,14 @@ export class TimelineStarter {
     const { copyId, promotion } = log.chain
     if (applied === 0) return undefined
     if (history.hasBegun ? history.needsRecovery : this.endsWithLoss()) return 'loss'
+    if (this.options.isLossRecorded === true) return undefined
     if (promotion !== undefined && sessions.term < promotion.position) return 'promotion'
     const isNew = (id: string | undefined): boolean => id !== undefined && !history.hasCopy(id)
     const isBucketCopy = isNew(copyId) && copyId !== promotion?.mirrorId
     // The operator may know of a restore that has left no trace, such as the rollback of a disk.
     const isForced = this.settings.assumeLoss && !this.settings.promote
     if (!isBucketCopy && !isNew(directoryCopyId) && !isForced) return undefined
-    // A broker that is running has either kept the log going while this node was copied, or has recovered it.
+    // A restored node counts only once it has recovered, so a running broker has missed nothing, or has recovered the log.
     return (await checkpoints?.progress?.()) === undefined ? 'copy' : undefined
   }
 
@@ -169,7 +171,7 @@ export class TimelineStarter {
     if (assumesLoss) {
       const hint = 'remove --assume-loss now, or the next start repeats this'
       logger?.warn({ hint }, 'assuming a loss: offsets jump, and open transactions are aborted')
-    } else if (this.settings.assumeLoss && cause === undefined) {
+    } else if (this.settings.assumeLoss && cause === undefined && !this.options.isLossRecorded) {
       this.options.onAssumeLossUnused?.(this.explainNoEffect())
     }
     if (offsetJump >= lostOffsets || (cause !== 'loss' && !assumesLoss)) return

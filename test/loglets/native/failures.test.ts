@@ -82,8 +82,7 @@ describe('a native loglet on three log servers', () => {
       if (restarted !== undefined) await cluster.restartServer(restarted, { isRestored })
       const { registry } = cluster.at(0)
       const reader = await registry.open(id, 'native', undefined, registry.place('native'))
-      for (const { server } of cluster.nodes)
-        await vi.waitUntil(() => server.findReplica(id, 'disk'))
+      await vi.waitUntil(() => cluster.at(0).server.findReplica(id, 'disk'))
       const longest = cluster.at(0).server.findReplica(id, 'disk')
       // Each request tells a server the tail that its caller knows.
       longest?.observeKnownTail(1)

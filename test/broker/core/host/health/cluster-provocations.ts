@@ -49,6 +49,12 @@ export const clusterProvocations = {
 
   NODE_RECOVERING: onNodes(nodes => replaceDisks(nodes, 'n3')),
 
+  LOSS_ACCEPTED: onNodes(async nodes => {
+    await nodes.kill('n2', 'n3')
+    nodes.flags.set('n2', { assumeLoss: true })
+    nodes.machine('n2').start()
+  }),
+
   UNDER_REPLICATED: onNodes(nodes => replaceDisks(nodes, 'n3')),
 
   REPAIR_RUNNING: onNodes(nodes => replaceDisks(nodes, 'n3')),

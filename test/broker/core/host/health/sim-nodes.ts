@@ -15,7 +15,7 @@ import { Process, World } from '../../../../simulation/world.ts'
 import { type Provocation } from './provocation.ts'
 import { type Simulated, simulated } from './simulated.ts'
 
-type Flags = Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss'>>
+type Flags = Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss' | 'assumeLoss'>>
 
 export function onNodes(provoke: (nodes: SimNodes) => unknown, size = 3): Provocation {
   return simulated(world => new SimNodes(world, size), provoke, 120_000)
