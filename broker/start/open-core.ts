@@ -41,11 +41,12 @@ import { LogStats } from '../metrics/log-stats.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
 import type { OpenLog, OpenLogOptions } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
-import { hasState, openStore, shrinkStoreIfFull, statePosition } from './open-store.ts'
+import { hasState, inspectState, openStore, shrinkStoreIfFull } from './open-store.ts'
 import type { FlagListener, ObjectCheck } from './plan/facts.ts'
 import { describeOtherMirror } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import type { ResourceStack } from './resource-stack.ts'
+import { directoryCopyIdOf, restoreOptionsOf } from './restore-options.ts'
 
 /** What differs between the ways in which a broker starts. */
 export interface CoreSteps extends Pick<ClusterNodeOptions, 'onLogMoved'> {
@@ -174,7 +175,10 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
   await shrinkStoreIfFull(directory)
   const logDirs = resources.use(await openLogDirs(settings, directory, options))
   const { disk } = logDirs.dirs.data
-  const storedPosition = await statePosition(logDirs.dirs.data)
+  const { position: storedPosition, hasRunOnCopy } = await inspectState(
+    logDirs.dirs.data,
+    directory.origin.copyId,
+  )
   const logDirStatus = (): readonly LogDirStatus[] => describeLogDirs(logDirs.dirs)
   const local = { ...stats, disk, logDirs, logDirStatus, storedPosition }
   const { config, imported, onLogMoved } = steps
@@ -183,8 +187,8 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     config,
     directory,
     disk,
-    isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
-    acceptLoss: settings.acceptLoss,
+    ...restoreOptionsOf(settings, directory.origin),
+    hasRunOnCopy,
     storedPosition,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
@@ -286,8 +290,7 @@ function createBrokerOptions(
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
     readOnly,
     nodeId,
-    // With `storage`, the directory is only a cache.
-    directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
+    directoryCopyId: directoryCopyIdOf(settings, directory?.origin),
     firstTopicId: options.randomTopicIds === true ? randomInt(2 ** 14, 2 ** 20) : 1,
     settings: {
       ...settings,
@@ -349,13 +352,15 @@ export function clusterOptionsOf(
   | 'isGone'
   | 'preVote'
   | 'fence'
+  | 'diverged'
+  | 'isLossRecorded'
 > {
   const { checkpoints, fence, replayStart } = cluster
   return {
     checkpoints,
     replayStart,
     members: () => cluster.levels.others(),
-    brokersTotal: () => cluster.brokers.nodes().length,
+    brokersTotal: () => cluster.roster.brokersTotal(),
     stateLimits: () =>
       cluster
         .members()
@@ -366,6 +371,8 @@ export function clusterOptionsOf(
     isGone: node => cluster.membership.isGone(node, cluster.roster),
     preVote: segment => cluster.preVote.decide(segment),
     ...(fence && { fence }),
+    diverged: cluster.diverged.signal,
+    isLossRecorded: cluster.membership.recovery.isLossRecorded,
   }
 }
 

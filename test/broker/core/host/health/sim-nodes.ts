@@ -15,7 +15,7 @@ import { Process, World } from '../../../../simulation/world.ts'
 import { type Provocation } from './provocation.ts'
 import { type Simulated, simulated } from './simulated.ts'
 
-type Flags = Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss'>>
+type Flags = Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss' | 'assumeLoss'>>
 
 export function onNodes(provoke: (nodes: SimNodes) => unknown, size = 3): Provocation {
   return simulated(world => new SimNodes(world, size), provoke, 120_000)
@@ -74,7 +74,7 @@ export class SimNodes implements Simulated {
         loglet: `native,replicas=${Math.min(3, names.length)}`,
       },
       wallMs: () => this.clockOffsetsMs.get(name) ?? 0,
-      topology: () => this.flags.get(name) ?? {},
+      startFlags: () => this.flags.get(name) ?? {},
       isServing: url => this.machine(new URL(url).hostname).node?.broker.isReady === true,
     })
     this.machines.set(name, machine)
