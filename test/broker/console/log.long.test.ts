@@ -2,18 +2,23 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { SaturatingLoad } from '../../../broker/cli/bench/bench-load.ts'
+import { connect } from '../../../client/index.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { rootDirectory } from '../../support/broker/cli/cli-process.ts'
 import { LocalNodes, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import {
   type Browser,
   chromiumPath,
   hasChromium,
   openBrowser,
 } from '../../support/browser/chromium.ts'
+import { temporaryDirectory } from '../../support/test-directory.ts'
 import { until } from '../../support/until.ts'
 
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
@@ -66,6 +71,37 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
     const row = page.getByRole('row', { name: /striped:auto:native/ })
     expect(await row.getByText(/^nodes n\d, n\d, n\d \(sequencer n\d\)$/).count()).toBe(3)
+  })
+
+  it('shows the advice of `log advise` while a disk limits the log', async () => {
+    const root = temporaryDirectory()
+    const dirs = ['a', 'b'].map(name => join(root, name))
+    for (const dir of dirs) mkdirSync(dir)
+    const emulation = new URL('../../../dist/bench/emulate/disks.js', import.meta.url)
+    const broker = await startBrokerProcess({
+      data: join(root, 'data'),
+      args: ['--loglet', 'file', '--log-dirs', dirs.join()],
+      env: {
+        NODE_OPTIONS: `--import ${emulation.href}`,
+        BENCH_DISKS: dirs.join(),
+        BENCH_DISKS_MB: '2',
+      },
+    })
+    onTestFinished(async () => void (await broker.kill('SIGKILL')))
+    const client = await connect(broker.url)
+    await client.admin().createTopic({ topic: 'load', partitions: 4 })
+    const load = new SaturatingLoad([client], { topic: 'load', bytes: 10_000 })
+    await open(broker.url)
+    const { page } = browser
+    await page
+      .getByText(/^Advice: /)
+      .getByRole('button', { name: 'striped:auto:file' })
+      .click()
+    await page.getByText(/^Gain: .* then limited by/).waitFor()
+    expect(await page.getByLabel('Switch to').inputValue()).toBe('striped:auto:file')
+    await load.stop()
+    await client.close()
+    await page.getByText(/^Advice: /).waitFor({ state: 'detached' })
   })
 
   it('suggests stripes to five nodes on `native`, until they have switched', async () => {
