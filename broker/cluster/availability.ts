@@ -123,8 +123,9 @@ export class Availability {
     // So does the mirror, which an operator must be able to pause through a load balancer.
     if (this.options.broker.isBlockedByMirror && this.state !== 'withdrawn') return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
+    const { state } = this.options.links()
     const problem =
-      this.options.links().state === 'cut-off'
+      state === 'cut-off' || state === 'incomplete'
         ? "repair this node's links: it has no two-way link to a sequencer"
         : "check this node's disks, and its connections to the other nodes and the storage: " +
           'its writes or reads make no progress'
@@ -145,7 +146,8 @@ export class Availability {
     const links = this.confirmedLinks()
     const isCutOff = links.state === 'cut-off'
     clients.shed(links.state === 'slow' ? links.latencyMs : undefined)
-    const isStalled = isCutOff || this.isStalled(links)
+    // On some stripes, it could commit its own heartbeats, and would look like a broker that serves.
+    const isStalled = isCutOff || links.state === 'incomplete' || this.isStalled(links)
     if (!isStalled && !isRejected()) {
       this.stall = undefined
       if (!this.isBeingRemoved) this.enter('serving')

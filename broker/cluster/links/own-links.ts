@@ -10,8 +10,11 @@ import { isImpaired } from './link-view.ts'
 type RosterView = Pick<Roster, 'view' | 'connected'>
 
 export interface OwnLinks {
-  /** `cut-off`: it lacks a link to a sequencer, so its readers would miss new records even if it can still append. */
-  readonly state: 'usable' | 'slow' | 'cut-off'
+  /**
+   * - `cut-off`: it lacks a link to a sequencer, so its readers would miss new records even if it can still append
+   * - `incomplete`: the same without a fully connected majority, so it is unknown whether another broker does better
+   */
+  readonly state: 'usable' | 'slow' | 'cut-off' | 'incomplete'
   /** How long its requests to other nodes take. */
   readonly latencyMs: number
 }
@@ -19,11 +22,14 @@ export interface OwnLinks {
 export function judgeOwnLinks(roster: RosterView, open: Segment | undefined): OwnLinks {
   const { view } = roster
   const latencyMs = view.latencyMs()
-  if (!shouldAvoid(roster, view.self)) return { state: 'usable', latencyMs }
+  const sequencers = open === undefined ? [] : nativeLeaves(open).map(leaf => leaf.sequencer.node)
+  const unlinked = sequencers.filter(node => !view.isLinked(node))
+  if (!shouldAvoid(roster, view.self)) {
+    const isIncomplete = !view.hasMajority && unlinked.some(node => view.condition(node) !== 'down')
+    return { state: isIncomplete ? 'incomplete' : 'usable', latencyMs }
+  }
   if (view.condition(view.self) === 'slow') return { state: 'slow', latencyMs }
-  const isCutOff =
-    open && nativeLeaves(open).some(({ sequencer }) => !view.isLinked(sequencer.node))
-  if (isCutOff) return { state: 'cut-off', latencyMs }
+  if (unlinked.length > 0) return { state: 'cut-off', latencyMs }
   // A node with very little bandwidth loses some of its links, and the others are slow.
   const isSlow = [...view.reports.keys()].some(peer => view.link(peer, view.self)?.state === 'slow')
   return { state: isSlow ? 'slow' : 'usable', latencyMs }

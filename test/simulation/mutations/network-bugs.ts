@@ -4,6 +4,13 @@ import type { PlantedBug } from './bugs.ts'
 
 export const networkBugs: readonly PlantedBug[] = [
   {
+    name: 'mesh: a broker without a link to a sequencer is ready while it is idle',
+    file: 'broker/cluster/availability.ts',
+    find: ` || links.state === 'incomplete' || `,
+    replace: ` || `,
+    scenario: 'mesh',
+  },
+  {
     name: 'mesh: a stalled broker with links to a majority keeps its clients',
     file: 'broker/cluster/broker-directory.ts',
     find: ` || this.nodes().some(isRunningUnlinked)`,

@@ -4,6 +4,7 @@
 import { majority } from '../../../loglets/majority.ts'
 import { subsets } from '../../support/broker/cluster/rack-model.ts'
 import type { RunResult } from '../log-scenario.ts'
+import { check } from '../service/checks.ts'
 import { runServices } from '../service/service-cluster.ts'
 import { type Rng, World } from '../world.ts'
 import type { FailoverClient } from './failover-client.ts'
@@ -57,14 +58,19 @@ async function runPattern(cluster: NetworkCluster, pattern: Pattern): Promise<vo
   await clock.sleep(settleMs)
   const since = clock.now()
   const { segment } = cluster
-  await clock.sleep(measureMs)
+  const readySets = new Set<string>()
+  for (; clock.now() < since + measureMs; await clock.sleep(250)) {
+    readySets.add(nodes.filter(node => deployment.machine(node).node?.broker.isReady).join())
+  }
   const hasWritten = ({ operations }: FailoverClient): boolean =>
     operations.some(({ startedAt, endedAt }) => startedAt >= since && endedAt !== undefined)
   const isWritable = clients.some(hasWritten)
   deployment.count(isWritable ? 'a broker can write' : 'no broker can write')
   if (isWritable) for (const client of clients) cluster.checkPause(client, since, pauseMsMax)
   // Two unconnected nodes that each reach a quorum may keep taking the log from each other.
-  if (cluster.segment.index > segment.index + 2) deployment.count('the segments keep changing')
+  if (cluster.segment.index > segment.index) deployment.count('the segments keep changing')
+  // Otherwise the SDK, which takes the first ready broker, could move between those that cannot write.
+  else check(readySets.size === 1, `the ready brokers change: ${[...readySets].join(' | ')}`)
   for (const end of ends) end()
 }
 
