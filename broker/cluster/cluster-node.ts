@@ -59,7 +59,6 @@ import { type MembershipOptions, NodeMembership } from './node/node-membership.t
 import { isServing } from './node-description.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
-import { CommitEvidence } from './repair/commit-evidence.ts'
 import { Replication } from './repair/replication.ts'
 import { Divergence, rejectDiverged } from './restore/diverged.ts'
 import { Recovery } from './restore/node-recovery.ts'
@@ -126,8 +125,7 @@ export class ClusterNode {
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
   private readonly isNew: boolean
-  private readonly stored: Pick<RollbackCheck, 'storedChain' | 'storedPosition'>
-  private readonly commitEvidence: CommitEvidence
+  private readonly stored: Pick<RollbackCheck, 'storedValue' | 'storedPosition'>
   private readonly stopping = new AbortController()
   private watching: Promise<void> = Promise.resolve()
   private readonly reconcilingMembers: Promise<void>
@@ -141,7 +139,7 @@ export class ClusterNode {
     diverged: Divergence,
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
-    { value: storedChain, version: storedVersion, restore }: StoredNode,
+    { value: storedValue, version: storedVersion, restore }: StoredNode,
   ) {
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
@@ -155,13 +153,12 @@ export class ClusterNode {
     const members = (): readonly NodeDescription[] => this.members()
     this.ports = options.ports
     const { storedPosition = 0 } = options
-    this.commitEvidence = new CommitEvidence({ disk, logger, storedChain, storedPosition })
     const { clock, random } = options.ports
     this.net = net
     this.self = config.self
     this.space = clusterSpace(members, options.logDirs, () => this.replication.isRejected)
     this.isNew = storedVersion === 0
-    this.stored = { storedChain, storedPosition }
+    this.stored = { storedValue, storedPosition }
     const recovery = new Recovery({
       assumeLoss: options.assumeLoss,
       acceptLoss: options.acceptLoss,
@@ -210,7 +207,6 @@ export class ClusterNode {
       clock,
       logger,
       signal: this.stopping.signal,
-      commitEvidence: this.commitEvidence,
       logServers: () => this.roster.logServerNodes().filter(node => !peers.joining.has(node)),
       notifyChain,
     })
@@ -568,7 +564,6 @@ export class ClusterNode {
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
     log.onChain(() => this.topology.update())
     await this.pendingImport?.fence(log)
-    await this.commitEvidence.load(log.chain)
     this.watching = this.replication.run(log)
   }
 

@@ -43,7 +43,7 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
   readonly logger: BrokerLogger
   /** Whether repair/ takes care of sealed segments and corrupt entries. */
   readonly isRepaired: () => boolean
-  /** The nodes that are up, but have lost the files of their replica. */
+  /** The nodes that are up, but have lost the files of their replica, or were restored from a backup. */
   readonly unusableOn: (segment: Segment) => readonly string[]
 }
 
@@ -195,7 +195,7 @@ function drainingNodes(
 
 function unusableReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
   const [node] = options.unusableOn(segment)
-  return node && `${node} has lost the files of segment ${segment.index}`
+  return node && `${node} has lost files of segment ${segment.index}, or was restored`
 }
 
 /** Reports a `striped:auto` segment that does not have one stripe per live log server. */

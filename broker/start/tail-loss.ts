@@ -1,5 +1,5 @@
-// `--accept-loss` for an open native segment whose reachable replicas may lack its last entries (docs/design/log.md,
-// "Restored replicas"). The log keeps what they have, and the rest is discarded as in an incomplete object store.
+// Accepts the loss of an open native segment's last entries, which its reachable replicas may lack
+// (docs/design/membership.md). The log keeps what they have, and the rest is discarded as in an incomplete object store.
 
 import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'

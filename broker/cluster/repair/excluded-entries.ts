@@ -3,7 +3,6 @@
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
-import type { CommitEvidence } from './commit-evidence.ts'
 import type { Reports } from './inventories.ts'
 import type { Leaf } from './leaves.ts'
 
@@ -21,7 +20,6 @@ export interface ExcludedEntries {
 export function findExcludedEntries(
   leaves: readonly Leaf[],
   reports: Reports,
-  evidence: Pick<CommitEvidence, 'has'> | undefined,
 ): readonly ExcludedEntries[] {
   return leaves.flatMap(({ id, segment, toLsn, ...leaf }) => {
     const { discarded } = segment
@@ -40,8 +38,7 @@ export function findExcludedEntries(
     const isHalf = longer.some(
       ({ servers }) => servers > 0 && servers % 2 === 0 && longer.length >= servers / 2,
     )
-    const isCommitted =
-      (isHalf && evidence?.has(segment.id)) || longer.some(({ knownTail }) => knownTail > end)
+    const isCommitted = longer.some(({ knownTail }) => knownTail > end)
     return isCommitted || isHalf ? [{ ...found, isCommitted }] : []
   })
 }

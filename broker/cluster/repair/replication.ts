@@ -20,6 +20,7 @@ import {
 } from '../placement-monitor.ts'
 import { possibleServers } from '../placement-rules.ts'
 import { summarizeReplicas } from '../replica-summary.ts'
+import { excludedNodes } from '../restore/recovery-plan.ts'
 import {
   hasFewerReplicas,
   type IsLagging,
@@ -28,7 +29,6 @@ import {
   type ReplicaCount,
   replicaCounts,
 } from '../segment-replicas.ts'
-import type { CommitEvidence } from './commit-evidence.ts'
 import { describeExcludedEntries, findExcludedEntries } from './excluded-entries.ts'
 import {
   Inventories,
@@ -55,7 +55,6 @@ export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions
   readonly topologyOf: PlacementMonitorOptions['topologyOf']
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: () => readonly NodeId[]
-  readonly commitEvidence?: CommitEvidence
   readonly signal: AbortSignal
 }
 
@@ -335,7 +334,6 @@ export class Replication {
     for (const each of excluded) {
       const before = this.last?.excluded.find(({ index }) => index === each.index)
       if (before?.isCommitted === each.isCommitted) continue
-      if (each.isCommitted) void this.options.commitEvidence?.add(each.segmentId)
       const { code, text } = describeExcludedEntries(each)
       this.options.logger[each.isCommitted ? 'error' : 'warn']({ code }, text)
     }
@@ -382,7 +380,7 @@ export class Replication {
     }
     const leaves = this.surveyLeaves(chain.segments, reports)
     const plans = leaves.flatMap(leaf => planLeaf(leaf, input) ?? [])
-    const excluded = findExcludedEntries(leaves, reports, this.options.commitEvidence)
+    const excluded = findExcludedEntries(leaves, reports)
     return { chain, reports, leaves, plans, excluded }
   }
 
@@ -413,13 +411,15 @@ export class Replication {
     return ({ id }, leaf, node) => lagging.has(`${id} ${leaf} ${node}`)
   }
 
-  /** The nodes whose replica of the open segment has lost its files, so that the sequencer cannot catch it up. */
+  /** The nodes whose replica of the open segment has lost its files or was restored, so that it takes no entries. */
   private unusableOn({ id }: Segment): readonly NodeId[] {
+    const up = this.options.members().filter(({ restored }) => restored?.hasVote === true)
+    const excluded = excludedNodes({ up, chain: (this.log as VirtualLog).chain })
     const replicas = this.last?.leaves.flatMap(leaf =>
       leaf.segment.id === id ? leaf.replicas : [],
     )
     return (replicas ?? []).flatMap(({ server, status }) =>
-      status?.condition === 'lost' ? [server.node] : [],
+      status?.condition === 'lost' || excluded.includes(server.node) ? [server.node] : [],
     )
   }
 

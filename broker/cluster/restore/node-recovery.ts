@@ -29,6 +29,7 @@ import { hasQuorum, votesOf } from '../votes.ts'
 import {
   describeRecovery,
   excludedNodes,
+  isComplete,
   planRecovery,
   type RecoveryPlan,
   type RecoveryView,
@@ -183,7 +184,7 @@ export class Recovery {
     await Promise.allSettled(others.map(async ({ node }) => metaStore.learnFrom?.(node)))
     const { isVoted } = metaStore
     const chain = chainIn((await (isVoted ? metaStore.known() : metaStore.read())).value)
-    this.advance(chain, cluster)
+    this.advance(chain)
     if (chain === undefined) this.blocker = undefined
     else {
       const open = lastSegment(chain)
@@ -200,16 +201,15 @@ export class Recovery {
   }
 
   /** Follows the recovery that the chain records. A log that has moved elsewhere needs none. */
-  private advance(chain: Chain | undefined, { config }: Membership): void {
+  private advance(chain: Chain | undefined): void {
     const { record } = this
     if (record === undefined || !this.isRestored) return
-    const recovery = chain?.recoveries?.find(
-      ({ node, id }) => node === config.self && id === record.id,
-    )
-    const index = chain === undefined ? -1 : (recovery?.index ?? record.index)
-    if (index === undefined) return
-    const counts = !chain || recovery?.isForced === true || lastSegment(chain).index > index
-    if (counts || index !== record.index) this.record = { ...record, index, counts }
+    const recovery = chain?.recoveries?.find(({ id }) => id === record.id)
+    if (chain === undefined) this.record = { ...record, index: -1, counts: true }
+    else if (recovery !== undefined) {
+      const [{ index }, counts] = [recovery, isComplete(recovery, chain)]
+      if (counts || index !== record.index) this.record = { ...record, index, counts }
+    }
   }
 
   private async act(cluster: Membership, view: RecoveryView, plan: RecoveryPlan): Promise<void> {

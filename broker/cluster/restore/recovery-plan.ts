@@ -5,8 +5,9 @@
 //   they are a quorum only with the restored nodes, and the operator accepts a loss   accept    the others are fenced
 //   otherwise                                                                         wait
 
-import { type Chain, lastSegment } from '../../../loglets/chain.ts'
+import { type Chain, lastSegment, type NodeRecovery } from '../../../loglets/chain.ts'
 import type { MetaStoreMember } from '../../../loglets/metastore/cluster-metastore.ts'
+import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { sealQuorum } from '../../../loglets/native/quorum.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { NodeDescription } from '../node-description.ts'
@@ -63,13 +64,23 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
     : { kind: 'wait', absent }
 }
 
-/** The restored nodes whose replicas of the open segment do not count. */
-export function excludedNodes({ up, chain }: RecoveryView): readonly NodeId[] {
-  const { index } = lastSegment(chain)
+/** Whether the replicas of a node count again, once the chain records its recovery. */
+export function isComplete({ node, index, isForced }: NodeRecovery, chain: Chain): boolean {
+  const open = lastSegment(chain)
+  const hasReplica = nativePlacements(open).some(({ servers }) =>
+    servers.some(each => each.node === node),
+  )
+  return isForced === true || index < open.index || !hasReplica
+}
+
+/** The restored nodes that lack their vote, or whose replicas of the open segment do not count. */
+export function excludedNodes({
+  up,
+  chain,
+}: Pick<RecoveryView, 'up' | 'chain'>): readonly NodeId[] {
   return up.flatMap(({ node, restored }) => {
     const recovery = chain.recoveries?.find(({ id }) => id === restored?.id)
-    const counts = recovery !== undefined && (recovery.isForced === true || recovery.index < index)
-    return restored === undefined || counts ? [] : node
+    return restored === undefined || (recovery && isComplete(recovery, chain)) ? [] : node
   })
 }
 

@@ -7,9 +7,8 @@ import type { Net } from '../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Membership } from '../membership.ts'
-import { findLastSegmentId } from '../repair/commit-evidence.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
-import { annotateChain } from '../stored-chain.ts'
+import { annotateChain, chainIn } from '../stored-chain.ts'
 import type { Divergence } from './diverged.ts'
 
 export interface RollbackCheck {
@@ -18,7 +17,7 @@ export interface RollbackCheck {
   readonly log: VirtualLog
   readonly diverged: Divergence
   /** This node's copy of the metastore's value at its start, if it stores one. */
-  readonly storedChain: Uint8Array | undefined
+  readonly storedValue: Uint8Array | undefined
   /** The position of its state at its start. */
   readonly storedPosition: number
   /** The position of the broker's state; undefined until the broker serves. */
@@ -29,8 +28,8 @@ const tailTimeoutMs = 60_000
 
 /** Checks the stored state, and from then on the running broker. Call it before the broker follows the chain. */
 export async function checkRollbacks(check: RollbackCheck): Promise<void> {
-  const { log, net, storedChain, storedPosition, applied } = check
-  const overrun = findOverrun(log.chain, findLastSegmentId(storedChain), storedPosition)
+  const { log, net, storedValue, storedPosition, applied } = check
+  const overrun = findOverrun(log.chain, chainIn(storedValue)?.segments.at(-1)?.id, storedPosition)
   if (overrun !== undefined && (await hasLongerReplica(net, overrun))) await stop(check, overrun)
   let openId = lastSegment(log.chain).id
   log.onChain(chain => {

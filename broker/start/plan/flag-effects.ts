@@ -98,7 +98,7 @@ function explainAssumeLoss(start: PlannedStart): Effect {
     explainNoRecovery(start) ??
     (isStandalone
       ? ['applies', 'makes offsets jump, and does so at each start until it is removed']
-      : ['conditional', 'makes offsets jump, unless another broker is running'])
+      : ['conditional', 'makes offsets jump, unless a quorum of other nodes is running'])
   )
 }
 

@@ -54,19 +54,21 @@ describe.each(['', 'striped:2:'])('on %snative', stripes => {
       await nodes.restart('n1', {})
     }))
 
-  it.each([
-    { isPartitioned: true, code: 'SEGMENT_LOST' },
-    { isPartitioned: false, code: 'SEGMENT_TRUNCATED' },
-  ] as const)('reports $code once the only node with the entries returns', ({ code, ...rest }) =>
-    simulate(async nodes => {
-      await continueWithoutEntries(nodes, { stripes, ...rest })
-      const isReported = (): boolean => nodes.reports(code) && nodes.reports('SEGMENT_LOST', 'n2')
-      await nodes.strict.until(code, 30_000, isReported)
-      await nodes.clock.sleep(1000)
-      await nodes.machine('n2').stop('SIGTERM')
-      nodes.machine('n2').start()
-      await nodes.strict.until(`${code} after a restart`, 30_000, isReported)
-    }),
+  it.each([true, false])(
+    'stops the node that has applied the entries; partitioned: %s',
+    isPartitioned =>
+      simulate(async nodes => {
+        const n2 = nodes.machine('n2')
+        await continueWithoutEntries(nodes, { stripes, isPartitioned })
+        await nodes.strict.until('the loss', 30_000, () => nodes.reports('SEGMENT_LOST'))
+        await nodes.clock.sleep(5000)
+        expect([[...nodes.diverged], n2.node]).toEqual([['n2'], undefined])
+        await n2.stop('SIGTERM')
+        await Promise.all([n2.directory.state.clear(), n2.disk.remove('state')])
+        n2.start()
+        await nodes.untilHealthy()
+        expect(nodes.reports('SEGMENT_TRUNCATED')).toBe(true)
+      }),
   )
 
   it('continues on a copied directory with --accept-loss, and makes offsets jump', async () => {

@@ -28,6 +28,8 @@ export interface CommandOptions {
   readonly input?: string | Uint8Array
   readonly env?: Readonly<Record<string, string>>
   readonly cwd?: string
+  /** The launcher of another release. */
+  readonly cli?: string
 }
 
 export interface RunningCommand {
@@ -45,7 +47,7 @@ export function start(args: readonly string[], o: CommandOptions = {}): RunningC
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !name.startsWith('LOGLOOM_')),
   )
-  const child = spawn(process.execPath, [cliPath, ...args], {
+  const child = spawn(process.execPath, [o.cli ?? cliPath, ...args], {
     cwd: o.cwd ?? tmpdir(),
     env: { ...env, ...o.env },
   })

@@ -25,8 +25,10 @@ export async function rollBack(
   { stripes = '', keepsState = false, isPartitioned = false, commitMs = 31_000 }: Rollback = {},
 ): Promise<() => void> {
   const [n1, n2, n3] = [nodes.machine('n1'), nodes.machine('n2'), nodes.machine('n3')]
-  // This record keeps the first segment in the chain, so that the rollback undoes no vote of the metastore.
+  // The rollback must undo no vote of the metastore. So this record keeps the first segment in the chain, and the
+  // members' directories are recorded first.
   await nodes.write('first')
+  await nodes.clock.sleep(3000)
   await n3.stop('SIGTERM')
   await nodes.strict.until('n3 to be down', 10_000, () => nodes.reports('NODE_UNREACHABLE'))
   // With `sync=`, the segment leaves out the absent node.
@@ -40,7 +42,7 @@ export async function rollBack(
   for (let i = 0; i < 5; i++) await nodes.write('lost')
   await nodes.clock.sleep(commitMs)
   const heal = nodes.peers.links.impairBoth('n2', nodes.names, { filter: 'drop all' })
-  await Promise.all([n1.stop('SIGTERM'), isPartitioned || n2.stop('SIGTERM')])
+  await Promise.all([n1.stop('SIGTERM'), isPartitioned || n2.stop('SIGKILL')])
   expect(n1.log?.chain.version).toBe(version)
   await restore()
   n1.start()

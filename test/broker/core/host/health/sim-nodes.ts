@@ -6,8 +6,9 @@ import { type Settings } from '../../../../../broker/core/config/settings.ts'
 import type { FindingCode } from '../../../../../broker/core/host/finding-codes.ts'
 import { silentLogger } from '../../../../../broker/core/host/logger.ts'
 import { featureLevel } from '../../../../../broker/core/state/feature-level.ts'
+import { hasCode } from '../../../../../wire/errors.ts'
 import { type Frame } from '../../../../../wire/frames/frame.ts'
-import { peerUrlOf, SimMachine } from '../../../../simulation/operator/sim-machine.ts'
+import { fatalErrors, peerUrlOf, SimMachine } from '../../../../simulation/operator/sim-machine.ts'
 import { SimPeers } from '../../../../simulation/operator/sim-peers.ts'
 import { SimConnection } from '../../../../simulation/service/sim-connection.ts'
 import { Strict } from '../../../../simulation/strict.ts'
@@ -32,6 +33,8 @@ export class SimNodes implements Simulated {
   readonly flags = new Map<string, Flags>()
   /** The errors that the nodes have logged. */
   readonly errors: string[] = []
+  /** The nodes that have exited with LOG_DIVERGED. */
+  readonly diverged = new Set<string>()
   private readonly machines = new Map<string, SimMachine>()
   readonly peers: SimPeers
 
@@ -72,6 +75,10 @@ export class SimNodes implements Simulated {
       flags: {
         peers: names.map(node => `${node}=${peerUrlOf(node)}`),
         loglet: `native,replicas=${Math.min(3, names.length)}`,
+      },
+      onFailure: error => {
+        if (hasCode(error, ['LOG_DIVERGED'])) this.diverged.add(name)
+        else strict.handler('the process ended with', fatalErrors)(error)
       },
       wallMs: () => this.clockOffsetsMs.get(name) ?? 0,
       startFlags: () => this.flags.get(name) ?? {},
