@@ -26,6 +26,7 @@ import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
 import { requireLabeledServers } from '../cluster/labeled-servers.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
+import { findCommitPoint } from '../cluster/restore/commit-point.ts'
 import { isOverloaded } from '../core/backends/await-backend.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { checkStore } from '../core/engine/check-store.ts'
@@ -196,7 +197,15 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       const { acceptLoss = '' } = recovery
       const loss =
         (await check()) ??
-        (await planTailLoss({ ...options, settings: { acceptLoss } }, metastore, registry))
+        (await planTailLoss(
+          {
+            ...options,
+            settings: { acceptLoss },
+            findCommitPoint: segment => findCommitPoint(cluster.net, segment),
+          },
+          metastore,
+          registry,
+        ))
       return loss && recovery.complete(loss)
     },
     logger,

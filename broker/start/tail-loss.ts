@@ -15,13 +15,21 @@ interface TailLossOptions {
   readonly settings: { readonly acceptLoss: string }
   /** The position of this broker's state. Default 0. */
   readonly applied?: number
+  /** Returns the LSN from which the sealed segment has acknowledged nothing, if that is known. */
+  readonly findCommitPoint?: (segment: Segment) => Promise<number>
   readonly logger: BrokerLogger
   readonly onLossAccepted?: () => void
 }
 
 /** Seals the open segment if the setting names it, and returns the loss to record. @throws {LogletUnavailableError} */
 export async function planTailLoss(
-  { settings: { acceptLoss }, applied = 0, logger, onLossAccepted }: TailLossOptions,
+  {
+    settings: { acceptLoss },
+    applied = 0,
+    findCommitPoint,
+    logger,
+    onLossAccepted,
+  }: TailLossOptions,
   metaStore: MetaStore,
   registry: LogletRegistry,
 ): Promise<Loss | undefined> {
@@ -31,9 +39,9 @@ export async function planTailLoss(
   const segment = lastSegment(chain)
   if (nativePlacements(segment).length === 0 || tailLossId(segment.id) !== acceptLoss)
     return undefined
-  const missing = [
-    { segment, from: await sealSegment(registry, segment), to: Infinity, detail: '' },
-  ]
+  const tail = await sealSegment(registry, segment)
+  const committed = Math.max(applied, (await findCommitPoint?.(segment)) ?? tail)
+  const missing = [{ segment, from: Math.min(tail, committed), to: Infinity, detail: '' }]
   const loss = planLoss({ chain, missing, stateAt: applied, successors: [] }, true)
   logger.warn({ code: 'LOG_LOST', loss: acceptLoss }, `accepting the loss of ${describeLoss(loss)}`)
   onLossAccepted?.()

@@ -16,6 +16,7 @@
 //   log.sequence   placement                                         {}             to the sequencer's node
 //   log.append     incarnation, client, request, settled, entry      position       to the sequencer's node
 //                  limit?                                            next, if the positions below `limit` are taken
+//   log.committed                                                    knownTail      to the sequencer's node, after a seal
 //
 // Since peer protocol 2, `log.store` and `log.append` also open streams, whose messages are in stream-messages.ts.
 //
@@ -41,6 +42,7 @@ export const verbs = {
   remove: 'log.remove',
   sequence: 'log.sequence',
   append: 'log.append',
+  committed: 'log.committed',
 } as const
 
 /** Codes of remote errors. */

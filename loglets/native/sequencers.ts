@@ -81,6 +81,11 @@ export class Sequencers {
         const result = await this.serve(from, request)
         return typeof result === 'number' ? { position: result } : { next: result.next }
       }),
+      net.handle(verbs.committed, async (_, request) => {
+        const sequencer = this.find(stringField(request, 'id'))
+        sequencer?.onSealed()
+        return { knownTail: sequencer?.knownTail ?? null }
+      }),
       net.handleStream(verbs.append, (from, request, stream) => {
         const origin = request.origin === undefined ? undefined : stringField(request, 'origin')
         return serveAppends(this.runningFor(request).sequencer, from, origin, stream)
