@@ -36,6 +36,8 @@ const acceptedLoss = /^(assuming a loss|accepting the loss)/
 export class Acks {
   /** The nodes that run a second log and cannot know it yet. Their acknowledgements are not checked. */
   readonly exempt = new Set<string>()
+  /** Whether the operator has ever passed `--assume-loss`. */
+  isLossAllowed = false
   private readonly context: Context
   private readonly byOffset = new Map<number, Ack>()
   private highest: Ack | undefined
@@ -99,6 +101,7 @@ export class Acks {
 
   private async checkLoss(ack: Ack, records: readonly StoredRecord[]): Promise<void> {
     const lost = `${describe(ack)}, but the log lacks it`
+    check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
     const before = records.findLast(({ offset }) => offset < ack.offset)?.offset ?? -1
     const after = records.find(({ offset }) => offset > ack.offset)?.offset ?? -1
     check(after - before > lostOffsets, `a loss without a jump: ${lost}`)

@@ -60,12 +60,23 @@ export async function recover(site: Site): Promise<void> {
     host.start()
     await clock.latency(1500)
   }
-  const deadline = clock.now() + recoveryMsMax
-  while (!(await context.waitFor(actionIntervalMs, () => site.checkHealth()))) {
-    if (clock.now() > deadline) throw new StalledError('the advice does not lead back to ok')
+  await followAdvice(site, 'ok', () => site.checkHealth())
+  context.step(`(${site.names.join()} are ok)`)
+}
+
+/** Follows the advice until the goal is reached. @throws StalledError */
+export async function followAdvice(
+  site: Site,
+  goal: string,
+  isReached: () => boolean,
+): Promise<void> {
+  const { context } = site
+  const deadline = context.clock.now() + recoveryMsMax
+  while (!(await context.waitFor(actionIntervalMs, isReached))) {
+    if (context.clock.now() > deadline)
+      throw new StalledError(`the advice does not lead to ${goal}`)
     await findAction(site)?.()
   }
-  context.step(`(${site.names.join()} are ok)`)
 }
 
 /** Recovers the cluster, and checks the records on each node. @throws StalledError, InvariantError */

@@ -9,7 +9,7 @@ import { fatalErrors, peerUrlOf, SimMachine } from '../operator/sim-machine.ts'
 import type { SimPeers } from '../operator/sim-peers.ts'
 import type { Context } from './context.ts'
 
-export interface Flags extends Partial<Pick<Settings, 'acceptLoss' | 'assumeLoss' | 'join'>> {
+export interface Flags extends Partial<Pick<Settings, 'assumeLoss' | 'join'>> {
   /** The node ids. */
   readonly peers: readonly string[]
 }
@@ -98,13 +98,8 @@ export class Host {
 
   start(): void {
     if (this.isStarted) return
-    const { acceptLoss, assumeLoss, join, peers } = this.flags
-    const flags = [
-      `--peers ${peers.join()}`,
-      join && '--join',
-      assumeLoss && '--assume-loss',
-      acceptLoss && `--accept-loss ${acceptLoss}`,
-    ]
+    const { assumeLoss, join, peers } = this.flags
+    const flags = [`--peers ${peers.join()}`, join && '--join', assumeLoss && '--assume-loss']
     this.context.step(`start ${this.name} ${flags.filter(Boolean).join(' ')}`)
     this.isStarted = true
     this.startReports.clear()

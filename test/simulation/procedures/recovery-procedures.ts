@@ -4,15 +4,12 @@
 // and started without `--assume-loss`, and a majority of empty nodes that starts while the others are down.
 
 import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
-import { StalledError } from '../world.ts'
 import { meetingMsMax } from './acks.ts'
-import { recoverAndCheck } from './advice.ts'
+import { followAdvice, recoverAndCheck } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { crashSoon, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Site } from './site.ts'
-
-const recoveryStartMsMax = 30_000
 
 /** A node loses its disk. Its service restarts it with the old flags, or the operator updates them first. */
 export async function wipe(site: Site, host = site.pick()): Promise<void> {
@@ -62,7 +59,7 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
     directory,
   )
   context.count(`restored ${kind}`)
-  host.flags = { ...host.flags, assumeLoss: kind !== 'a copy' }
+  if (kind !== 'a copy') assumeLoss(site, host)
   // A backup from the time when the node was the whole cluster names no other node to wait for.
   const isUndetectable =
     older !== undefined &&
@@ -106,13 +103,12 @@ export async function loseTwoOfThree(site: Site): Promise<void> {
   const copy = await copyDirectory(backup, rng)
   await site.replaceDirectory(restored, `restore the backup of ${restored.name} as a copy`, copy)
   for (const host of [survivor, restored]) {
-    host.flags = { ...host.flags, assumeLoss: true }
+    assumeLoss(site, host)
     host.start()
     await clock.latency(1500)
   }
   if (rng.chance(0.2)) await crashSoon(site, site.pick(third), 2500)
-  if (!(await context.waitFor(recoveryStartMsMax, () => survivor.isServing && restored.isServing)))
-    throw new StalledError('the two nodes do not serve with --assume-loss')
+  await followAdvice(site, 'two serving nodes', () => survivor.isServing && restored.isServing)
   context.count('two of three directories were recovered')
   await clock.latency(3000)
   if (isThirdLost) third.flags = { peers: site.names, join: true }
@@ -136,8 +132,13 @@ async function backUp({ context }: Site, host: Host): Promise<SimDirectory> {
   return backup
 }
 
+function assumeLoss({ acks }: Site, host: Host): void {
+  host.flags = { ...host.flags, assumeLoss: true }
+  acks.isLossAllowed = true
+}
+
 /** The manual's last step, which the operator may forget. */
 function removeLossFlags({ context, hosts }: Site): void {
   if (context.rng.chance(0.3)) return
-  for (const host of hosts) host.flags = { ...host.flags, assumeLoss: false, acceptLoss: '' }
+  for (const host of hosts) host.flags = { ...host.flags, assumeLoss: false }
 }
