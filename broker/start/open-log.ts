@@ -191,17 +191,27 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
         if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
       },
     },
-    async () => (await check()) ?? planTailLoss(options, metastore, registry),
+    async () => {
+      const { recovery } = cluster.membership
+      const { acceptLoss = '' } = recovery
+      const loss =
+        (await check()) ??
+        (await planTailLoss({ ...options, settings: { acceptLoss } }, metastore, registry))
+      return loss && recovery.complete(loss)
+    },
     logger,
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {
-      cluster.checkDirectory()
+      cluster.diverged.check()
       cluster.fence?.signal.throwIfAborted()
       return true
     },
   )
   opened = log
-  await cluster.serve(log)
+  await cluster.serve(log).catch(async (error: unknown) => {
+    await log.close()
+    throw error
+  })
   const probe = async (spec: string): Promise<void> => {
     rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)
