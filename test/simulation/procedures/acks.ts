@@ -5,7 +5,6 @@
 
 import { lostOffsets } from '../../../broker/core/state/topics/topics.ts'
 import { check } from '../service/checks.ts'
-import type { SimDisk } from '../sim-disk.ts'
 import type { Context } from './context.ts'
 import type { Report } from './host.ts'
 
@@ -22,16 +21,8 @@ interface Ack extends StoredRecord {
 /** How long a node may take to notice another history, once it can reach the other nodes. */
 export const meetingMsMax = 5000
 
-/** The codes that report lost records, in a finding or an error. */
-const lossCodes = [
-  'DATA_DIR_FOREIGN',
-  'LOG_DIVERGED',
-  'LOG_LOST',
-  'SEGMENT_LOST',
-  'SEGMENT_TRUNCATED',
-]
-/** The warnings of a node that acts on `--assume-loss` or `--accept-loss`. */
-const acceptedLoss = /^(assuming a loss|accepting the loss)/
+/** The codes that report lost records, in a finding or in the error that stops a node. */
+const lossCodes = ['LOG_DIVERGED', 'LOG_LOST', 'LOSS_ACCEPTED', 'SEGMENT_LOST', 'SEGMENT_TRUNCATED']
 
 export class Acks {
   /** The nodes that run a second log and cannot know it yet. Their acknowledgements are not checked. */
@@ -41,10 +32,9 @@ export class Acks {
   private readonly context: Context
   private readonly byOffset = new Map<number, Ack>()
   private highest: Ack | undefined
+  /** Those that may be lost without a jump, but not without a finding. */
+  private beforeRollback: readonly Ack[] = []
   private lossReportedAt = -1
-  private lossAcceptedAt = -1
-  /** For each node, the values that its intact directory had when it last met the others. */
-  private readonly witnessed = new Map<string, readonly string[]>()
 
   constructor(context: Context) {
     this.context = context
@@ -57,7 +47,8 @@ export class Acks {
     return offset => {
       if (isExempt || this.exempt.has(node)) return this.context.count('an exempt write')
       const ack = { node, value, offset, at: this.context.clock.now() }
-      const other = earlier && offset <= earlier.offset ? earlier : this.byOffset.get(offset)
+      const isBehind = earlier !== undefined && offset <= earlier.offset && this.has(earlier)
+      const other = isBehind ? earlier : this.byOffset.get(offset)
       check(
         other === undefined,
         `two histories: ${describe(ack)}, after ${other && describe(other)}`,
@@ -67,53 +58,54 @@ export class Acks {
     }
   }
 
-  onReport({ code, text }: Report): void {
-    const now = this.context.clock.now()
-    if (acceptedLoss.test(text)) this.lossAcceptedAt = now
-    else if (lossCodes.includes(code)) this.lossReportedAt = now
-  }
-
-  /** Call it when a node is about to meet the others, and without a disk when it loses its directory. */
-  witness(node: string, disk?: SimDisk): void {
-    const files = disk?.paths().filter(path => path.startsWith('loglets/')) ?? []
-    const text = files.map(path => Buffer.from(disk?.content(path) ?? []).toString('latin1')).join()
-    this.witnessed.set(node, text.match(/<record \d+>/g) ?? [])
-  }
-
   /** Call it before the partition is read, and call the result with all its records. */
   beginRead(): (records: readonly StoredRecord[]) => Promise<void> {
     const acks = [...this.byOffset.values()]
     return records => this.checkLog(acks, records)
   }
 
+  onReport({ source, code }: Report): void {
+    if (source !== 'log' && lossCodes.includes(code)) this.lossReportedAt = this.context.clock.now()
+  }
+
+  /**
+   * A disk is rolled back without `--assume-loss`, so any offset may be reused. The `witnesses` have stored a state with
+   * the writes that they acknowledged, and must report the loss of those.
+   */
+  onUndeclaredRollback(witnesses: readonly string[]): void {
+    this.beforeRollback = [...this.byOffset.values()].filter(({ node }) => witnesses.includes(node))
+    this.byOffset.clear()
+    this.highest = undefined
+  }
+
+  private has(ack: Ack): boolean {
+    return this.byOffset.get(ack.offset) === ack
+  }
+
   /** Forgets the acknowledgements whose loss was legitimate. */
   private async checkLog(acks: readonly Ack[], records: readonly StoredRecord[]): Promise<void> {
     const values = new Map(records.map(({ offset, value }) => [offset, value]))
-    for (const ack of acks) {
-      const found = values.get(ack.offset)
-      if (found === ack.value) continue
-      check(found === undefined, `an offset was reused: ${describe(ack)}, which now has ${found}`)
-      await this.checkLoss(ack, records)
+    const isLost = ({ offset, value }: Ack): boolean => values.get(offset) !== value
+    for (const ack of acks.filter(isLost)) {
+      const lost = `${describe(ack)}, but the log has ${values.get(ack.offset) ?? 'no record'} there`
+      const before = records.findLast(({ offset }) => offset <= ack.offset)?.offset ?? -1
+      const after = records.find(({ offset }) => offset >= ack.offset)?.offset ?? -1
+      check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
+      check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
+      await this.checkReported(ack)
       this.byOffset.delete(ack.offset)
-      this.context.count('a record was lost with a jump and a report')
+      this.context.count('a record was lost with a jump and a finding')
     }
+    for (const ack of this.beforeRollback.filter(isLost)) {
+      await this.checkReported(ack)
+      this.context.count('an undeclared rollback was reported')
+    }
+    this.beforeRollback = []
   }
 
-  private async checkLoss(ack: Ack, records: readonly StoredRecord[]): Promise<void> {
-    const lost = `${describe(ack)}, but the log lacks it`
-    check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
-    const before = records.findLast(({ offset }) => offset < ack.offset)?.offset ?? -1
-    const after = records.find(({ offset }) => offset > ack.offset)?.offset ?? -1
-    check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
-    const [witness] = [...this.witnessed].find(([, values]) => values.includes(ack.value)) ?? []
-    const isReported = (): boolean => this.lossReportedAt >= ack.at
-    if (witness === undefined) {
-      // No directory with the record is left, so the nodes may know only that the operator has accepted a loss.
-      check(isReported() || this.lossAcceptedAt >= ack.at, `a loss without a warning: ${lost}`)
-    } else {
-      const problem = `a loss without a finding: ${lost}, and ${witness} had it`
-      check(await this.context.waitFor(meetingMsMax, isReported), problem)
-    }
+  private async checkReported(ack: Ack): Promise<void> {
+    const isReported = await this.context.waitFor(meetingMsMax, () => this.lossReportedAt >= ack.at)
+    check(isReported, `a loss without a finding: ${describe(ack)}`)
   }
 }
 

@@ -23,6 +23,14 @@ const rules: readonly Rule[] = [
     code === 'NODE_REMOVED' ? () => site.abandon(host, `${host.name} has left`) : undefined,
   (_, host, { source, code }) =>
     source === 'exit' && code === 'UNSUPPORTED_VERSION' ? () => upgradeNode(host) : undefined,
+  (site, _, { text }) => {
+    const host = site.hosts.find(({ name }) => text.startsWith(`upgrade node ${name}:`))
+    return host && (() => upgradeNode(host))
+  },
+  (site, host, { source, text }) =>
+    source === 'exit' && text.includes('move the directory state out')
+      ? () => rebuildState(site, host)
+      : undefined,
   (site, host, { source, code }) =>
     source !== 'log' && (code === 'LOG_DIVERGED' || code === 'DATA_DIR_FOREIGN')
       ? () => rejoinEmpty(site, host)
@@ -36,6 +44,10 @@ const rules: readonly Rule[] = [
   },
   (site, host, { text }) =>
     text.includes(`logloom cluster add ${host.name}`) ? () => addAgain(site, host) : undefined,
+  (site, host, { text }) =>
+    text.includes('start this node with --join, and the current members')
+      ? () => rejoin(site, host)
+      : undefined,
   // A `cluster add` that has failed may have taken effect.
   (site, _, { text }) =>
     text.startsWith(`start node ${site.nextName} with --join`) ? () => addSpare(site) : undefined,
@@ -52,10 +64,9 @@ const rules: readonly Rule[] = [
 
 /** Starts the nodes that are down, and follows the advice. @throws StalledError, InvariantError */
 export async function recover(site: Site): Promise<void> {
-  const { acks, context } = site
+  const { context } = site
   const { clock } = context
   for (const host of site.hosts) {
-    acks.witness(host.name, host.machine.disk)
     if (host.isStarted) continue
     host.start()
     await clock.latency(1500)
@@ -129,6 +140,10 @@ async function rebuildState({ context }: Site, host: Host): Promise<void> {
 
 async function addAgain(site: Site, host: Host): Promise<void> {
   await addNode(site, host.name)
+  await rejoin(site, host)
+}
+
+async function rejoin(site: Site, host: Host): Promise<void> {
   await host.stop()
   host.flags = { ...host.flags, peers: site.names, join: true }
   host.start()

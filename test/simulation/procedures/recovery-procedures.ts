@@ -1,7 +1,7 @@
 // The procedures of docs/reference/cluster.md, "Failures": nodes lose their directories, and start empty or restored.
 //
-// Two cases are left out, because no node can detect them and the manual says so: a disk that is rolled back in place
-// and started without `--assume-loss`, and a majority of empty nodes that starts while the others are down.
+// A majority of empty nodes never starts while the others are down. It cannot tell that from a new cluster, and would
+// outnumber the intact nodes when they return, so the manual forbids it.
 
 import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { meetingMsMax } from './acks.ts'
@@ -10,6 +10,13 @@ import { switchLog } from './commands.ts'
 import { crashSoon, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Site } from './site.ts'
+
+const restoreKinds = [
+  { kind: 'a copy', isCopy: true, isDeclared: false },
+  { kind: 'a copy with --assume-loss', isCopy: true, isDeclared: true },
+  { kind: 'a rollback with --assume-loss', isCopy: false, isDeclared: true },
+  { kind: 'a rollback', isCopy: false, isDeclared: false },
+] as const
 
 /** A node loses its disk. Its service restarts it with the old flags, or the operator updates them first. */
 export async function wipe(site: Site, host = site.pick()): Promise<void> {
@@ -48,10 +55,12 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
   const absent = site.hosts.filter(each => each !== host && each !== lagging && rng.chance(0.7))
   const signal = rng.pick(['SIGTERM', 'SIGKILL', 'SIGKILL'] as const)
   await Promise.all([host, ...absent].map(each => each.stop(signal)))
-  const kind = rng.pick(['a copy', 'a copy with --assume-loss', 'a rollback with --assume-loss'])
-  const directory = await (kind.startsWith('a copy')
-    ? copyDirectory(backup, rng)
-    : snapshotDirectory(backup))
+  const { kind, isCopy, isDeclared } = rng.pick(restoreKinds)
+  const directory = await (isCopy ? copyDirectory(backup, rng) : snapshotDirectory(backup))
+  if (!isCopy && !isDeclared) {
+    // No node can detect this before a witness returns, and only one that has stopped gracefully is sure to know.
+    site.acks.onUndeclaredRollback(signal === 'SIGTERM' ? absent.map(({ name }) => name) : [])
+  }
   const age = older === undefined ? 'latest' : 'first'
   await site.replaceDirectory(
     host,
@@ -59,7 +68,7 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
     directory,
   )
   context.count(`restored ${kind}`)
-  if (kind !== 'a copy') assumeLoss(site, host)
+  if (isDeclared) assumeLoss(site, host)
   // A backup from the time when the node was the whole cluster names no other node to wait for.
   const isUndetectable =
     older !== undefined &&

@@ -89,7 +89,6 @@ export class Site {
     this.context.step(step)
     host.machine.replaceDirectory(directory)
     this.damaged.add(host.name)
-    this.acks.witness(host.name)
   }
 
   /** Kills the node. The operator no longer counts on its machine. */
@@ -98,7 +97,6 @@ export class Site {
     this.context.step(step)
     this.hosts = this.hosts.filter(each => each !== host)
     this.damaged.add(host.name)
-    this.acks.witness(host.name)
   }
 
   /** Whether all machines are `ok`, and are the cluster's members. They then become the last healthy membership. */
