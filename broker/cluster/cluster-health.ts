@@ -169,13 +169,14 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     if (condition !== 'down') {
       return `repair the link from ${view.self} to ${node} (${peerUrl}): ${node} is running, but unreachable from here`
     }
-    if (view.isIsolated === true) {
+    const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
+    // Of two members, the one whose vote counts is a quorum without the other.
+    if (view.isIsolated === true && !(isRemovable && votes?.total === 1)) {
       return (
         `start node ${node} (${peerUrl}) with its data directory, or repair the network of ${view.self}: ` +
         `${node} is down or unreachable, and too few nodes are up to remove it`
       )
     }
-    const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
     return isRemovable
       ? `start node ${node} (${peerUrl}), or run \`logloom cluster remove ${node}\` ` +
           `if it will not come back: it is down`
