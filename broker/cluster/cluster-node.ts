@@ -73,6 +73,7 @@ import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { TlsProbe } from './rpc/tls-probe.ts'
 import type { StandaloneLog } from './standalone-log.ts'
+import { hasQuorum, votesOf } from './votes.ts'
 
 export interface ClusterNodeOptions extends MembershipOptions, RestoreOptions {
   /** The log of a standalone broker, to be imported into the cluster. */
@@ -350,6 +351,9 @@ export class ClusterNode {
         ? { isRegistered: peer => node?.membership.discovery?.admits(peer) === true }
         : {
             onForeign: error => void diverged.stop(error, error.details.isSecondLog === true),
+            isQuorum: nodes =>
+              node?.metaStore.isVoted === true &&
+              hasQuorum(votesOf(node.metaStore.members, []), nodes),
             onDialer: peer => node?.membership.reconciler.onDialer(peer),
             onUnknown: by => void node?.membership.updateError(by),
           }),

@@ -1,7 +1,7 @@
 // Decides when a node must stop because other nodes have another log, or another history of the same log.
 //
 // One contradiction does not show which side is wrong, and a single node with a mixed-up directory must not stop a
-// cluster. So it takes a majority of this node's own cluster, or as many outsiders as that cluster has nodes.
+// cluster. So it takes a quorum of this node's own cluster, or as many outsiders as that cluster has nodes.
 
 import { majority } from '../../../loglets/majority.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
@@ -16,6 +16,8 @@ export interface Contradictions {
   readonly peers: ReadonlyMap<NodeId, LogloomError | undefined>
   /** The nodes that count this one as a member of their cluster, but are unknown here and have another history. */
   readonly outsiders: ReadonlySet<NodeId>
+  /** Whether these nodes can change the metastore alone. With a standby or learners, that takes fewer than a majority. */
+  readonly isQuorum?: ((nodes: readonly NodeId[]) => boolean) | undefined
 }
 
 /** The dialer that a listener has rejected for its history. One that this cluster has fenced is no evidence. */
@@ -27,7 +29,7 @@ export function findContradictingNode({ code, details }: LogloomError): NodeId |
 
 /** The error with which this node stops, if it must. */
 export function judgeContradictions(found: Contradictions): LogloomError | undefined {
-  const { self, clusterId, peers, outsiders } = found
+  const { self, clusterId, peers, outsiders, isQuorum } = found
   const needed = majority(peers.size + 1)
   const reporting = (reason: string): readonly NodeId[] =>
     [...peers].flatMap(([node, error]) => (error?.details.reason === reason ? [node] : []))
@@ -41,7 +43,7 @@ export function judgeContradictions(found: Contradictions): LogloomError | undef
       { cause: peers.get(foreign[0] as NodeId) },
     )
   }
-  if (diverged.length >= needed) {
+  if (diverged.length >= needed || isQuorum?.(diverged) === true) {
     const cause = peers.get(diverged[0] as NodeId)
     return new LogloomError(
       'LOG_DIVERGED',

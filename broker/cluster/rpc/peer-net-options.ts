@@ -59,6 +59,8 @@ export interface PeerNetOptions {
    * contradictions.ts. The node cannot participate then. Nothing has been changed at that point.
    */
   readonly onForeign?: (error: LogloomError) => void
+  /** See `Contradictions`. */
+  readonly isQuorum?: (nodes: readonly NodeId[]) => boolean
   /**
    * Called with their names when a majority of the other nodes has rejected this node as unknown for a while, and none
    * is connected. Called with an empty list once one of them accepts it again.

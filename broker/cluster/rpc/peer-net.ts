@@ -310,7 +310,8 @@ export class PeerNet implements Net {
     const peers = new Map(
       [...this.entries].map(([node, entry]) => [node, entry.failures.rejection]),
     )
-    const error = judgeContradictions({ self, clusterId: options.clusterId, peers, outsiders })
+    const { clusterId, isQuorum } = options
+    const error = judgeContradictions({ self, clusterId, peers, outsiders, isQuorum })
     if (error === undefined) return
     this.foreign = true
     options.onForeign?.(error)
