@@ -47,6 +47,7 @@ export class Acks {
     return offset => {
       if (isExempt || this.exempt.has(node)) return this.context.count('an exempt write')
       const ack = { node, value, offset, at: this.context.clock.now() }
+      this.context.print(describe(ack))
       const isBehind = earlier !== undefined && offset <= earlier.offset && this.has(earlier)
       const other = isBehind ? earlier : this.byOffset.get(offset)
       check(
@@ -86,10 +87,12 @@ export class Acks {
   private async checkLog(acks: readonly Ack[], records: readonly StoredRecord[]): Promise<void> {
     const values = new Map(records.map(({ offset, value }) => [offset, value]))
     const isLost = ({ offset, value }: Ack): boolean => values.get(offset) !== value
+    // Before the jump, the log may keep entries that were never acknowledged, at offsets that the lost history has used.
+    const kept = records.filter(({ offset, value }) => this.byOffset.get(offset)?.value === value)
     for (const ack of acks.filter(isLost)) {
       const lost = `${describe(ack)}, but the log has ${values.get(ack.offset) ?? 'no record'} there`
-      const before = records.findLast(({ offset }) => offset <= ack.offset)?.offset ?? -1
-      const after = records.find(({ offset }) => offset >= ack.offset)?.offset ?? -1
+      const before = kept.findLast(({ offset }) => offset <= ack.offset)?.offset ?? -1
+      const after = kept.find(({ offset }) => offset >= ack.offset)?.offset ?? -1
       check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
       check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
       await this.checkReported(ack)
