@@ -9,6 +9,7 @@ const controlVerbs: ReadonlySet<string> = new Set([
   'load.usage',
   'log.create',
   'log.sequence',
+  'log.committed',
   'log.seal',
   'log.tail',
   'log.trim',
