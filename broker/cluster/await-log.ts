@@ -7,10 +7,10 @@ import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastor
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import type { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../core/config/setting-value.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { Membership } from './membership.ts'
-import type { PeerNetwork } from './node-ports.ts'
 
 const pollMs = 20
 const blockedPollMs = 250
@@ -26,9 +26,8 @@ export interface StartConditions {
   readonly clock: Clock
   /** Whether the data directory had never seen the log when the process started. */
   readonly isNew: boolean
-  /** See {@link MemberReconciler.nodesAhead}. */
-  readonly nodesAhead: () => readonly NodeId[]
-  readonly rejections: PeerNetwork['rejections']
+  /** See {@link findOtherLog}. */
+  readonly findOtherLog: () => string | undefined
   /** Another reason to wait. It throws if the node must stop. */
   readonly findOtherBlocker: () => string | undefined
 }
@@ -49,7 +48,7 @@ export async function awaitLog(cluster: Membership, conditions: StartConditions)
       findOtherBlocker() ??
       outage ??
       findBlocker(cluster, known) ??
-      (metaStore.isVoted && known.version === 0 ? findOtherLog(conditions) : undefined)
+      (metaStore.isVoted && known.version === 0 ? conditions.findOtherLog() : undefined)
     if (blocker === undefined) {
       const healthy = members().filter(({ penalty }) => penalty === undefined)
       const isAlone = metaStore.isVoted && peers.all.size === 1
@@ -79,13 +78,18 @@ async function checkMetaStore({ config, metaStore }: Membership): Promise<string
   }
 }
 
-/** An empty directory creates no log that a running node contradicts, however outdated `--peers` is. */
-function findOtherLog({ nodesAhead, rejections }: StartConditions): string | undefined {
+/**
+ * Why an empty or restored directory must not create a log or continue one: a running node contradicts its membership.
+ * Those in `ahead` have connected with a later history.
+ */
+export function findOtherLog(
+  ahead: readonly NodeId[],
+  rejections: ReadonlyMap<NodeId, LogloomError>,
+): string | undefined {
   const remedy = 'start this node with --join, and the current members in --peers'
-  const ahead = nodesAhead()
   if (ahead.length > 0)
-    return `waiting for the cluster of ${ahead.join(', ')}, which has a log: ${remedy}`
-  const rejecting = [...rejections()].flatMap(([node, { code }]) =>
+    return `waiting for the cluster of ${ahead.join(', ')}, which has a later log: ${remedy}`
+  const rejecting = [...rejections].flatMap(([node, { code }]) =>
     code === 'PEER_UNKNOWN' ? node : [],
   )
   if (rejecting.length === 0) return undefined

@@ -168,7 +168,7 @@ export class ClusterNode {
       clock,
       describe: name => this.roster.connected(name),
       broadcast: () => this.roster.broadcast(),
-      nodesAhead: () => this.membership.reconciler.nodesAhead(),
+      findOtherLog: () => this.membership.findOtherLog(),
     })
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog
@@ -420,12 +420,11 @@ export class ClusterNode {
       return
     }
     await this.pendingImport?.handOver(registry, openStandalone)
-    const { membership, net, isNew } = this
+    const { membership, isNew } = this
     await awaitLog(membership, {
       clock: this.ports.clock,
       isNew,
-      nodesAhead: () => membership.reconciler.nodesAhead(),
-      rejections: () => net.rejections(),
+      findOtherLog: () => membership.findOtherLog(),
       findOtherBlocker: () => {
         this.diverged.check()
         return membership.recovery.blocker

@@ -19,6 +19,7 @@ import type { DataDirectory } from '../../core/host/data-directory.ts'
 import type { BrokerLogger } from '../../core/host/logger.ts'
 import { baseLevel, featureLevel } from '../../core/state/feature-level.ts'
 import type { Availability } from '../availability.ts'
+import { findOtherLog } from '../await-log.ts'
 import { explainNotMember } from '../cluster-health.ts'
 import type { ClusterConfig } from '../cluster-settings.ts'
 import type { Decommission } from '../decommission/decommission.ts'
@@ -163,6 +164,11 @@ export class NodeMembership implements Membership {
   wake(): void {
     this.reconciler.wake()
     this.recovery.wake()
+  }
+
+  /** See the function of this name. */
+  findOtherLog(): string | undefined {
+    return findOtherLog(this.reconciler.nodesAhead(), this.net.rejections())
   }
 
   private onMembership(isMember: boolean): void {

@@ -43,8 +43,8 @@ export interface RecoveryOptions extends RestoreOptions {
   /** The description of a node that is connected, or of this one. */
   readonly describe: (node: NodeId) => NodeDescription | undefined
   readonly broadcast: () => Promise<void>
-  /** See {@link MemberReconciler.nodesAhead}. */
-  readonly nodesAhead: () => readonly NodeId[]
+  /** See `findOtherLog`. */
+  readonly findOtherLog: () => string | undefined
 }
 
 const pollMs = 200
@@ -216,7 +216,8 @@ export class Recovery {
     const { self } = cluster.config
     const open = lastSegment(view.chain)
     const excluded = excludedNodes(view)
-    const isDue = this.isDue(plan, open)
+    const otherLog = this.options.findOtherLog()
+    const isDue = this.isDue(plan, open, otherLog)
     const isForcing = 'by' in plan && plan.by === self && isDue && excluded.length > 0
     const isNew = isForcing && this.forced?.open.id !== open.id
     const ids = view.up.flatMap(({ node, restored }) =>
@@ -235,20 +236,20 @@ export class Recovery {
       cluster.logger.warn(fields, 'accepting a loss: the log continues without the absent nodes')
     }
     if (isForcing) await this.options.broadcast()
-    this.blocker = mayOpen ? undefined : describeRecovery(plan, excluded)
+    this.blocker = mayOpen ? undefined : (otherLog ?? describeRecovery(plan, excluded))
     if (isForcing && !isLeftToBroker) {
       const lost = this.acceptsLoss ? { lostFrom: open.start } : {}
       await this.write(cluster, () => ids.map(each => ({ ...each, ...lost })), open)
     } else if (!isForcing && !this.hasVote) await this.recoverVote(cluster, view)
   }
 
-  /** Whether the plan has been the same for long enough. */
-  private isDue(plan: RecoveryPlan, open: Segment): boolean {
-    const { clock, nodesAhead } = this.options
-    const key = JSON.stringify([plan, open.id, nodesAhead()])
+  /** Whether the plan has been the same for long enough, and no running node contradicts its membership. */
+  private isDue(plan: RecoveryPlan, open: Segment, otherLog: string | undefined): boolean {
+    const { clock } = this.options
+    const key = JSON.stringify([plan, open.id, otherLog])
     if (key !== this.plan.key) this.plan = { key, since: clock.now() }
     const waitMs = 'absent' in plan && plan.absent.length > 0 ? absentWaitMs : connectWaitMs
-    return nodesAhead().length === 0 && clock.now() - this.plan.since >= waitMs
+    return otherLog === undefined && clock.now() - this.plan.since >= waitMs
   }
 
   private async recoverVote(
