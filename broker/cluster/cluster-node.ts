@@ -3,15 +3,10 @@
 
 import { setMaxListeners } from 'node:events'
 import { majority } from '../../loglets/majority.ts'
-import type {
-  ClusterMetaStore,
-  StoredMetaStoreState,
-} from '../../loglets/metastore/cluster-metastore.ts'
-import { noticeIn } from '../../loglets/metastore/handover.ts'
+import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
 import type { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
-import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import type { Candidate } from '../../loglets/native/replica-sets.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import { matchesLabel, type NodeTopology, pickTopology } from '../../loglets/native/topology.ts'
@@ -23,8 +18,7 @@ import { stateBytesMax } from '../core/engine/space/heap-gate.ts'
 import type { Finding } from '../core/host/health.ts'
 import { describeLogDirs } from '../core/host/log-dir-status.ts'
 import type { SpaceSource } from '../core/host/log-space.ts'
-import type { BrokerLogger } from '../core/host/logger.ts'
-import { Certificate } from '../core/security/certificate.ts'
+import type { Certificate } from '../core/security/certificate.ts'
 import { disasterRecoveryLevel, featureLevel } from '../core/state/feature-level.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { ClientBalancer } from '../service/balance/client-balancer.ts'
@@ -34,7 +28,6 @@ import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
 import { BrokerDirectory, balanceTargets } from './broker-directory.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
-import type { ClusterConfig } from './cluster-settings.ts'
 import { clusterSpace } from './cluster-space.ts'
 import { Decommission } from './decommission/decommission.ts'
 import type { Fence } from './fence.ts'
@@ -56,23 +49,18 @@ import {
 } from './node/node-health.ts'
 import { NodeLevels } from './node/node-levels.ts'
 import { type MembershipOptions, NodeMembership } from './node/node-membership.ts'
+import { type NodeParts, openNodeParts } from './node/node-parts.ts'
 import { isServing } from './node-description.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
-import { createLogServer, openReplicaDirs } from './node-replicas.ts'
+import { createLogServer } from './node-replicas.ts'
 import { Replication } from './repair/replication.ts'
-import { Divergence, rejectDiverged } from './restore/diverged.ts'
+import type { Divergence } from './restore/diverged.ts'
 import { Recovery } from './restore/node-recovery.ts'
-import {
-  openRestoreRecord,
-  type RestoreOptions,
-  type RestoreRecord,
-} from './restore/restore-record.ts'
+import type { RestoreOptions } from './restore/restore-record.ts'
 import { checkRollbacks, type RollbackCheck } from './restore/rollback-check.ts'
 import { type NodeDescription, Roster } from './roster.ts'
-import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { TlsProbe } from './rpc/tls-probe.ts'
 import type { StandaloneLog } from './standalone-log.ts'
-import { hasQuorum, votesOf } from './votes.ts'
 
 export interface ClusterNodeOptions extends MembershipOptions, RestoreOptions {
   /** The log of a standalone broker, to be imported into the cluster. */
@@ -84,11 +72,6 @@ export interface ClusterNodeOptions extends MembershipOptions, RestoreOptions {
   readonly onReplicated?: (ms: number) => void
   /** The position of the stored state at this start. */
   readonly storedPosition?: number
-}
-
-/** What the data directory holds at the start. */
-interface StoredNode extends StoredMetaStoreState {
-  readonly restore: RestoreRecord | undefined
 }
 
 /** Directory of the state checkpoints, relative to the data directory. */
@@ -132,16 +115,9 @@ export class ClusterNode {
   private readonly reconcilingMembers: Promise<void>
   private closing: Promise<void> | undefined
 
-  private constructor(
-    options: ClusterNodeOptions,
-    net: PeerNetwork,
-    peers: PeerList,
-    incarnation: string,
-    diverged: Divergence,
-    certificate: Certificate | undefined,
-    dirs: ReplicaDirs,
-    { value: storedValue, version: storedVersion, restore }: StoredNode,
-  ) {
+  private constructor(options: ClusterNodeOptions, parts: NodeParts) {
+    const { net, peers, incarnation, diverged, certificate, dirs, restore } = parts
+    const { value: storedValue, version: storedVersion } = parts.stored
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
     this.incarnation = incarnation
@@ -317,63 +293,8 @@ export class ClusterNode {
 
   /** Binds the peer listener, without contacting other nodes yet. @throws INVALID_CONFIG, PORT_IN_USE, LOG_DIVERGED */
   static async start(options: ClusterNodeOptions): Promise<ClusterNode> {
-    const { config, version, logger, disk, ports, onFatal } = options
-    for (const warning of config.warnings) logger.warn({}, warning)
-    const incarnation = ports.random.hex(8)
-    const dirs = await openReplicaDirs(options)
-    const { self, clusterId, clusterSecret, listen } = config
-    // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
-    const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
-    const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
-    await rejectDiverged(disk)
-    const known = await options.metaStoreKind.stored(disk)
-    const hasLog = known.version > 0 && noticeIn(known.value) === undefined
-    const restore = await openRestoreRecord({ disk, random: ports.random }, options, hasLog)
-    const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
-    const isStarted = (): boolean =>
-      node?.membership.log !== undefined || !config.roles.has('broker')
-    const diverged = new Divergence({
-      disk,
-      logger,
-      onFatal: error => isStarted() && onFatal(error),
-    })
-    const listening = ports.listen({
-      self,
-      birth: () => node?.metaStore.birth ?? known.birth,
-      history: () => node?.metaStore.history ?? known.history,
-      // With discovery, only the metastore decides who is a member.
-      ...(config.peerSource === 'registry'
-        ? { isRegistered: peer => node?.membership.discovery?.admits(peer) === true }
-        : {
-            onForeign: error => void diverged.stop(error, error.details.isSecondLog === true),
-            isQuorum: nodes =>
-              node?.metaStore.isVoted === true &&
-              hasQuorum(votesOf(node.metaStore.members, []), nodes),
-            onDialer: peer => node?.membership.reconciler.onDialer(peer),
-            onUnknown: by => void node?.membership.updateError(by),
-          }),
-      clusterId,
-      clusterSecret,
-      otherClusterSecret: config.otherClusterSecret,
-      incarnation,
-      ...listen,
-      peers,
-      logger,
-      clock: ports.clock,
-      version,
-      ...(certificate === undefined ? {} : { certificate }),
-    })
-    const net = await listening.catch((error: unknown) => {
-      certificate?.close()
-      throw error
-    })
-    if (listen?.port === 0) peers.set(self, `${peers.get(self)}`.replace(/:0$/, `:${net.port}`))
-    const list = new PeerList(self, peers, stored?.joining ?? [], net, disk)
-    node = new ClusterNode(options, net, list, incarnation, diverged, certificate, dirs, {
-      ...known,
-      restore,
-    })
+    node = new ClusterNode(options, await openNodeParts(options, () => node?.membership))
     return node
   }
 
@@ -595,15 +516,4 @@ export class ClusterNode {
     })()
     return this.closing
   }
-}
-
-/** @throws INVALID_CONFIG */
-function openPeerCertificate(
-  { self: name, tls }: ClusterConfig,
-  logger: BrokerLogger,
-): Certificate | undefined {
-  if (tls === undefined) return undefined
-  const { reloadMs, ...files } = tls
-  const named = { certSetting: 'peerTlsCertFile', name, ...files }
-  return Certificate.open('nodes', named, reloadMs, logger)
 }
