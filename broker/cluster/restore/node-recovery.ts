@@ -29,6 +29,7 @@ import { hasQuorum, votesOf } from '../votes.ts'
 import {
   describeRecovery,
   excludedNodes,
+  isComplete,
   planRecovery,
   type RecoveryPlan,
   type RecoveryView,
@@ -42,8 +43,8 @@ export interface RecoveryOptions extends RestoreOptions {
   /** The description of a node that is connected, or of this one. */
   readonly describe: (node: NodeId) => NodeDescription | undefined
   readonly broadcast: () => Promise<void>
-  /** See {@link MemberReconciler.nodesAhead}. */
-  readonly nodesAhead: () => readonly NodeId[]
+  /** See `findOtherLog`. */
+  readonly findOtherLog: () => string | undefined
 }
 
 const pollMs = 200
@@ -183,7 +184,7 @@ export class Recovery {
     await Promise.allSettled(others.map(async ({ node }) => metaStore.learnFrom?.(node)))
     const { isVoted } = metaStore
     const chain = chainIn((await (isVoted ? metaStore.known() : metaStore.read())).value)
-    this.advance(chain, cluster)
+    this.advance(chain)
     if (chain === undefined) this.blocker = undefined
     else {
       const open = lastSegment(chain)
@@ -200,23 +201,23 @@ export class Recovery {
   }
 
   /** Follows the recovery that the chain records. A log that has moved elsewhere needs none. */
-  private advance(chain: Chain | undefined, { config }: Membership): void {
+  private advance(chain: Chain | undefined): void {
     const { record } = this
     if (record === undefined || !this.isRestored) return
-    const recovery = chain?.recoveries?.find(
-      ({ node, id }) => node === config.self && id === record.id,
-    )
-    const index = chain === undefined ? -1 : (recovery?.index ?? record.index)
-    if (index === undefined) return
-    const counts = !chain || recovery?.isForced === true || lastSegment(chain).index > index
-    if (counts || index !== record.index) this.record = { ...record, index, counts }
+    const recovery = chain?.recoveries?.find(({ id }) => id === record.id)
+    if (chain === undefined) this.record = { ...record, index: -1, counts: true }
+    else if (recovery !== undefined) {
+      const [{ index }, counts] = [recovery, isComplete(recovery, chain)]
+      if (counts || index !== record.index) this.record = { ...record, index, counts }
+    }
   }
 
   private async act(cluster: Membership, view: RecoveryView, plan: RecoveryPlan): Promise<void> {
     const { self } = cluster.config
     const open = lastSegment(view.chain)
     const excluded = excludedNodes(view)
-    const isDue = this.isDue(plan, open)
+    const otherLog = this.options.findOtherLog()
+    const isDue = this.isDue(plan, open, otherLog)
     const isForcing = 'by' in plan && plan.by === self && isDue && excluded.length > 0
     const isNew = isForcing && this.forced?.open.id !== open.id
     const ids = view.up.flatMap(({ node, restored }) =>
@@ -235,20 +236,20 @@ export class Recovery {
       cluster.logger.warn(fields, 'accepting a loss: the log continues without the absent nodes')
     }
     if (isForcing) await this.options.broadcast()
-    this.blocker = mayOpen ? undefined : describeRecovery(plan, excluded)
+    this.blocker = mayOpen ? undefined : (otherLog ?? describeRecovery(plan, excluded))
     if (isForcing && !isLeftToBroker) {
       const lost = this.acceptsLoss ? { lostFrom: open.start } : {}
       await this.write(cluster, () => ids.map(each => ({ ...each, ...lost })), open)
     } else if (!isForcing && !this.hasVote) await this.recoverVote(cluster, view)
   }
 
-  /** Whether the plan has been the same for long enough. */
-  private isDue(plan: RecoveryPlan, open: Segment): boolean {
-    const { clock, nodesAhead } = this.options
-    const key = JSON.stringify([plan, open.id, nodesAhead()])
+  /** Whether the plan has been the same for long enough, and no running node contradicts its membership. */
+  private isDue(plan: RecoveryPlan, open: Segment, otherLog: string | undefined): boolean {
+    const { clock } = this.options
+    const key = JSON.stringify([plan, open.id, otherLog])
     if (key !== this.plan.key) this.plan = { key, since: clock.now() }
     const waitMs = 'absent' in plan && plan.absent.length > 0 ? absentWaitMs : connectWaitMs
-    return nodesAhead().length === 0 && clock.now() - this.plan.since >= waitMs
+    return otherLog === undefined && clock.now() - this.plan.since >= waitMs
   }
 
   private async recoverVote(

@@ -1,18 +1,22 @@
 // The procedures of docs/reference/cluster.md, "Failures": nodes lose their directories, and start empty or restored.
 //
-// Two cases are left out, because no node can detect them and the manual says so: a disk that is rolled back in place
-// and started without `--assume-loss`, and a majority of empty nodes that starts while the others are down.
+// A majority of empty nodes never starts while the others are down. It cannot tell that from a new cluster, and would
+// outnumber the intact nodes when they return, so the manual forbids it.
 
 import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
-import { StalledError } from '../world.ts'
 import { meetingMsMax } from './acks.ts'
-import { recoverAndCheck } from './advice.ts'
+import { followAdvice, recoverAndCheck } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { crashSoon, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Site } from './site.ts'
 
-const recoveryStartMsMax = 30_000
+const restoreKinds = [
+  { kind: 'a copy', isCopy: true, isDeclared: false },
+  { kind: 'a copy with --assume-loss', isCopy: true, isDeclared: true },
+  { kind: 'a rollback with --assume-loss', isCopy: false, isDeclared: true },
+  { kind: 'a rollback', isCopy: false, isDeclared: false },
+] as const
 
 /** A node loses its disk. Its service restarts it with the old flags, or the operator updates them first. */
 export async function wipe(site: Site, host = site.pick()): Promise<void> {
@@ -51,10 +55,12 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
   const absent = site.hosts.filter(each => each !== host && each !== lagging && rng.chance(0.7))
   const signal = rng.pick(['SIGTERM', 'SIGKILL', 'SIGKILL'] as const)
   await Promise.all([host, ...absent].map(each => each.stop(signal)))
-  const kind = rng.pick(['a copy', 'a copy with --assume-loss', 'a rollback with --assume-loss'])
-  const directory = await (kind.startsWith('a copy')
-    ? copyDirectory(backup, rng)
-    : snapshotDirectory(backup))
+  const { kind, isCopy, isDeclared } = rng.pick(restoreKinds)
+  const directory = await (isCopy ? copyDirectory(backup, rng) : snapshotDirectory(backup))
+  if (!isCopy && !isDeclared) {
+    // No node can detect this before a witness returns, and only one that has stopped gracefully is sure to know.
+    site.acks.onUndeclaredRollback(signal === 'SIGTERM' ? absent.map(({ name }) => name) : [])
+  }
   const age = older === undefined ? 'latest' : 'first'
   await site.replaceDirectory(
     host,
@@ -62,7 +68,7 @@ export async function restore(site: Site, backups: Map<Host, SimDirectory>): Pro
     directory,
   )
   context.count(`restored ${kind}`)
-  host.flags = { ...host.flags, assumeLoss: kind !== 'a copy' }
+  if (isDeclared) assumeLoss(site, host)
   // A backup from the time when the node was the whole cluster names no other node to wait for.
   const isUndetectable =
     older !== undefined &&
@@ -106,13 +112,12 @@ export async function loseTwoOfThree(site: Site): Promise<void> {
   const copy = await copyDirectory(backup, rng)
   await site.replaceDirectory(restored, `restore the backup of ${restored.name} as a copy`, copy)
   for (const host of [survivor, restored]) {
-    host.flags = { ...host.flags, assumeLoss: true }
+    assumeLoss(site, host)
     host.start()
     await clock.latency(1500)
   }
   if (rng.chance(0.2)) await crashSoon(site, site.pick(third), 2500)
-  if (!(await context.waitFor(recoveryStartMsMax, () => survivor.isServing && restored.isServing)))
-    throw new StalledError('the two nodes do not serve with --assume-loss')
+  await followAdvice(site, 'two serving nodes', () => survivor.isServing && restored.isServing)
   context.count('two of three directories were recovered')
   await clock.latency(3000)
   if (isThirdLost) third.flags = { peers: site.names, join: true }
@@ -136,8 +141,13 @@ async function backUp({ context }: Site, host: Host): Promise<SimDirectory> {
   return backup
 }
 
+function assumeLoss({ acks }: Site, host: Host): void {
+  host.flags = { ...host.flags, assumeLoss: true }
+  acks.isLossAllowed = true
+}
+
 /** The manual's last step, which the operator may forget. */
 function removeLossFlags({ context, hosts }: Site): void {
   if (context.rng.chance(0.3)) return
-  for (const host of hosts) host.flags = { ...host.flags, assumeLoss: false, acceptLoss: '' }
+  for (const host of hosts) host.flags = { ...host.flags, assumeLoss: false }
 }
