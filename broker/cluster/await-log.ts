@@ -18,7 +18,8 @@ const blockedPollMs = 250
 const quietMs = 500
 /**
  * How long a new node waits for all others before it creates the log, so that the log is placed on all of them. A node
- * without peers waits too: it may have founded a cluster and lost its disk, and then the members reconnect in this time.
+ * without peers waits too: it may have founded a cluster and lost its disk, and then the members reconnect in this
+ * time.
  */
 const firstStartWaitMs = 3000
 

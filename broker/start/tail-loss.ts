@@ -1,5 +1,6 @@
 // Accepts the loss of an open native segment's last entries, which its reachable replicas may lack
-// (docs/design/membership.md). The log keeps what they have, and the rest is discarded as in an incomplete object store.
+// (docs/design/membership.md). The log keeps what they have, and the rest is discarded as in an incomplete object
+// store.
 
 import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'

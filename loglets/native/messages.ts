@@ -16,7 +16,7 @@
 //   log.sequence   placement                                         {}             to the sequencer's node
 //   log.append     incarnation, client, request, settled, entry      position       to the sequencer's node
 //                  limit?                                            next, if the positions below `limit` are taken
-//   log.committed                                                    knownTail      to the sequencer's node, after a seal
+//   log.committed                                                    knownTail      to the sequencer's node
 //
 // Since peer protocol 2, `log.store` and `log.append` also open streams, whose messages are in stream-messages.ts.
 //

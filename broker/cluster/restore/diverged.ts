@@ -2,8 +2,8 @@
 //
 //   state/diverged   the error's message and hint, a line each
 //
-// The file keeps a node stopped that could find a quorum again: it runs a second log, or its state includes entries that
-// the log has lost. After a restart, it would otherwise serve until it noticed that again.
+// The file keeps a node stopped that could find a quorum again: it runs a second log, or its state includes entries
+// that the log has lost. After a restart, it would otherwise serve until it noticed that again.
 
 import { makeDir, readFile, replaceFile } from '../../../loglets/metastore/atomic-file.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
@@ -38,7 +38,7 @@ export class Divergence {
     this.signal.throwIfAborted()
   }
 
-  /** Aborts the signal at once, and reports the fatal error once it is recorded and `notify` has ended. Never rejects. */
+  /** Aborts the signal at once, and reports the error after recording it and `notify`. Never rejects. */
   async stop(
     error: LogloomError,
     isRecorded: boolean,

@@ -1,4 +1,5 @@
-// Keeps a node that was restored from a backup out of all quorums, until it may count again (docs/design/membership.md).
+// Keeps a node that was restored from a backup out of all quorums, until it may count again
+// (docs/design/membership.md).
 //
 //   restored ── the chain records its recovery ──► votes ── the chain ends that open segment ──► counts
 //
@@ -13,7 +14,7 @@ import {
   segmentByIndex,
   withRecoveries,
 } from '../../../loglets/chain.ts'
-import { isNative } from '../../../loglets/native/placement.ts'
+import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { tailLossId } from '../../../loglets/native/sealed-end.ts'
 import type { Standing } from '../../../loglets/native/standing.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
@@ -228,7 +229,7 @@ export class Recovery {
     const kind = plan.kind === 'resume' ? 'resume' : 'fence'
     this.forced = isForcing ? { kind, open, ids } : undefined
     // The log's end is found and discarded by the broker, when it opens the log. A storage backend has lost nothing.
-    const isLeftToBroker = isForcing && kind === 'fence' && isNative(open.spec)
+    const isLeftToBroker = isForcing && kind === 'fence' && nativePlacements(open).length > 0
     const isInvolved = this.isRestored || (this.acceptsLoss && this.options.assumeLoss === true)
     const mayOpen = isLeftToBroker || !isInvolved || (plan.kind === 'recover' && this.hasVote)
     if (isNew && plan.kind === 'accept') {

@@ -39,7 +39,9 @@ export function recoveryFindings(view: RecoveryView, now: number): readonly Find
 
 function rollbackFinding({ members, up }: RecoveryView, rollback: NodeRecovery): Finding {
   const { node, index, lostFrom } = rollback
-  const lost = `a disk was rolled back, so segment ${index} ends at position ${lostFrom}, and later acknowledged records are lost`
+  const lost =
+    `a disk was rolled back, so segment ${index} ends at position ${lostFrom}, ` +
+    'and later acknowledged records are lost'
   return members.map(nodeOf).includes(node) && up.every(each => each.node !== node)
     ? finding('SEGMENT_LOST', `back up the directories of ${node}, and rebuild its state: ${lost}`)
     : finding('SEGMENT_TRUNCATED', `reset the consumers that had read past the rollback: ${lost}`)

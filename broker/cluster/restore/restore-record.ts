@@ -12,7 +12,7 @@ export interface RestoreOptions {
   readonly acceptLoss?: string | undefined
   /** Identifies the directory if it is a copy. */
   readonly copyId?: string | undefined
-  /** Whether the stored state shows that a broker has run on this copy, which releases up to 0.23.0 record only there. */
+  /** Whether a broker has run on this copy. Releases up to 0.23.0 record that only in the state. */
   readonly hasRunOnCopy?: boolean | undefined
 }
 

@@ -71,7 +71,8 @@ function stop(
   const error = new LogloomError(
     'LOG_DIVERGED',
     `node ${node} stops, because it has applied entries past position ${end}, where the other nodes have ended ` +
-      `segment ${index}: one of their disks was rolled back, and acknowledged records are lost; its data was not changed`,
+      `segment ${index}: one of their disks was rolled back, and acknowledged records are lost; ` +
+      'its data was not changed',
     { index },
     {
       hint:

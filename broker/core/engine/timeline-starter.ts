@@ -134,7 +134,7 @@ export class TimelineStarter {
     // The operator may know of a restore that has left no trace, such as the rollback of a disk.
     const isForced = this.settings.assumeLoss && !this.settings.promote
     if (!isBucketCopy && !isNew(directoryCopyId) && !isForced) return undefined
-    // A restored node counts only once it has recovered, so a running broker has missed nothing, or has recovered the log.
+    // A restored node counts only after its recovery, so a running broker has missed nothing, or has recovered the log.
     return (await checkpoints?.progress?.()) === undefined ? 'copy' : undefined
   }
 

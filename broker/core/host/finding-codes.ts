@@ -334,8 +334,9 @@ export const findingCodes = {
   NODE_RECOVERING: {
     level: 'degraded',
     runbook:
-      'A node that is new, has lost its disk, or was [restored](cluster.md#a-node-is-restored-from-a-backup) does not ' +
-      'count in the quorums yet. Start any nodes that are down, and stop none until `logloom health --wait` succeeds.',
+      'A node that is new, has lost its disk, or was [restored](cluster.md#a-node-is-restored-from-a-backup) does ' +
+      'not count in the quorums yet. Start any nodes that are down, and stop none until `logloom health --wait` ' +
+      'succeeds.',
   },
   LOSS_ACCEPTED: {
     level: 'note',

@@ -1,7 +1,8 @@
-// Checks the acknowledged writes to one partition against each other, and against the records that the log ends up with.
+// Checks the acknowledged writes to one partition against each other, and against the records that the log ends up
+// with.
 //
-// In one history, a write gets a higher offset than all writes that were acknowledged before it was sent. A lower offset
-// therefore shows that a second history acknowledges writes, or that the log has lost its end without a jump.
+// In one history, a write gets a higher offset than all writes that were acknowledged before it was sent. A lower
+// offset therefore shows that a second history acknowledges writes, or that the log has lost its end without a jump.
 
 import { lostOffsets } from '../../../broker/core/state/topics/topics.ts'
 import { check } from '../service/checks.ts'
@@ -70,8 +71,8 @@ export class Acks {
   }
 
   /**
-   * A disk is rolled back without `--assume-loss`, so any offset may be reused. The `witnesses` have stored a state with
-   * the writes that they acknowledged, and must report the loss of those.
+   * A disk is rolled back without `--assume-loss`, so any offset may be reused. The `witnesses` have stored a state
+   * with the writes that they acknowledged, and must report the loss of those.
    */
   onUndeclaredRollback(witnesses: readonly string[]): void {
     this.beforeRollback = [...this.byOffset.values()].filter(({ node }) => witnesses.includes(node))
@@ -87,7 +88,8 @@ export class Acks {
   private async checkLog(acks: readonly Ack[], records: readonly StoredRecord[]): Promise<void> {
     const values = new Map(records.map(({ offset, value }) => [offset, value]))
     const isLost = ({ offset, value }: Ack): boolean => values.get(offset) !== value
-    // Before the jump, the log may keep entries that were never acknowledged, at offsets that the lost history has used.
+    // Before the jump, the log may keep entries that were never acknowledged, at offsets that the lost history has
+    // used.
     const kept = records.filter(({ offset, value }) => this.byOffset.get(offset)?.value === value)
     for (const ack of acks.filter(isLost)) {
       const lost = `${describe(ack)}, but the log has ${values.get(ack.offset) ?? 'no record'} there`

@@ -1,5 +1,5 @@
-// Brings the cluster back to `ok` by doing only what its nodes advise: in their findings, in the error of a failed start,
-// and in the warnings of a start that waits.
+// Brings the cluster back to `ok` by doing only what its nodes advise: in their findings, in the error of a failed
+// start, and in the warnings of a start that waits.
 
 import { featureLevel } from '../../../broker/core/state/feature-level.ts'
 import { checkEqual } from '../service/checks.ts'

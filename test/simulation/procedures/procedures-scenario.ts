@@ -1,5 +1,5 @@
-// The `procedures` scenario: an operator follows the cluster manual on simulated machines, while steps crash, flags stay
-// as they were, absent nodes return late, and disks fail. Clients write through all nodes.
+// The `procedures` scenario: an operator follows the cluster manual on simulated machines, while steps crash, flags
+// stay as they were, absent nodes return late, and disks fail. Clients write through all nodes.
 //
 // acks.ts checks that there is one history, and that no record is lost without an offset jump and a finding. advice.ts
 // checks that the nodes' advice leads back to `ok`. A failure lists the operator's steps and what each node reports.
