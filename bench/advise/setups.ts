@@ -1,4 +1,4 @@
-// At least two setups for each bottleneck. Each limits one resource, so the truth does not depend on what the brokers measure.
+// Setups for each bottleneck. Each limits one resource, so the truth does not depend on what the brokers measure.
 
 import { mkdirSync } from 'node:fs'
 import { basename } from 'node:path'

@@ -35,7 +35,9 @@ const pauseMsMax = 10_000
 
 export async function meshScenario(seed: number): Promise<RunResult> {
   const world = new World(seed)
-  const cluster = new NetworkCluster(world, { size, spec: world.rng.pick(specs) })
+  const spec = world.rng.pick(specs)
+  const cluster = new NetworkCluster(world, { size, spec })
+  cluster.deployment.count(`spec: ${spec}`)
   const name = patternNames[seed % patternNames.length] ?? 'ring'
   cluster.deployment.count(`pattern: ${name}`)
   await runServices(world, () => cluster.run(() => runPattern(cluster, patterns[name])))

@@ -296,8 +296,9 @@ export class ClockGuard {
   }
 
   /**
-   * Reads the members' clocks again, once the log accepts entries. A proposal cannot be withdrawn, so one from an outage
-   * could commit after the clocks were corrected. Old readings could also outvote a jump that the others have just made.
+   * Reads the members' clocks again, once the log accepts entries. A proposal cannot be withdrawn, so one from an
+   * outage could commit after the clocks were corrected. Old readings could also outvote a jump that the others have
+   * just made.
    */
   private async repeatVote(): Promise<void> {
     const { propose, session, source } = this.options

@@ -3,8 +3,8 @@
 // It follows the system clock while that roughly tracks the monotonic clock. After a large jump, it follows the
 // monotonic clock until the two agree again, or until it is set, so no stamp makes log time jump.
 //
-// In a cluster, it follows a smaller step forward only as far as the clocks of a majority. Log time is the median of the
-// live sessions' stamps, so the only live session could otherwise move it by any number of such steps.
+// In a cluster, it follows a smaller step forward only as far as the clocks of a majority. Log time is the median of
+// the live sessions' stamps, so the only live session could otherwise move it by any number of such steps.
 //
 // It never stops either, because locks and grace periods must keep expiring. If the system clock is set back, this
 // clock runs at half speed until the system clock catches up. The same happens when log time is ahead of the system

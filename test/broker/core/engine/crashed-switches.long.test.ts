@@ -118,12 +118,14 @@ it.each([
   [`striped:2:${bucketSpec}`, 'striped:2:etcd://log'],
 ])('starts after two switches from %s to %s have crashed at any requests', async (from, to) => {
   let pairs = 0
-  for (let first = 0, hasFirstCrashed = true; hasFirstCrashed; first++) {
-    for (let second = 0, hasSecondCrashed = true; hasSecondCrashed; second++) {
+  const hasCrashed = { first: true, second: true }
+  for (let first = 0; hasCrashed.first; first++) {
+    hasCrashed.second = true
+    for (let second = 0; hasCrashed.second; second++) {
       await SimBucket.run(async bucket => {
         const log = new CrashingLog(bucket, from)
-        hasFirstCrashed = await log.crashSwitch(first, to)
-        hasSecondCrashed = await log.crashSwitch(second, to)
+        hasCrashed.first = await log.crashSwitch(first, to)
+        hasCrashed.second = await log.crashSwitch(second, to)
         await log.expectRollbackRejected(to)
       }, testSeed + pairs++).catch((cause: unknown) => {
         throw new Error(`crashes at the write requests ${first} and ${second}`, { cause })
