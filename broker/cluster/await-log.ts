@@ -7,7 +7,6 @@ import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastor
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import type { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../core/config/setting-value.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { Membership } from './membership.ts'
@@ -81,18 +80,15 @@ async function checkMetaStore({ config, metaStore }: Membership): Promise<string
 
 /**
  * Why an empty or restored directory must not create a log or continue one: a running node contradicts its membership.
- * Those in `ahead` have connected with a later history.
+ * Those in `ahead` have connected with a later history, and those in `rejecting` do not know this node.
  */
 export function findOtherLog(
   ahead: readonly NodeId[],
-  rejections: ReadonlyMap<NodeId, LogloomError>,
+  rejecting: readonly NodeId[],
 ): string | undefined {
   const remedy = 'start this node with --join, and the current members in --peers'
   if (ahead.length > 0)
     return `waiting for the cluster of ${ahead.join(', ')}, which has a later log: ${remedy}`
-  const rejecting = [...rejections].flatMap(([node, { code }]) =>
-    code === 'PEER_UNKNOWN' ? node : [],
-  )
   if (rejecting.length === 0) return undefined
   return (
     `waiting for the cluster of ${rejecting.join(', ')}, which does not know this node: ` +

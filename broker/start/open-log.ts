@@ -2,7 +2,7 @@
 // nodes. Either can use a storage backend instead.
 
 import { StoreError } from '../../loglets/block/block-store.ts'
-import { type Chain, decodeChain } from '../../loglets/chain.ts'
+import { type Chain, decodeChain, type Segment } from '../../loglets/chain.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
 import { logletsRoot } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
@@ -181,41 +181,33 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   })
   // The stored formats depend on the level, and an empty directory does not know it.
   options.directory?.raiseLevel(cluster.levels.registered)
-  const log = await openWithRetry(
-    {
-      metaStore: metastore,
-      registry,
-      ...commonOptions(options),
-      scope: 'cluster',
-      onEvent: event => {
-        reportEvent(event, observer, logger)
-        if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
+  const logOptions: VirtualLogOptions = {
+    metaStore: metastore,
+    registry,
+    ...commonOptions(options),
+    scope: 'cluster',
+    onEvent: event => {
+      reportEvent(event, observer, logger)
+      if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
+    },
+  }
+  const open = (): Promise<VirtualLog> =>
+    openWithRetry(
+      logOptions,
+      () => findClusterLoss(options, cluster, registry, check),
+      logger,
+      metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
+      () => {
+        cluster.diverged.check()
+        cluster.fence?.signal.throwIfAborted()
+        return true
       },
-    },
-    async () => {
-      const { recovery } = cluster.membership
-      const { acceptLoss = '' } = recovery
-      const loss =
-        (await check()) ??
-        (await planTailLoss(
-          {
-            ...options,
-            settings: { acceptLoss },
-            findCommitPoint: segment => findCommitPoint(cluster.net, segment),
-          },
-          metastore,
-          registry,
-        ))
-      return loss && recovery.complete(loss)
-    },
-    logger,
-    metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
-    () => {
-      cluster.diverged.check()
-      cluster.fence?.signal.throwIfAborted()
-      return true
-    },
-  )
+    )
+  let log = await open()
+  while (!cluster.membership.recovery.mayServe(log.chain)) {
+    await log.close()
+    log = await open()
+  }
   opened = log
   await cluster.serve(log).catch(async (error: unknown) => {
     await log.close()
@@ -241,6 +233,26 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     return { ...source, moveOut: id => replication.moveOut(id, node, source.id) }
   }
   return { log, probe, cordon }
+}
+
+/** The loss that an operator has accepted, if the log has it. @throws {LogletUnavailableError} */
+async function findClusterLoss(
+  options: OpenLogOptions,
+  { membership: { recovery }, metaStore, net }: ClusterNode,
+  registry: LogletRegistry,
+  check: StoreCheck,
+): Promise<Loss | undefined> {
+  const { acceptLoss = '', blocker, forcedRecovery } = recovery
+  if (blocker !== undefined) throw new LogletUnavailableError(blocker)
+  const tailOptions = {
+    ...options,
+    settings: { acceptLoss },
+    findCommitPoint: (segment: Segment) => findCommitPoint(net, segment),
+    // A copy must not seal the remote segment of its original.
+    includesBackends: forcedRecovery === 'fence' && options.directory?.origin.isCopy !== true,
+  }
+  const loss = (await check()) ?? (await planTailLoss(tailOptions, metaStore, registry))
+  return loss && recovery.complete(loss)
 }
 
 function commonOptions({

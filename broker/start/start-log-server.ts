@@ -84,6 +84,7 @@ export async function startLogServer({
       disk: logDirs.dirs.data.disk,
       directory,
       ...restoreOptionsOf(settings, directory.origin),
+      isLogServer: true,
       logDirs: logDirs.dirs,
       version: packageVersion(),
       logger,

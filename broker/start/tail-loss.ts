@@ -18,6 +18,8 @@ interface TailLossOptions {
   readonly applied?: number
   /** Returns the LSN from which the sealed segment has acknowledged nothing, if that is known. */
   readonly findCommitPoint?: (segment: Segment) => Promise<number>
+  /** Also for a segment on a storage backend, whose successor a restored metastore may have forgotten. */
+  readonly includesBackends?: boolean
   readonly logger: BrokerLogger
   readonly onLossAccepted?: () => void
 }
@@ -28,6 +30,7 @@ export async function planTailLoss(
     settings: { acceptLoss },
     applied = 0,
     findCommitPoint,
+    includesBackends,
     logger,
     onLossAccepted,
   }: TailLossOptions,
@@ -38,8 +41,8 @@ export async function planTailLoss(
   if (stored === undefined) return undefined
   const chain = decodeChain(stored)
   const segment = lastSegment(chain)
-  if (nativePlacements(segment).length === 0 || tailLossId(segment.id) !== acceptLoss)
-    return undefined
+  const isEligible = includesBackends || nativePlacements(segment).length > 0
+  if (!isEligible || tailLossId(segment.id) !== acceptLoss) return undefined
   const tail = await sealSegment(registry, segment)
   const committed = Math.max(applied, (await findCommitPoint?.(segment)) ?? tail)
   const missing = [{ segment, from: Math.min(tail, committed), to: Infinity, detail: '' }]

@@ -83,6 +83,8 @@ export class NodeMembership implements Membership {
   /** Whether a metastore on a storage backend lists this node as a member. */
   private isMember = true
   private readonly net: PeerNetwork
+  /** The nodes that have rejected this one as unknown. That still holds while they are down. */
+  private readonly rejecting = new Set<NodeId>()
   private readonly removal: RemovalListener
   private readonly leavingFixedPeers = new AbortController()
 
@@ -168,7 +170,12 @@ export class NodeMembership implements Membership {
 
   /** See the function of this name. */
   findOtherLog(): string | undefined {
-    return findOtherLog(this.reconciler.nodesAhead(), this.net.rejections())
+    const { net, rejecting } = this
+    for (const [node, { code }] of net.rejections())
+      if (code === 'PEER_UNKNOWN') rejecting.add(node)
+    for (const { node, connected } of net.peers()) if (connected) rejecting.delete(node)
+    const peers = [...rejecting].filter(node => this.peers.all.has(node))
+    return findOtherLog(this.reconciler.nodesAhead(), peers)
   }
 
   private onMembership(isMember: boolean): void {

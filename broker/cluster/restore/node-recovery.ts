@@ -14,7 +14,6 @@ import {
   segmentByIndex,
   withRecoveries,
 } from '../../../loglets/chain.ts'
-import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { tailLossId } from '../../../loglets/native/sealed-end.ts'
 import type { Standing } from '../../../loglets/native/standing.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
@@ -114,10 +113,10 @@ export class Recovery {
 
   /** See `ReplicaStoreOptions`. */
   standingOf(id: string, caller?: NodeId): Standing {
-    if (this.record === undefined) return 'intact'
+    if (this.record === undefined || this.record.index === -1) return 'intact'
     const { index = Number.POSITIVE_INFINITY, counts } = this.record
     const segment = segmentIndexOf(id)
-    if (segment > index || index < 0) return 'intact'
+    if (segment > index) return 'intact'
     const { forcedIndex = -1 } = (caller !== undefined && this.options.describe(caller)) || {}
     if (counts === true || segment <= forcedIndex) return 'restored'
     return this.hasVote ? 'excluded' : 'unknown'
@@ -135,6 +134,11 @@ export class Recovery {
       recoveries,
       discarded: { ...discarded, ...(isAssumed && { isPromotion: true }) },
     }
+  }
+
+  /** False if the plan has changed while the log was being opened, so that a loss is still to be recorded. */
+  mayServe(chain: Chain): boolean {
+    return this.blocker === undefined && this.forced?.open.id !== lastSegment(chain).id
   }
 
   /** A loss can only be recorded while the log is being opened. */
@@ -228,8 +232,8 @@ export class Recovery {
     )
     const kind = plan.kind === 'resume' ? 'resume' : 'fence'
     this.forced = isForcing ? { kind, open, ids } : undefined
-    // The log's end is found and discarded by the broker, when it opens the log. A storage backend has lost nothing.
-    const isLeftToBroker = isForcing && kind === 'fence' && nativePlacements(open).length > 0
+    // The broker finds and discards the end of the log when it opens it.
+    const isLeftToBroker = isForcing && kind === 'fence'
     const isInvolved = this.isRestored || (this.acceptsLoss && this.options.assumeLoss === true)
     const mayOpen = isLeftToBroker || !isInvolved || (plan.kind === 'recover' && this.hasVote)
     if (isNew && plan.kind === 'accept') {

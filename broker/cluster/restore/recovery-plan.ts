@@ -56,7 +56,10 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   const isUnanimous =
     up.every(({ acceptsLoss }) => !acceptsLoss) || brokers.every(({ acceptsLoss }) => acceptsLoss)
   const isRestored = (node: NodeId): boolean => present.includes(node) && excluded.includes(node)
-  if (isUnanimous && votes.members.every(isRestored)) {
+  // The first of two members is the only voter, but the second has all entries, and would be in any later segment.
+  const isPair =
+    members.length === 2 && present.length === 2 && leaves.length > 0 && canSeal(excluded)
+  if (isUnanimous && (isPair || votes.members.every(isRestored))) {
     return { kind: 'resume', by: present[0] as NodeId, absent }
   }
   return accepting !== undefined && hasVotes(present) && canSeal([])

@@ -64,8 +64,8 @@ export function judgeContradictions(found: Contradictions): LogloomError | undef
     { nodes, isSecondLog: true },
     {
       hint:
-        'move the directories of this node aside, and start it with empty ones and --join; to keep this log ' +
-        `instead, stop those nodes, and delete the file ${divergedFile} in the data directory`,
+        'decide which log to keep: for theirs, move the directories of this node aside, and start it with empty ones ' +
+        `and --join; for this one, stop those nodes, and delete the file ${divergedFile} in the data directory`,
     },
   )
 }
