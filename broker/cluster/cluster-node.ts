@@ -222,6 +222,7 @@ export class ClusterNode {
         ...this.describeBroker(),
         ...recovery.describe(),
         admitsLearners: true,
+        ...(membership.hasReplayed && { hasReplayed: true }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
       }),

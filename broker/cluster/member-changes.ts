@@ -38,7 +38,7 @@ export function findPromotionBlocker(
   { members, up }: Pick<MemberView, 'members' | 'up'>,
   learner: NodeDescription,
 ): string | undefined {
-  const { node, level = 0, broker, url } = learner
+  const { node, level = 0, broker, url, hasReplayed = url !== undefined } = learner
   const others = up.filter(each => each !== learner)
   const finalized = Math.max(0, ...others.map(each => each.finalized ?? 0))
   if (level < finalized) {
@@ -55,6 +55,6 @@ export function findPromotionBlocker(
     )
   }
   // While no broker serves, the log may be waiting for this node's log server.
-  const isCaughtUp = isMixed || broker !== true || url !== undefined || !others.some(isServing)
+  const isCaughtUp = isMixed || broker !== true || hasReplayed || !others.some(isServing)
   return isCaughtUp ? undefined : `do not stop a node yet: node ${node} is catching up with the log`
 }

@@ -33,6 +33,8 @@ export interface NodeDescription extends NodeTopology {
   readonly acceptsLoss?: boolean
   /** The index of the open segment, while it forces a recovery; see restore/node-recovery.ts. */
   readonly forcedIndex?: number
+  /** True once its broker has replayed the log. Releases up to 0.23.0 show that only with `url`. */
+  readonly hasReplayed?: boolean
   /** Absent up to release 0.23.0. */
   readonly admitsLearners?: boolean
   /** False when it runs no broker. */
@@ -96,6 +98,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
     }),
     ...(message.acceptsLoss === true && { acceptsLoss: true }),
     ...(typeof message.forcedIndex === 'number' && { forcedIndex: message.forcedIndex }),
+    ...(message.hasReplayed === true && { hasReplayed: true }),
     ...(message.admitsLearners === true && { admitsLearners: true }),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),

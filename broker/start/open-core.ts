@@ -142,6 +142,7 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
   if (cluster !== undefined) {
     broker.startTask(backendCheck(broker, backends))
     await cluster.finishImport(broker)
+    await cluster.membership.finishJoin(cluster.roster, cluster.ports.clock)
     void cluster.membership.endDeadSessions(broker, cluster.roster)
   }
   const { nodeId, logDirStatus, logStats, gatewayStats } = host

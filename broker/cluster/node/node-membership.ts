@@ -10,6 +10,7 @@ import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metas
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import { type NodeTopology, pickTopology } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
@@ -58,6 +59,10 @@ interface LocalNode extends Pick<NodeMembership, 'peers' | 'members' | 'topology
   readonly incarnation: string
 }
 
+/** A learner that must wait longer for its vote serves meanwhile, and health says why. */
+const promotionWaitMs = 5000
+const promotionPollMs = 20
+
 export class NodeMembership implements Membership {
   readonly config: ClusterConfig
   readonly metaStore: ClusterMetaStore
@@ -72,6 +77,8 @@ export class NodeMembership implements Membership {
   readonly onChainChanged: Membership['onChainChanged']
   /** Set once the node has opened the log. */
   log: VirtualLog | undefined
+  /** Set once its broker has replayed the log. */
+  hasReplayed = false
   isClosing = false
   /** Resolves when an operator has removed this node. It should stop then. */
   readonly removed: Promise<void>
@@ -160,6 +167,15 @@ export class NodeMembership implements Membership {
     if (this.config.peerSource === 'registry') return
     const signal = AbortSignal.any([stopping, this.leavingFixedPeers.signal])
     await Promise.all([this.reconciler.run(signal), this.recovery.run(this, signal)])
+  }
+
+  /** Call it once the broker has replayed the log. A learner that serves is then normally a member already. */
+  async finishJoin(roster: Roster, clock: Clock): Promise<void> {
+    this.hasReplayed = true
+    const deadline = clock.now() + promotionWaitMs
+    const isLearner = (): boolean => this.peers.joining.has(this.config.self)
+    if (isLearner()) await roster.broadcast()
+    while (isLearner() && clock.now() < deadline) await clock.sleep(promotionPollMs)
   }
 
   /** Call it when the nodes that are up have changed. */

@@ -64,17 +64,14 @@ it('a majority is enough, even at the first start; the others join later', async
   await client.close()
 })
 
-it('assumeLoss fails until all nodes have started, if the feature level is too low for a jump', async () => {
+it('assumeLoss makes offsets jump although a node has never started', async () => {
   const majority = names.slice(0, 2)
   const [first] = await Promise.all(majority.map(start))
   await send(first as RunningBroker, 'a')
   await stopAll()
-  const restore = (node: string): Promise<RunningBroker> => startWith(node, { assumeLoss: true })
-  await Promise.all(
-    majority.map(node => expect(restore(node)).rejects.toThrow('assumeLoss needs feature level')),
-  )
-  const [restored] = await Promise.all(names.map(restore))
-  expect(restored?.broker.topicByName('t')?.partitions[0]?.next).toBe(1 + 2 ** 32)
+  const restored = await Promise.all(majority.map(node => startWith(node, { assumeLoss: true })))
+  const ends = restored.map(({ broker }) => broker.topicByName('t')?.partitions[0]?.next)
+  expect(ends).toEqual([1 + 2 ** 32, 1 + 2 ** 32])
 })
 
 it('two empty directories create a new cluster, which rejects the remaining one unchanged', async () => {
