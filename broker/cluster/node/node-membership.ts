@@ -10,6 +10,7 @@ import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metas
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import { type NodeTopology, pickTopology } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
@@ -58,6 +59,10 @@ interface LocalNode extends Pick<NodeMembership, 'peers' | 'members' | 'topology
   readonly incarnation: string
 }
 
+/** A learner that must wait longer for its vote serves meanwhile, and health says why. */
+const promotionWaitMs = 5000
+const promotionPollMs = 20
+
 export class NodeMembership implements Membership {
   readonly config: ClusterConfig
   readonly metaStore: ClusterMetaStore
@@ -72,6 +77,8 @@ export class NodeMembership implements Membership {
   readonly onChainChanged: Membership['onChainChanged']
   /** Set once the node has opened the log. */
   log: VirtualLog | undefined
+  /** Set once its broker has replayed the log. */
+  hasReplayed = false
   isClosing = false
   /** Resolves when an operator has removed this node. It should stop then. */
   readonly removed: Promise<void>
@@ -83,6 +90,8 @@ export class NodeMembership implements Membership {
   /** Whether a metastore on a storage backend lists this node as a member. */
   private isMember = true
   private readonly net: PeerNetwork
+  /** The nodes that have rejected this one as unknown. That still holds while they are down. */
+  private readonly rejecting = new Set<NodeId>()
   private readonly removal: RemovalListener
   private readonly leavingFixedPeers = new AbortController()
 
@@ -160,6 +169,15 @@ export class NodeMembership implements Membership {
     await Promise.all([this.reconciler.run(signal), this.recovery.run(this, signal)])
   }
 
+  /** Call it once the broker has replayed the log. A learner that serves is then normally a member already. */
+  async finishJoin(roster: Roster, clock: Clock): Promise<void> {
+    this.hasReplayed = true
+    const deadline = clock.now() + promotionWaitMs
+    const isLearner = (): boolean => this.peers.joining.has(this.config.self)
+    if (isLearner()) await roster.broadcast()
+    while (isLearner() && clock.now() < deadline) await clock.sleep(promotionPollMs)
+  }
+
   /** Call it when the nodes that are up have changed. */
   wake(): void {
     this.reconciler.wake()
@@ -168,7 +186,12 @@ export class NodeMembership implements Membership {
 
   /** See the function of this name. */
   findOtherLog(): string | undefined {
-    return findOtherLog(this.reconciler.nodesAhead(), this.net.rejections())
+    const { net, rejecting } = this
+    for (const [node, { code }] of net.rejections())
+      if (code === 'PEER_UNKNOWN') rejecting.add(node)
+    for (const { node, connected } of net.peers()) if (connected) rejecting.delete(node)
+    const peers = [...rejecting].filter(node => this.peers.all.has(node))
+    return findOtherLog(this.reconciler.nodesAhead(), peers)
   }
 
   private onMembership(isMember: boolean): void {
