@@ -5,10 +5,11 @@ import type { PlantedBug } from './bugs.ts'
 export const networkBugs: readonly PlantedBug[] = [
   {
     name: 'mesh: a broker without a link to a sequencer is ready while it is idle',
-    file: 'broker/cluster/availability.ts',
-    find: ` || links.state === 'incomplete' || `,
-    replace: ` || `,
+    file: 'broker/cluster/links/own-links.ts',
+    find: `isIncomplete ? 'incomplete' : 'usable'`,
+    replace: `'usable'`,
     scenario: 'mesh',
+    test: 'test/broker/cluster/links/own-links.test.ts',
   },
   {
     name: 'mesh: a stalled broker with links to a majority keeps its clients',
