@@ -34,15 +34,17 @@ export async function crashSoon({ context }: Site, host: Host, delayMsMax: numbe
 
 /** Stops a node or cuts its links, so that it misses writes. @returns a function that brings it back */
 export async function takeOffline(site: Site, host: Host): Promise<() => void> {
-  const { context, peers } = site
-  if (context.rng.chance(0.5)) {
-    await host.stop()
-    return () => host.start()
-  }
-  context.step(`cut the links of ${host.name}`)
-  const reconnect = peers.isolate(host.name)
+  if (site.context.rng.chance(0.5)) return cutLinks(site, host)
+  await host.stop()
+  return () => host.start()
+}
+
+/** @returns a function that restores them */
+export function cutLinks({ context, peers }: Site, { name }: Host): () => void {
+  context.step(`cut the links of ${name}`)
+  const reconnect = peers.isolate(name)
   return () => {
-    context.step(`restore the links of ${host.name}`)
+    context.step(`restore the links of ${name}`)
     reconnect()
   }
 }

@@ -51,6 +51,7 @@ const procedures: readonly Procedure[] = [
     isPossible: ({ hosts }) => hosts.length === 3,
     run: loseTwoOfThree,
   },
+  { name: 'restart', weight: 1, run: restart },
   { name: 'switch', weight: 1, run: switchWithCrash },
 ]
 
@@ -141,6 +142,15 @@ async function upgrade(site: Site): Promise<void> {
   }
   const isFinal = ({ machine }: Host): boolean => machine.directory.level === featureLevel
   await context.strict.until('the new feature level', 30_000, () => site.hosts.every(isFinal))
+}
+
+/** Several nodes restart with the flags that they have. Some may stay down for a while. */
+async function restart({ context, hosts }: Site): Promise<void> {
+  const { clock, rng } = context
+  const chosen = hosts.filter(() => rng.chance(0.7))
+  await Promise.all(chosen.map(host => clock.latency(1000).then(() => host.stop())))
+  for (const host of chosen) if (rng.chance(0.7)) host.start()
+  await clock.latency(8000)
 }
 
 function switchWithCrash(site: Site): Promise<unknown> {

@@ -7,9 +7,12 @@ import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator
 import { meetingMsMax } from './acks.ts'
 import { followAdvice, recoverAndCheck } from './advice.ts'
 import { switchLog } from './commands.ts'
-import { crashSoon, takeOffline } from './faults.ts'
+import { crashSoon, cutLinks, takeOffline } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Site } from './site.ts'
+
+/** How long restored nodes take to continue without the absent ones. */
+const acceptanceMsMax = 6500
 
 const restoreKinds = [
   { kind: 'a copy', isCopy: true, isDeclared: false },
@@ -42,44 +45,46 @@ export async function wipe(site: Site, host = site.pick()): Promise<void> {
 
 /** A node is restored from a backup, while the nodes that have the latest writes may be down. */
 export async function restore(site: Site, backups: Map<Host, SimDirectory>): Promise<void> {
-  const { context } = site
+  const { acks, context } = site
   const { clock, rng } = context
   const host = site.pick()
-  const older = rng.chance(0.3) ? backups.get(host) : undefined
-  const backup = older ?? (await backUp(site, host))
+  const first = rng.chance(0.3) ? backups.get(host) : undefined
+  const backup = first ?? (await backUp(site, host))
   const lagging = rng.chance(0.75) ? site.pick(host) : undefined
   const bringBack = lagging && (await takeOffline(site, lagging))
   await clock.latency(2000)
   if (rng.chance(0.4)) await switchLog(site)
   await clock.latency(3000)
+
   const absent = site.hosts.filter(each => each !== host && each !== lagging && rng.chance(0.7))
-  const signal = rng.pick(['SIGTERM', 'SIGKILL', 'SIGKILL'] as const)
-  await Promise.all([host, ...absent].map(each => each.stop(signal)))
+  const how = rng.pick(['SIGTERM', 'SIGKILL', 'SIGKILL', 'cut'] as const)
+  const reconnects = how === 'cut' ? absent.map(each => cutLinks(site, each)) : []
+  await Promise.all(how === 'cut' ? [host.stop()] : [host, ...absent].map(each => each.stop(how)))
   const { kind, isCopy, isDeclared } = rng.pick(restoreKinds)
   const directory = await (isCopy ? copyDirectory(backup, rng) : snapshotDirectory(backup))
-  if (!isCopy && !isDeclared) {
-    // No node can detect this before a witness returns, and only one that has stopped gracefully is sure to know.
-    site.acks.onUndeclaredRollback(signal === 'SIGTERM' ? absent.map(({ name }) => name) : [])
-  }
-  const age = older === undefined ? 'latest' : 'first'
-  await site.replaceDirectory(
-    host,
-    `restore the ${age} backup of ${host.name} as ${kind}`,
-    directory,
-  )
+  const step = `restore the ${first ? 'first' : 'latest'} backup of ${host.name} as ${kind}`
+  await site.replaceDirectory(host, step, directory)
   context.count(`restored ${kind}`)
   if (isDeclared) assumeLoss(site, host)
+  // No node can detect this before a witness returns, and only one that has stopped gracefully is sure to know.
+  else if (!isCopy)
+    acks.onUndeclaredRollback(how === 'SIGTERM' ? absent.map(({ name }) => name) : [])
   // A backup from the time when the node was the whole cluster names no other node to wait for.
-  const isUndetectable =
-    older !== undefined &&
-    site.founders.length === 1 &&
-    site.hosts.every(each => !each.isStarted || each === lagging)
-  if (isUndetectable) site.acks.exempt.add(host.name)
+  const wasAlone = first !== undefined && site.founders.length === 1
+  const isUnreachable = absent.length + (lagging ? 2 : 1) === site.hosts.length
+  const isUndetectable = wasAlone && (isUnreachable || !(isCopy || isDeclared))
+  if (isUndetectable) acks.exempt.add(host.name)
+
   bringBack?.()
   host.start()
-  if (rng.chance(0.2)) await crashSoon(site, host, 2500)
-  await context.waitFor(8000, () => host.isServing)
-  await clock.latency(3000)
+  await Promise.all([
+    rng.chance(0.25) && crashSoon(site, site.pick(...absent), acceptanceMsMax),
+    // The absent nodes may return just as the others give up on them.
+    rng.chance(0.3)
+      ? clock.latency(2000).then(() => clock.sleep(acceptanceMsMax - 2000))
+      : context.waitFor(8000, () => host.isServing).then(() => clock.latency(3000)),
+  ])
+  for (const reconnect of reconnects) reconnect()
   if (isUndetectable) await meetOthers(site, host)
   await recoverAndCheck(site)
   removeLossFlags(site)
@@ -116,7 +121,7 @@ export async function loseTwoOfThree(site: Site): Promise<void> {
     host.start()
     await clock.latency(1500)
   }
-  if (rng.chance(0.2)) await crashSoon(site, site.pick(third), 2500)
+  if (rng.chance(0.2)) await crashSoon(site, site.pick(third), acceptanceMsMax)
   await followAdvice(site, 'two serving nodes', () => survivor.isServing && restored.isServing)
   context.count('two of three directories were recovered')
   await clock.latency(3000)
