@@ -8,6 +8,7 @@ import { limitBugs } from './limit-bugs.ts'
 import { mirrorBugs } from './mirror-bugs.ts'
 import { networkBugs } from './network-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
+import { procedureBugs } from './procedure-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { spaceBugs } from './space-bugs.ts'
 import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
@@ -46,6 +47,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...spaceBugs,
   ...networkBugs,
   ...operatorBugs,
+  ...procedureBugs,
   {
     name: 'file: acks before the sync',
     file: 'loglets/file/appender.ts',

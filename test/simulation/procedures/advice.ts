@@ -48,6 +48,11 @@ const rules: readonly Rule[] = [
     text.includes('start this node with --join, and the current members')
       ? () => rejoin(site, host)
       : undefined,
+  // A broker reports this until its restart, once it has read a lost position.
+  ({ acks }, host, { source, code }) =>
+    source === 'health' && code === 'LOG_CORRUPT' && acks.isLossAllowed
+      ? () => restartNode(host)
+      : undefined,
   // A `cluster add` that has failed may have taken effect.
   (site, _, { text }) =>
     text.startsWith(`start node ${site.nextName} with --join`) ? () => addSpare(site) : undefined,
@@ -72,7 +77,8 @@ export async function recover(site: Site): Promise<void> {
     await clock.latency(1500)
   }
   await followAdvice(site, 'ok', () => site.checkHealth())
-  context.step(`(${site.names.join()} are ok)`)
+  const ok = `(${site.names.join()} are ok)`
+  if (context.steps.at(-1)?.endsWith(ok) !== true) context.step(ok)
 }
 
 /** Follows the advice until the goal is reached. @throws StalledError */
@@ -95,7 +101,8 @@ export async function recoverAndCheck(site: Site): Promise<void> {
   const { clock } = site.context
   for (let attempt = 0; attempt < readAttemptsMax; attempt++) {
     await recover(site)
-    if ((await checkRecords(site)) && site.checkHealth()) return
+    // A read may find a loss, and the nodes then advise more.
+    if (await checkRecords(site)) return recover(site)
     await clock.sleep(1000)
   }
   throw new StalledError('all nodes are ok, but one cannot write or read')
@@ -104,6 +111,11 @@ export async function recoverAndCheck(site: Site): Promise<void> {
 export async function upgradeNode(host: Host): Promise<void> {
   await host.stop('SIGTERM')
   host.machine.releaseLevel = featureLevel
+  host.start()
+}
+
+async function restartNode(host: Host): Promise<void> {
+  await host.stop('SIGTERM')
   host.start()
 }
 
