@@ -25,7 +25,7 @@ import { dialPeer } from '../../../wire/transport/peer-socket.ts'
 import { CallTable } from './call-table.ts'
 import { findContradictingNode, judgeContradictions } from './contradictions.ts'
 import { DialFailures, isDiscoveryLag } from './dial-failures.ts'
-import type { Identity, Peer } from './handshake.ts'
+import { divergedReason, type Identity, type Peer } from './handshake.ts'
 import { codedError } from './messages.ts'
 import type { PeerConnection } from './peer-connection.ts'
 import { closeWaitMsMax, peerTimeoutMsDefault, tickMs } from './peer-limits.ts'
@@ -179,6 +179,11 @@ export class PeerNet implements Net {
     if (entry === undefined) return
     this.entries.delete(node)
     entry.close(`node ${node} was removed from the peer list`)
+    // Only the node with the longer history can tell, so this node's listener never rejects it.
+    const { rejection } = entry.failures
+    if (rejection?.details.reason !== divergedReason || rejection.details.node !== this.self) return
+    this.outsiders.add(node)
+    this.checkForeign()
   }
 
   peers(): readonly PeerStatus[] {
