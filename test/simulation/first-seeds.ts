@@ -226,6 +226,16 @@ export const otherSeeds: SeedTable = {
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
+  procedures: {
+    seeds: 12,
+    states: [
+      'a node has joined',
+      'a node was wiped',
+      'restored a copy',
+      'two of three directories were recovered',
+      'a record was lost with a jump and a finding',
+    ],
+  },
   racks: {
     seeds: 3,
     states: ['writes continued without a rack', 'a segment is on its label', 'remove succeeded'],

@@ -2,6 +2,8 @@
 
 import type { PlantedBug } from './bugs.ts'
 
+const regressions = 'test/simulation/procedures/regressions.test.ts'
+
 export const procedureBugs: readonly PlantedBug[] = [
   {
     name: 'procedures: a restored replica counts in a seal',
@@ -51,6 +53,15 @@ export const procedureBugs: readonly PlantedBug[] = [
     find: `if (nodes.length <= peers.size) return undefined`,
     replace: `return undefined`,
     scenario: 'procedures',
+    test: regressions,
+  },
+  {
+    name: 'procedures: a diverged node stops only if a majority of all peers rejects it',
+    file: 'broker/cluster/rpc/contradictions.ts',
+    find: `isQuorum?.(diverged) === true`,
+    replace: `false`,
+    scenario: 'procedures',
+    test: regressions,
   },
   {
     name: 'procedures: an accepted loss keeps the entries of a sequencer that was cut off',
