@@ -1,6 +1,6 @@
 // The quorums of a Paxos metastore's members, and the comparison of its histories.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { majority } from '../../loglets/majority.ts'
 import { isMemberQuorum } from '../../loglets/metastore/cluster-metastore.ts'

@@ -162,7 +162,9 @@ export class Recovery {
     const reminder = new LogThrottle(clock)
     const isBroker = cluster.config.roles.has('broker')
     const mayAccept = isBroker && (acceptLoss !== '' || (assumeLoss === true && this.isRestored))
-    while (this.isRestored || this.stored !== this.record || (mayAccept && !this.hasOpenedLog)) {
+    const hasWork = (): boolean =>
+      this.isRestored || this.stored !== this.record || (mayAccept && !this.hasOpenedLog)
+    while (hasWork()) {
       await sleepUnless(clock, pollMs, signal, this.wakeUp.signal)
       if (signal.aborted) return
       this.wakeUp = new AbortController()

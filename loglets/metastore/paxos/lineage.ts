@@ -40,7 +40,7 @@ export function extendLineage(before: History, next: HistoryHead): Lineage {
   const [first = 0, last, by] = runs.at(-1) ?? []
   const extended: readonly Run[] =
     by === proposer && last === next.instance - 1
-      ? runs.with(-1, [first, next.instance, proposer])
+      ? [...runs.slice(0, -1), [first, next.instance, proposer]]
       : [...runs, [next.instance, next.instance, proposer]]
   const gap = next.instance > before.instance + 1 ? [[before.instance, next.instance] as const] : []
   return { runs: extended.slice(-runsMax), skipped: [...skipped, ...gap].slice(-skippedMax) }

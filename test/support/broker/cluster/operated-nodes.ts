@@ -123,9 +123,9 @@ export class OperatedNodes {
     const client = await connect(nodes.map(node => this.url(node)))
     const producer = client.producer()
     const acks = new Map<string, number>()
-    let isStopped = false
+    const stopping = new AbortController()
     const writing = (async (): Promise<void> => {
-      for (let i = 0; !isStopped; i++) {
+      for (let i = 0; !stopping.signal.aborted; i++) {
         // A write may fail while the cluster has no quorum, and is then not acknowledged.
         const [result] = await Promise.allSettled([
           producer.send('orders', { value: `record ${i}` }),
@@ -135,11 +135,11 @@ export class OperatedNodes {
       }
     })()
     onTestFinished(() => {
-      isStopped = true
+      stopping.abort()
       return client.close()
     })
     return async () => {
-      isStopped = true
+      stopping.abort()
       await writing
       return acks
     }
