@@ -194,6 +194,7 @@ function before(a: Event, b: Event): boolean {
 }
 
 const wallStart = 1_700_000_000_000
+const hungPollMs = 200
 
 /** One incarnation of a simulated process. */
 export class Process implements Clock {
@@ -275,9 +276,13 @@ export class Process implements Clock {
     await this.sleep(this.world.rng.next() * maxMs)
   }
 
-  /** The disk as this process sees it: every call has latency, and never returns to a dead process. */
-  disk(disk: Disk, latencyMs: () => number): Disk {
+  /**
+   * The disk as this process sees it: every call has latency, waits while the disk is hung, and never returns to a dead
+   * process.
+   */
+  disk(disk: Disk, latencyMs: () => number, isHung: () => boolean = () => false): Disk {
     const through = async <T>(work: () => Promise<T>): Promise<T> => {
+      while (isHung()) await this.sleep(hungPollMs)
       await this.latency(latencyMs())
       const result = await work()
       await this.latency(latencyMs() / 4)
