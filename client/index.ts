@@ -50,7 +50,12 @@ export type {
   ShareGroupDescription,
   SharePartitionDescription,
 } from '../wire/responses/groups.ts'
-export type { LinkState, LinkStatus, NodeCondition } from '../wire/responses/links.ts'
+export type {
+  DiskCondition,
+  LinkState,
+  LinkStatus,
+  NodeCondition,
+} from '../wire/responses/links.ts'
 export type {
   ClusterNodeStatus,
   DrainStatus,

@@ -88,12 +88,12 @@ export class BrokerDirectory {
   }
 }
 
-/** The members that serve, have good links and support balancing. */
+/** The members that serve, have good links, no hung disk, and support balancing. */
 export function balanceTargets(members: readonly NodeDescription[]): readonly BalanceTarget[] {
   return members
     .filter(isServing)
-    .flatMap(({ incarnation, url, rack, clients, penalty }) =>
-      url === undefined || clients === undefined || penalty !== undefined
+    .flatMap(({ incarnation, url, rack, clients, penalty, disk }) =>
+      url === undefined || clients === undefined || penalty !== undefined || disk === 'failed'
         ? []
         : { incarnation, url, rack, clients },
     )

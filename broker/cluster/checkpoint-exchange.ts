@@ -50,6 +50,8 @@ export interface CheckpointExchangeOptions {
   readonly storedPosition?: number | undefined
   /** The other nodes that are up. */
   readonly others: () => readonly NodeId[]
+  /** Such a node is not asked to write or send a checkpoint, since each request would time out. */
+  readonly hasFailedDisk?: (node: NodeId) => boolean
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
   /** How long another node may take to write a checkpoint. Default: one minute. */
@@ -147,10 +149,10 @@ export class CheckpointExchange {
     acceptsStore = false,
   ): Promise<void> {
     const request = { past, ...(acceptsStore && { store: true }) }
-    const { net, others } = this.options
+    const { net } = this.options
     const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
     const results = await Promise.allSettled(
-      others().map(async node =>
+      this.workingNodes().map(async node =>
         Number((await net.call(node, verbs.make, request, options)).applied),
       ),
     )
@@ -185,12 +187,17 @@ export class CheckpointExchange {
     for (const stop of this.unregisters) stop()
   }
 
+  private workingNodes(): readonly NodeId[] {
+    const { others, hasFailedDisk } = this.options
+    return others().filter(node => hasFailedDisk?.(node) !== true)
+  }
+
   /** Tries the other nodes in order and only logs failures, since the next node may succeed. */
   private async firstOf(
     request: (node: NodeId) => Promise<number | undefined>,
   ): Promise<number | undefined> {
-    const { others, logger } = this.options
-    for (const node of others())
+    const { logger } = this.options
+    for (const node of this.workingNodes())
       try {
         const found = await request(node)
         if (found !== undefined) return found

@@ -34,6 +34,7 @@ import { CheckpointExchange } from './checkpoint-exchange.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 import { clusterSpace } from './cluster-space.ts'
 import { Decommission } from './decommission/decommission.ts'
+import { DiskMonitor } from './disks/disk-monitor.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
@@ -104,6 +105,7 @@ export class ClusterNode {
   /** @throws DATA_DIR_FOREIGN when a majority of the nodes says that the data directory belongs to another cluster */
   readonly checkDirectory: () => void
   private readonly topology: ClusterTopology
+  private readonly disks: DiskMonitor
   private readonly tlsProbe: TlsProbe | undefined
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
@@ -190,9 +192,12 @@ export class ClusterNode {
       targets: () => balanceTargets(membership.placeable()),
       isServing: () => this.availability?.state === 'serving',
     })
+    const unsealedIn = this.logServer?.unsealedIn.bind(this.logServer)
+    this.disks = new DiskMonitor({ net, clock, logger, dirs: options.logDirs, unsealedIn })
     this.roster = new Roster({
       net,
       clock,
+      disks: this.disks,
       isJoining: node => peers.joining.has(node),
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
@@ -271,6 +276,7 @@ export class ClusterNode {
       dir: checkpointsDir,
       storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
+      hasFailedDisk: node => this.links.disk(node) === 'failed',
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger,
     })
@@ -522,6 +528,7 @@ export class ClusterNode {
       await Promise.all([this.watching, this.reconcilingMembers, this.topology.close()])
       await this.membership.discovery?.close()
       await this.roster.close()
+      this.disks.close()
       this.checkpoints.close()
       this.metaStore.close()
       this.sequencers.close()

@@ -7,6 +7,7 @@ import {
   type NodeId,
   nodeIdPattern,
 } from '../../loglets/ports/net.ts'
+import type { DiskCondition } from '../../wire/responses/links.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { parseLogDirs } from '../core/host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
@@ -52,6 +53,10 @@ export interface NodeDescription extends NodeTopology {
   readonly clockAheadMs?: number
   /** The index of its condition in `nodeConditions`, as the observer sees it; absent while it is healthy. */
   readonly penalty?: number
+  /** The condition of its disks; absent while they are healthy, and while a connected node's release ignores it. */
+  readonly disk?: DiskCondition
+  /** See `DiskReport`. Absent if there are none, and in the same case as `disk`. */
+  readonly misplacedReplicas?: readonly string[]
   /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
   readonly logDirs?: readonly LogDirStatus[]
   /** The nodes that it knows, with the URLs of their listeners. */

@@ -1,20 +1,21 @@
 // Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
-// removed or lost, has started to drain, or has another rack or label, the log continues in a loglet with a new
-// placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here, whole, if a
-// replica is lost, corrupt or missing.
+// removed or lost, has started to drain, or has a faulty disk or another rack or label, the log continues in a loglet
+// with a new placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here,
+// whole, if a replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, only the healthiest brokers count.
 // It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
-import { preferHealthy } from '../../loglets/native/native-provider.ts'
 import { decodePlacement } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
+import { faultyDisk } from './disks/faulty-disk.ts'
+import { chooseLeader } from './leader.ts'
 import { unhealthyNode } from './links/unhealthy-node.ts'
 import {
   addedPenalizedServers,
@@ -119,8 +120,7 @@ export async function monitorPlacement(
 
 /** Whether this node is the one that changes placements. */
 export function isPlacementLeader(members: readonly NodeDescription[], self: string): boolean {
-  const brokers = preferHealthy(members.filter(({ url }) => url !== undefined))
-  return brokers.map(({ node }) => node).sort()[0] === self
+  return chooseLeader(members.filter(({ url }) => url !== undefined)) === self
 }
 
 /** The first problem, starting with the open segment; undefined if there is none, or if another node must act. */
@@ -135,6 +135,7 @@ function findProblem(
   if (last === undefined) return undefined
   const reason =
     unhealthyNode(options, last) ??
+    faultyDisk(options, last) ??
     missingServers(options, last) ??
     lostReplicas(options, last) ??
     changedWidth(options, last) ??

@@ -11,6 +11,8 @@ import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
 import type { ClockReading, PeerClock, PeerClockSource } from '../core/engine/time/peer-clock.ts'
 import type { PeerReport } from '../core/load/bottleneck/usage.ts'
+import type { DiskMonitor } from './disks/disk-monitor.ts'
+import type { DiskReport } from './disks/disk-report.ts'
 import { LinkMonitor, type LinkMonitorOptions, type MonitoredNet } from './links/link-monitor.ts'
 import { type LinkReport, parseLinkReport } from './links/link-report.ts'
 import { LinkView } from './links/link-view.ts'
@@ -29,6 +31,7 @@ export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
   readonly sequencing: () => readonly string[]
+  readonly disks?: Pick<DiskMonitor, 'report' | 'runRound'>
   readonly clockReading?: () => ClockReading | undefined
   readonly onChange: () => void
 }
@@ -87,7 +90,11 @@ export class Roster implements PeerClockSource {
     const others = [...this.known.values()].filter(
       ({ node, incarnation }) => reachable.get(node) === incarnation && this.reports.has(node),
     )
-    return [this.options.self(), ...others].map(member => {
+    const { reports } = this.view
+    // An older release ignores the disks, so its placements and those of this one would undo each other.
+    const usesDisks = [...reports.values()].every(({ disk }) => disk !== undefined)
+    return [this.options.self(), ...others].map(described => {
+      const member = usesDisks ? withDisk(described, reports.get(described.node)?.disk) : described
       const penalty = nodeConditions.indexOf(this.view.condition(member.node))
       return penalty > 0 ? { penalty, ...member } : member
     })
@@ -156,6 +163,16 @@ export class Roster implements PeerClockSource {
     return (hasLogServer ? logServers : nodes()).filter(node => !isJoining(node))
   }
 
+  /** The disk reports of the other {@link servers}. */
+  private serverDisks(): ReadonlyMap<NodeId, DiskReport> {
+    return new Map(
+      this.servers().flatMap(node => {
+        const disk = this.reports.get(node)?.disk
+        return disk === undefined ? [] : [[node, disk]]
+      }),
+    )
+  }
+
   private nodesWith(has: (description: NodeDescription) => boolean): readonly NodeId[] {
     const { net, nodes, self } = this.options
     return nodes().filter(node => {
@@ -184,6 +201,7 @@ export class Roster implements PeerClockSource {
     await Promise.resolve()
     while (!this.closing.signal.aborted) {
       this.monitor.runRound(this.reports)
+      this.options.disks?.runRound(this.serverDisks())
       this.refresh()
       this.sendHeartbeats()
       await sleepUnless(
@@ -275,6 +293,7 @@ export class Roster implements PeerClockSource {
       ...monitor.traffic,
       ...view.describeProbations(options.clock.now()),
       sequencing: options.sequencing(),
+      ...(options.disks && { disk: options.disks.report }),
       ...(isStopping && { isStopping }),
     }
   }
@@ -315,12 +334,19 @@ export class Roster implements PeerClockSource {
   }
 }
 
+function withDisk(member: NodeDescription, report: DiskReport | undefined): NodeDescription {
+  const { condition: disk = 'healthy', misplacedReplicas = [] } = report ?? {}
+  if (disk !== 'healthy') return { disk, ...member }
+  return misplacedReplicas.length > 0 ? { misplacedReplicas, ...member } : member
+}
+
 /** The fields whose changes take effect immediately. */
 function fingerprint(member: NodeDescription, report?: LinkReport): string {
   return JSON.stringify([
     { ...member, logDirs: undefined, clients: undefined },
     report?.sequencing,
     report?.isStopping,
+    report?.disk?.condition,
   ])
 }
 

@@ -210,6 +210,7 @@ export class Lifecycle {
     this.loops.push(
       followTail(log, applier, clock, engine.options.logger, signal),
       tasks.every('session-watch', stampEveryMs, heartbeat),
+      tasks.every('leader-check', stampEveryMs, () => abortable(this.resignIfUnfit(), signal)),
       tasks.every('feature-level', finalizeCheckMs, async () => {
         for (const command of engine.levels.finalizeCommands()) await proposer.propose(command)
         const isFinal = engine.levels.has(featureLevel)
@@ -217,6 +218,22 @@ export class Lifecycle {
         return isFinal ? taskDone : undefined
       }),
     )
+  }
+
+  /**
+   * A broker with a hung or full disk can still append, but cannot write a checkpoint or the chain. So it leaves the
+   * cluster-wide tasks to another one. A new session is the youngest, which ends its time as the maintenance leader.
+   */
+  private async resignIfUnfit(): Promise<void> {
+    const { engine } = this
+    const { hasUnusableDisk, logger, nodeId } = engine.options
+    const isUnfit =
+      hasUnusableDisk?.(nodeId) === true &&
+      [...engine.peers()].some(({ node }) => !hasUnusableDisk(node))
+    engine.mirroring.setUnfit(isUnfit)
+    if (!isUnfit || !engine.isLeader) return
+    logger?.info({}, 'another broker becomes the maintenance leader: the disk is hung or full')
+    await engine.proposer.renewSession()
   }
 
   private async replay(): Promise<void> {

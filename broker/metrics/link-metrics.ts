@@ -1,6 +1,11 @@
 // The links of a cluster node to its peers. Each node reports its own, so a query over all nodes gives the matrix.
 
-import { type LinkStatus, linkStates, nodeConditions } from '../../wire/responses/links.ts'
+import {
+  diskConditions,
+  type LinkStatus,
+  linkStates,
+  nodeConditions,
+} from '../../wire/responses/links.ts'
 import type { LinkView } from '../cluster/links/link-view.ts'
 import type { PeerStatus } from '../cluster/rpc/peer-net.ts'
 import type { Series } from '../core/load/metric-registry.ts'
@@ -20,8 +25,11 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
   const linksFrom = (from: string): readonly Link[] =>
     links?.view.describe(from).links?.map(link => ({ ...link, node: from })) ?? []
   // A node without a broker has no metrics of its own.
-  const reported = (): readonly Link[] =>
-    [{ node }, ...(broker.isLeader ? logServers() : [])].flatMap(each => linksFrom(each.node))
+  const reporters = (): readonly { readonly node: string }[] => [
+    { node },
+    ...(broker.isLeader ? logServers() : []),
+  ]
+  const reported = (): readonly Link[] => reporters().flatMap(each => linksFrom(each.node))
   const seconds = (field: 'roundTripMs' | 'latencyMs') => (): Series<'node' | 'peer'> =>
     reported().flatMap(({ node, to: peer, [field]: ms }) =>
       ms === undefined ? [] : [[{ node, peer }, ms / 1000]],
@@ -54,6 +62,20 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
             [{ node, peer, condition }, Number(links?.view.condition(peer) === condition)] as const,
         ),
       ),
+  )
+  families.gauge(
+    'logloom_disk_condition',
+    "1 for the current condition of the node's disks, such as healthy or slow, otherwise 0; relative to the disks " +
+      'of the other nodes',
+    ['node', 'condition'],
+    () =>
+      reporters().flatMap(({ node }) => {
+        const current = links?.view.disk(node)
+        if (current === undefined) return []
+        return diskConditions.map(
+          condition => [{ node, condition }, Number(condition === current)] as const,
+        )
+      }),
   )
   families.gauge(
     'logloom_peer_round_trip_seconds',

@@ -98,7 +98,9 @@ export interface ClusterChanges {
     kafkaAddress(node: string): string | undefined
   }
   readonly balancer: ClientBalancer
-  readonly links: { describe(node: string): Pick<ClusterNodeStatus, 'condition' | 'links'> }
+  readonly links: {
+    describe(node: string): Pick<ClusterNodeStatus, 'condition' | 'disk' | 'links'>
+  }
   /** False only while this broker is stalled, and has found that the others are too. */
   readonly mayOthersWrite: boolean
   /** RPC between the nodes. */

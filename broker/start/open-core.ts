@@ -3,6 +3,7 @@
 import { randomInt } from 'node:crypto'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { Chain } from '../../loglets/chain.ts'
+import { isUnusable } from '../../loglets/native/faulty-disks.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { redactSpec } from '../../loglets/spec.ts'
@@ -346,6 +347,7 @@ export function clusterOptionsOf(
   | 'stateLimits'
   | 'clockSource'
   | 'isGone'
+  | 'hasUnusableDisk'
   | 'preVote'
   | 'fence'
 > {
@@ -362,6 +364,7 @@ export function clusterOptionsOf(
         ),
     clockSource: cluster.roster,
     isGone: node => cluster.membership.isGone(node, cluster.roster),
+    hasUnusableDisk: node => isUnusable(cluster.links.disk(node)),
     preVote: segment => cluster.preVote.decide(segment),
     ...(fence && { fence }),
   }

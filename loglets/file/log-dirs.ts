@@ -51,7 +51,8 @@ export class LogDirs {
   /** Where new loglets go. If all disks are nearly full, the log uses the headroom of those that have the most. */
   targets(): readonly LogDir[] {
     const usable = this.usable()
-    if (usable.length > 0) return usable
+    const preferred = usable.filter(({ isAvoided }) => !isAvoided)
+    if (usable.length > 0) return preferred.length > 0 ? preferred : usable
     const full = byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
     return full.filter(({ space }) => (space?.free ?? 0) >= (full[0]?.space?.free ?? 0) / 2)
   }

@@ -20,9 +20,10 @@ const syncsKept = 32
 const sizeRatioMin = 2
 
 export class SyncMeter {
-  /** The number of finished syncs, and the sum of their durations. */
+  /** The number of finished syncs, and the sums of their durations and sizes. */
   syncs = 0
   syncMs = 0
+  bytes = 0
   private pending = 0
   private busySince = 0
   private pastBusyMs = 0
@@ -54,6 +55,7 @@ export class SyncMeter {
       if (--this.pending === 0) this.pastBusyMs += now - this.busySince
       this.syncs++
       this.syncMs += ms
+      this.bytes += bytes
       if (!wasIdle || bytes === 0) return
       if (this.recent.push({ bytes, ms }) > syncsKept) this.recent.shift()
       if (bytes <= smallBytesMax && this.smallMs.push(ms) > smallSyncsKept) this.smallMs.shift()

@@ -2,6 +2,7 @@
 // replica-store.ts creates and deletes the replicas, and backfill/ checks and repairs them.
 
 import { position, type Slice } from '../contract.ts'
+import { dataDirId } from '../file/log-dir.ts'
 import type { Message } from '../ports/net.ts'
 import { RepairService, type RepairServiceOptions } from './backfill/repair-service.ts'
 import {
@@ -101,6 +102,13 @@ export class LogServer implements LocalServer {
     for (const id of this.corrupt)
       if (this.replicas.loaded(id)?.files.isCorrupt !== true) this.corrupt.delete(id)
     return [...this.corrupt]
+  }
+
+  /** The ids of the open replicas in a log directory that are not sealed. */
+  unsealedIn(dir: string): readonly string[] {
+    return [...this.replicas.known].flatMap(([id, { metadata, replica }]) =>
+      replica?.state.sealed === false && (metadata.dir ?? dataDirId) === dir ? id : [],
+    )
   }
 
   findReplica(id: string, store: string): Replica | undefined {

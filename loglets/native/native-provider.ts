@@ -4,6 +4,7 @@
 // sequencer is running. After that the chain records that it exists, and each operation finds out which servers
 // respond.
 
+import type { DiskCondition } from '../../wire/responses/links.ts'
 import {
   type Loglet,
   LogletError,
@@ -21,6 +22,7 @@ import { majority } from '../majority.ts'
 import type { Message, MessageValue, Net, NodeId } from '../ports/net.ts'
 import { RemoteError } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { diskRank, preferHealthyDisks, withoutFaultyDisks } from './faulty-disks.ts'
 import { isUnknownLoglet, parseState, verbs } from './messages.ts'
 import { NativeLoglet } from './native-loglet.ts'
 import {
@@ -58,6 +60,8 @@ export interface ClusterMember extends NodeTopology {
   readonly store?: string
   /** Placement prefers the nodes with the lowest penalty. It is absent if the node and its links are healthy. */
   readonly penalty?: number
+  /** Absent if its disks are healthy; see faulty-disks.ts. */
+  readonly disk?: DiskCondition
 }
 
 export interface NativeProviderOptions extends RestoreChecks {
@@ -122,7 +126,9 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   width(params: LogletParams): number {
-    return preferHealthy(this.eligibleMembers(params).filter(isServer)).length
+    const servers = this.eligibleMembers(params).filter(isServer)
+    return preferHealthy(withoutFaultyDisks(servers, parseReplicas(params) ?? rotatingReplicas))
+      .length
   }
 
   /**
@@ -132,6 +138,7 @@ export class NativeLogletProvider implements LogletProvider {
    *
    * Only the nodes with the lowest penalty get sequencers. Replicas go to the live servers in the order of their
    * penalties, and then to absent ones (replica-sets.ts). With `on=LABEL`, the nodes without that label are ignored.
+   * So are the servers with faulty disks, if others can replace them.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
     const { on: label } = params.options
@@ -150,20 +157,24 @@ export class NativeLogletProvider implements LogletProvider {
     if (problem !== undefined) throw new LogletUnavailableError(problem)
     const absent = this.options.absentServers?.().filter(each => matchesLabel(each, label)) ?? []
     const policy = { replicas, acksEarly: syncIntervalOf(params) !== undefined }
+    const groups = servers === 'disjoint' ? leaves : 1
+    const usable = withoutFaultyDisks(hosts, groups * replicas)
     if (servers === 'rotating') {
-      const ordered = rotateByPenalty(hosts, leaf)
+      const ordered = rotateByPenalty(usable, leaf)
       const candidates = { live: ordered, absent: rotate(absent, leaf) }
       return placementOf(ordered[0] as ClusterMember, chooseReplicas(candidates, policy))
     }
-    const groups = servers === 'disjoint' ? leaves : 1
     if (hosts.length < groups)
       throw new LogletUnavailableError(
         `${leaves} stripes on disjoint servers need ${leaves} ${logServers}, ${hosts.length} are up`,
       )
-    const group = disjointCandidates({ live: hosts, absent }, leaf % groups, groups, policy)
+    const ranked = usable.toSorted(
+      (a, b) => (a.penalty ?? 0) - (b.penalty ?? 0) || diskRank(a) - diskRank(b),
+    )
+    const group = disjointCandidates({ live: ranked, absent }, leaf % groups, groups, policy)
     const chosen = chooseReplicas(group, policy)
     const chosenHosts = chosen.flatMap(({ node }) => hosts.find(host => host.node === node) ?? [])
-    const sequencers = preferHealthy(groups > 1 ? chosenHosts : live)
+    const sequencers = preferHealthyDisks(preferHealthy(groups > 1 ? chosenHosts : live))
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
     return placementOf(sequencer, chosen)
   }

@@ -1,12 +1,13 @@
 // The order in which a client tries the log servers of a loglet when one of them is enough: for reads and waits.
 //
-//   the local server, those in its rack, the other replicas, the sequencer's node, nodes with a penalty, and last the
-//   servers that failed or are down
+//   the local server, those in its rack, the other replicas, the sequencer's node, nodes with a penalty or a
+//   hung or slow disk, and last the servers that failed or are down
 //
 // The sequencer's node comes late because it already sends each entry to the other replicas. Each node starts at a
 // different replica, which balances the load, and keeps to it. So an entry that is reread after a slice failed its CRC
 // comes from the same server, which then detects the corruption.
 
+import type { DiskCondition } from '../../wire/responses/links.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { isUnknownLoglet } from './messages.ts'
@@ -18,7 +19,7 @@ const suspectMs = 10_000
 /** Each read needs the penalties, which are too expensive to compute that often. */
 const viewTtlMs = 100
 
-type Member = NodeTopology & { readonly penalty?: number }
+type Member = NodeTopology & { readonly penalty?: number; readonly disk?: DiskCondition }
 type Members = () => readonly Member[]
 
 /** The nodes that may not respond promptly. Shared by all loglets, so that a dead server costs at most one timeout. */
@@ -45,10 +46,14 @@ export class SuspectedNodes {
     return this.until.has(node)
   }
 
-  /** The node's penalty in the membership view; undefined if it is not listed there. */
+  /** The node's penalty in the membership view, or 1 for a hung or slow disk; undefined if it is not listed there. */
   penalty(node: NodeId): number | undefined {
     const member = this.member(node)
-    return member && (member.penalty ?? 0)
+    return member && (member.penalty ?? Number(member.disk === 'failed' || member.disk === 'slow'))
+  }
+
+  hasFailedDisk(node: NodeId): boolean {
+    return this.member(node)?.disk === 'failed'
   }
 
   rack(node: NodeId): string | undefined {
@@ -127,7 +132,8 @@ export class ReadOrder {
   }
 
   private rank(server: LogServerId): number {
-    const penalty = server.node === this.self ? 0 : this.suspected.penalty(server.node)
+    const isLocal = server.node === this.self && !this.suspected.hasFailedDisk(this.self)
+    const penalty = isLocal ? 0 : this.suspected.penalty(server.node)
     const hasFailed = this.suspected.has(server.node)
     // The view also omits draining nodes, which still serve their replicas.
     if (penalty === undefined) return hasFailed ? ranks.downAndFailed : ranks.down

@@ -2,6 +2,7 @@
 
 import type { FileLoglet } from '../file/file-loglet.ts'
 import type { FileLogletProvider } from '../file/file-provider.ts'
+import { hungIoMs } from '../file/io-monitor.ts'
 import { dataDirId, type LogDir, logletsRoot } from '../file/log-dir.ts'
 import { type LogDirsProvider, noTargetError } from '../file/log-dirs-provider.ts'
 import { isNoSpace } from '../file/segment-create.ts'
@@ -61,7 +62,8 @@ export class ReplicaDirs {
 
   /** The directories that get new replicas, by free space as of now. */
   async targets(): Promise<readonly LogDir[]> {
-    await Promise.all(this.provider.dirs.all.map(dir => dir.refresh()))
+    const responsive = this.provider.dirs.all.filter(({ isAvoided }) => !isAvoided)
+    await Promise.all(responsive.map(dir => dir.refresh()))
     return this.provider.dirs.targets()
   }
 
@@ -110,9 +112,12 @@ export class ReplicaDirs {
 
   /** Deletes the files of a replica from the directories that are not offline, except from the one named `kept`. */
   async remove(id: string, kept?: string): Promise<void> {
+    const home = this.located.get(id) ?? dataDirId
     if (kept === undefined) this.located.delete(id)
     for (const dir of this.provider.dirs.all) {
       if (dir.id === kept || dir.state === 'offline') continue
+      // A hung disk must not block the replicas of the others. The next start deletes what a move has left on it.
+      if (dir.id !== home && dir.id !== dataDirId && dir.io.pendingMs >= hungIoMs) continue
       const files = this.provider.filesOf(dir)
       await (dir.id === dataDirId ? files.clear(id, metadataFileName) : files.remove(id))
     }

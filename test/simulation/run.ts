@@ -20,6 +20,7 @@ import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-limits.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { mirrorScenario } from './mirror/mirror-scenario.ts'
+import { disksScenario } from './network/disks-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
@@ -65,6 +66,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   clocks: clocksScenario,
   racks: racksScenario,
   network: networkScenario,
+  disks: disksScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
   register: metaStoreScenario,

@@ -1,4 +1,4 @@
-// The links between the nodes of a cluster (docs/reference/network.md).
+// The links between the nodes of a cluster, and their disks (docs/reference/network.md).
 
 /**
  * A link as one of its two nodes sees it. Each node sends its requests on connections that it has dialed, so a firewall
@@ -24,6 +24,16 @@ export const nodeConditions = [
   'down',
 ] as const
 export type NodeCondition = (typeof nodeConditions)[number]
+
+/**
+ * A node's disks compared with those of the other nodes, from best to worst.
+ * - `suspect`: they work again after a fault, and are on probation
+ * - `slow`: they take much longer to write
+ * - `full`: they are at their watermark, while another node has space
+ * - `failed`: they hang, or are offline
+ */
+export const diskConditions = ['healthy', 'suspect', 'slow', 'full', 'failed'] as const
+export type DiskCondition = (typeof diskConditions)[number]
 
 export type LinkStatus = {
   readonly to: string

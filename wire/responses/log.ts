@@ -1,6 +1,6 @@
 // What the broker reports about the shared log and the cluster (protocol.md 7).
 
-import type { LinkStatus, NodeCondition } from './links.ts'
+import type { DiskCondition, LinkStatus, NodeCondition } from './links.ts'
 import type { Lsn } from './positions.ts'
 
 export interface LogSegment {
@@ -140,6 +140,8 @@ export interface ClusterNodeStatus {
   readonly up: boolean
   /** What the links of all nodes say about it. Absent before broker 0.18.0. */
   readonly condition?: NodeCondition
+  /** The condition of its disks. Absent if it is not connected to the broker, and up to broker 0.23.0. */
+  readonly disk?: DiskCondition
   /** Its links to the other nodes. Absent if it is not connected to the broker, or runs an older version. */
   readonly links?: readonly LinkStatus[]
   /** True for the broker that served the request. */

@@ -145,6 +145,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
       formatTable(header, rows) +
         formatLogDirsByNode(nodes) +
         formatConditions(nodes) +
+        formatDisks(nodes) +
         formatBadLinks(nodes),
     )
     const behind = lagging.map(segment => [segment.index, segment.nodes.join(', ')])
@@ -172,6 +173,14 @@ function formatConditions(nodes: readonly ClusterNodeStatus[]): string {
     condition === 'healthy' || condition === 'down' ? [] : [[node, condition]],
   )
   return rows.length === 0 ? '' : `\n${formatTable(['NODE', 'CONDITION'], rows)}`
+}
+
+/** The nodes whose disks are not healthy; empty if there are none. */
+function formatDisks(nodes: readonly ClusterNodeStatus[]): string {
+  const rows = nodes.flatMap(({ node, disk = 'healthy' }) =>
+    disk === 'healthy' ? [] : [[node, disk]],
+  )
+  return rows.length === 0 ? '' : `\n${formatTable(['NODE', 'DISK'], rows)}`
 }
 
 /** The slow and broken links between running nodes; empty if there are none. */

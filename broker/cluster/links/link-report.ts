@@ -2,6 +2,8 @@
 
 import type { Message, MessageValue, NodeId } from '../../../loglets/ports/net.ts'
 import { type LinkState, type LinkStatus, linkStates } from '../../../wire/responses/links.ts'
+import { type DiskReport, parseDiskReport } from '../disks/disk-report.ts'
+import { asList, asMap, asNumber, strings } from './report-fields.ts'
 
 export type Suspicion = {
   readonly node: NodeId
@@ -25,6 +27,8 @@ export type LinkReport = Traffic & {
   readonly returning: readonly NodeId[]
   /** The loglets whose sequencers run on the node and can commit. */
   readonly sequencing: readonly string[]
+  /** Absent up to release 0.23.0. */
+  readonly disk?: DiskReport
   /** Set if the node is shutting down, which is not a failure. */
   readonly isStopping?: boolean
   /** Set for a release before 0.18.0, which reports only the nodes that it has a connection with. */
@@ -38,7 +42,7 @@ export function isTwoWay(state: LinkState | undefined): boolean {
 /** Reads the report in a heartbeat. Releases up to 0.4.0 send none, and are assumed to reach all `nodes`. */
 export function parseLinkReport(heartbeat: Message, nodes: readonly NodeId[]): LinkReport {
   const { network, reaches = nodes } = heartbeat
-  const { links, suspects, returning, sequencing, isStopping } = asMap(network)
+  const { links, suspects, returning, sequencing, disk, isStopping } = asMap(network)
   const isLegacy = network === undefined
   return {
     links: isLegacy
@@ -48,6 +52,7 @@ export function parseLinkReport(heartbeat: Message, nodes: readonly NodeId[]): L
     suspects: asList(suspects).flatMap(parseSuspicion),
     returning: strings(returning),
     sequencing: strings(sequencing),
+    ...(disk !== undefined && { disk: parseDiskReport(disk) }),
     isStopping: isStopping === true,
     isLegacy,
   }
@@ -83,20 +88,4 @@ function parseSuspicion(value: MessageValue): readonly Suspicion[] {
   const isValid =
     typeof node === 'string' && typeof failures === 'number' && typeof remainingMs === 'number'
   return isValid ? [{ node, failures, remainingMs }] : []
-}
-
-function asNumber(value: MessageValue | undefined): number {
-  return typeof value === 'number' ? value : 0
-}
-
-function asMap(value: MessageValue | undefined): Message {
-  return typeof value === 'object' && value !== null ? (value as Message) : {}
-}
-
-function asList(value: MessageValue | undefined): readonly MessageValue[] {
-  return Array.isArray(value) ? (value as readonly MessageValue[]) : []
-}
-
-function strings(value: MessageValue | undefined): readonly string[] {
-  return asList(value).filter(each => typeof each === 'string')
 }

@@ -5,7 +5,12 @@
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
-import type { LinkState, LinkStatus, NodeCondition } from '../../../wire/responses/links.ts'
+import type {
+  DiskCondition,
+  LinkState,
+  LinkStatus,
+  NodeCondition,
+} from '../../../wire/responses/links.ts'
 import { type Assessment, assessNodes, type LinkMatrix } from './assess-nodes.ts'
 import { isTwoWay, type LinkReport, type Suspicion } from './link-report.ts'
 import { Probation } from './probation.ts'
@@ -68,13 +73,24 @@ export class LinkView {
     return this.updatedAt - (this.states.get(node)?.unhealthySince ?? this.updatedAt)
   }
 
-  /** The node's condition and links, for `describeCluster`. */
+  /** As the node itself reports it; undefined if it is not connected, or runs a release up to 0.23.0. */
+  disk(node: NodeId): DiskCondition | undefined {
+    return this.reports.get(node)?.disk?.condition
+  }
+
+  /** The node's conditions and links, for `describeCluster`. */
   describe(node: NodeId): {
     readonly condition: NodeCondition
+    readonly disk?: DiskCondition
     readonly links?: readonly LinkStatus[]
   } {
     const { links, isLegacy } = this.reports.get(node) ?? {}
-    return { condition: this.condition(node), ...(links && !isLegacy && { links }) }
+    const disk = this.disk(node)
+    return {
+      condition: this.condition(node),
+      ...(disk && { disk }),
+      ...(links && !isLegacy && { links }),
+    }
   }
 
   /** The link as `from` reports it. */

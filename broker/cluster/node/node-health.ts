@@ -6,6 +6,7 @@ import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
 import { disasterRecoveryLevel } from '../../core/state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
+import { diskFaultFindings } from '../disks/disk-findings.ts'
 import { linkFindings } from '../links/link-findings.ts'
 import { type LinkView } from '../links/link-view.ts'
 import type { PeerNetwork } from '../node-ports.ts'
@@ -46,10 +47,13 @@ export function sealProblem({ log, view }: NodeMembership): string | undefined {
   )
 }
 
-/** The findings about the links between the nodes. */
+/** The findings about the links between the nodes, and their disks. */
 export function networkFindings({ links, membership }: HealthSources): readonly Finding[] {
   const { all, joining } = membership.peers
-  return linkFindings(links, new Map([...all].filter(([node]) => !joining.has(node))))
+  return [
+    ...linkFindings(links, new Map([...all].filter(([node]) => !joining.has(node)))),
+    ...diskFaultFindings(links, membership.members(), membership.openSegment),
+  ]
 }
 
 /** The findings about nodes, quorums and replicas. */
@@ -98,7 +102,7 @@ export function placementFindings(sources: HealthSources): readonly Finding[] {
     logServers: roster.logServerNodes().filter(hasJoined),
     liveServers: membership
       .placeable()
-      .flatMap(({ node, store }) => (store === undefined ? [] : node)),
+      .flatMap(({ node, store, disk }) => (store === undefined || disk === 'failed' ? [] : node)),
     voters: metaStore.isVoted ? metaStore.members.map(nodeOf) : [],
     isEnforced: membership.members().every(({ level = 0 }) => level >= disasterRecoveryLevel),
   })

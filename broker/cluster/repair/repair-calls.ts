@@ -10,7 +10,7 @@ import {
 import { countField } from '../../../loglets/native/messages.ts'
 import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
 import { intersect, type Ranges, union } from '../../../loglets/native/ranges.ts'
-import type { Message, Net } from '../../../loglets/ports/net.ts'
+import type { Message, Net, NodeId } from '../../../loglets/ports/net.ts'
 import type { LeafSurvey } from './inventories.ts'
 import { replicaBytes } from './repair-plan.ts'
 
@@ -18,10 +18,13 @@ const timeoutMs = 30_000
 
 /** Each method throws a NetError, a RemoteError or the signal's reason. */
 export class RepairCalls {
+  /** A request that needs such a node's disk would time out. */
+  readonly hasFailedDisk: (node: NodeId) => boolean
   private readonly net: Net
   private readonly signal: AbortSignal
 
-  constructor(net: Net, signal: AbortSignal) {
+  constructor(net: Net, signal: AbortSignal, hasFailedDisk = (_: NodeId): boolean => false) {
+    this.hasFailedDisk = hasFailedDisk
     this.net = net
     this.signal = signal
   }
@@ -34,8 +37,11 @@ export class RepairCalls {
   ): Promise<ReplicaStatus> {
     const { id, sequencer, trimmed, end, replicas } = leaf
     // Prefer a local copy, and spare the sequencer's node, which sends the most.
-    const cost = ({ node }: LogServerId): number =>
-      node === server.node ? 0 : node === sequencer.node ? 2 : 1
+    const cost = ({ node }: LogServerId): number => {
+      if (node === server.node) return 0
+      if (this.hasFailedDisk(node)) return 3
+      return node === sequencer.node ? 2 : 1
+    }
     const sources = replicas.flatMap(each => ((each.held?.length ?? 0) > 0 ? [each.server] : []))
     const servers = sources.length > 0 ? sources.sort((a, b) => cost(a) - cost(b)) : [server]
     const placement = encodePlacement({ sequencer, servers })

@@ -26,6 +26,7 @@ import {
   pickTopology,
 } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import type { DiskCondition } from '../../../wire/responses/links.ts'
 import {
   isSurveyed,
   type LeafSurvey,
@@ -39,6 +40,8 @@ export interface PlanInput {
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: readonly NodeId[]
   readonly draining: readonly NodeId[]
+  /** The nodes whose disks are not healthy. */
+  readonly disks?: ReadonlyMap<NodeId, DiskCondition>
   /** The rack and the labels of a node, up or not. */
   readonly topologyOf: (node: NodeId) => NodeTopology
   /** How many replicas a leaf should get if its segment was created with too few; otherwise 0. */
@@ -241,9 +244,10 @@ function rankServers(
   kept: readonly ReplicaSurvey[],
   input: PlanInput,
 ): readonly Reported[] {
-  const { reports, logServers } = input
+  const { reports, logServers, disks } = input
   const isFree = (node: NodeId): boolean =>
     logServers.includes(node) &&
+    disks?.get(node) !== 'failed' &&
     isEligible(leaf, node, input) &&
     !kept.some(({ server }) => server.node === node)
   const candidates = [...reports.values()]
@@ -255,10 +259,12 @@ function rankServers(
     }))
     .filter(isReported)
   const first = (leaf.segment.index + leaf.leaf) % Math.max(1, candidates.length)
-  // Avoid a server that has just failed, finish a copy that has begun, and give a new disk what the old one had.
+  // Avoid a server that has just failed, finish a copy that has begun, avoid a faulty disk, and give a new disk what
+  // the old one had.
   const rank = ({ server, status }: Reported): number => {
-    if (status.problem !== '') return 3
+    if (status.problem !== '') return 4
     if (status.condition === 'ready' || status.condition === 'checking') return 0
+    if (disks?.has(server.node) === true) return 3
     return leaf.servers.some(({ node }) => node === server.node) ? 1 : 2
   }
   return [...candidates.slice(first), ...candidates.slice(0, first)].sort(

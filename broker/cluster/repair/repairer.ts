@@ -10,9 +10,11 @@ import { type Chain, segmentByIndex } from '../../../loglets/chain.ts'
 import { Knob } from '../../../loglets/knob.ts'
 import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'
 import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { segmentIdOf, segmentIndexOf } from '../../../loglets/registry.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import type { BrokerLogger } from '../../core/host/logger.ts'
 import type { ExcludedEntries } from './excluded-entries.ts'
@@ -42,6 +44,8 @@ export interface Observation {
 const misplacedMs = 2000
 /** No more requests are started after this time, so that the plans stay current. */
 const passMs = 1000
+/** A pass waits this long for one server, so that a hung or slow disk does not delay the repairs on the others. */
+const serverWaitMs = 5000
 const retryMs = 3000
 /** Requests at a time to one server. Their entries are still copied one chunk at a time. */
 const concurrency = 4
@@ -53,6 +57,8 @@ export class Repairer {
   private misplacedSince = new Map<string, number>()
   /** The time of the last failure, by loglet id and node. */
   private readonly failures = new Map<string, number>()
+  /** The nodes that still work on the requests of an earlier pass. */
+  private readonly busy = new Set<NodeId>()
   /** The misplaced leaves whose remaining replicas were read in full. */
   private verified = new Set<string>()
 
@@ -79,9 +85,22 @@ export class Repairer {
       .sort((a, b) => urgency(a) - urgency(b) || a.bytes - b.bytes)
     if (await this.install(chain, plans)) return true
     const results = await Promise.all(
-      [...reports.values()].map(server => this.serve(server, observation, plans)),
+      [...reports.values()]
+        .filter(({ node }) => this.isAvailable(node))
+        .map(server => {
+          this.busy.add(server.node)
+          const serving = this.serve(server, observation, plans).finally(() =>
+            this.busy.delete(server.node),
+          )
+          // `attempt` logs the failure of a late request.
+          return withTimeout(this.options.clock, serverWaitMs, serving, () => false)
+        }),
     )
     return results.includes(true)
+  }
+
+  private isAvailable(node: NodeId): boolean {
+    return !this.busy.has(node) && !this.options.calls.hasFailedDisk(node)
   }
 
   /** Runs one server's deletions and backfills. */
@@ -113,7 +132,10 @@ export class Repairer {
     const { log, logger, notifyChain } = this.options
     const ready = plans.filter(
       ({ leaf, change }) =>
-        change?.isReady && !change.awaited.some(server => this.isBackingOff(leaf.id, server)),
+        change?.isReady &&
+        change.awaited.every(
+          server => this.isAvailable(server.node) && !this.isBackingOff(leaf.id, server),
+        ),
     )
     const placements = new Map<string, readonly string[]>()
     const batch = ready.slice(0, changesMax.clamp(ready.length))
@@ -154,6 +176,7 @@ export class Repairer {
           servers.includes(server) && status?.condition === 'ready' && status.version === 0,
       )
       .map(({ server }) => server)
+      .filter(({ node }) => this.isAvailable(node))
     const confirmations = [...new Set([...awaited, ...uninformed])].map(async server => {
       const status = await this.backfill(leaf, { server, wanted: [] }, version)
       return !awaited.includes(server) || isComplete(status, available)

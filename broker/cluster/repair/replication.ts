@@ -85,7 +85,9 @@ export class Replication {
   constructor(options: ReplicationOptions) {
     this.options = options
     this.inventories = new Inventories(options.net)
-    this.calls = new RepairCalls(options.net, options.signal)
+    this.calls = new RepairCalls(options.net, options.signal, node =>
+      options.members().some(member => member.node === node && member.disk === 'failed'),
+    )
   }
 
   /** Whether the feature level allows single replicas to be repaired. */
@@ -379,6 +381,9 @@ export class Replication {
       logServers: this.options.logServers(),
       topologyOf: this.options.topologyOf,
       draining: chain.draining ?? [],
+      disks: new Map(
+        this.options.members().flatMap(({ node, disk }) => (disk ? [[node, disk]] : [])),
+      ),
     }
     const leaves = this.surveyLeaves(chain.segments, reports)
     const plans = leaves.flatMap(leaf => planLeaf(leaf, input) ?? [])

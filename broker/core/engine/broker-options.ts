@@ -145,6 +145,8 @@ export interface BrokerOptions {
   readonly replayStart?: number
   /** Whether all connections to the node are closed. Shared logs only. */
   readonly isGone?: (node: string) => boolean
+  /** Whether the node's disk is hung or full, unlike those of other nodes. Shared logs only. */
+  readonly hasUnusableDisk?: (node: string) => boolean
   /** Asks the other nodes whether a segment that has failed a request should be replaced. */
   readonly preVote?: HealerOptions['preVote']
   /** Present if another process can replace this one. */

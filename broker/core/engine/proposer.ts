@@ -260,6 +260,12 @@ export class Proposer {
     this.reopen().catch(error => this.options.onFatal(error as Error))
   }
 
+  /** Replaces the session. The old one stays in use until then, because its entries can still take effect. */
+  async renewSession(): Promise<void> {
+    await this.options.beforeReopen?.()
+    if (this.session !== undefined && this.ended === undefined) await this.open()
+  }
+
   private async reopen(): Promise<void> {
     // A session can expire before the append that opened it has settled. A retry of that append opens another one.
     await this.opening

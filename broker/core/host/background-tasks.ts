@@ -31,6 +31,7 @@ const consequences = {
   'block-merge': 'small objects on S3 stay slow and expensive to read',
   'volatile-copy': 'sealed segments stay in memory',
   'session-watch': 'failed brokers are not detected',
+  'leader-check': 'a broker with a hung or full disk may remain the maintenance leader',
   'clock-check': 'a wrong clock may go unnoticed, and log time may stop advancing',
   'feature-level': 'the features of this release stay disabled',
 } as const

@@ -306,6 +306,20 @@ export const findingCodes = {
       'replicas and serves clients, but the cluster avoids using it as a sequencer (a node that orders writes). The ' +
       "probation ends by itself if the node stays healthy. Look for the cause in the node's stderr and its network.",
   },
+  DISK_SLOW: {
+    level: 'degraded',
+    runbook:
+      "A disk is [much slower](network.md#disks) than the other nodes' disks, and the log's load does not explain " +
+      "that. Check it with `iostat -x` for other users, and check the volume's limits and the kernel log. If the " +
+      'finding says that it limits the log, repair or replace it, or add a node that can take its replicas.',
+  },
+  DISK_SUSPECT: {
+    level: 'note',
+    runbook:
+      'A disk was hung, slow or full, and works again. New segments prefer other disks until its ' +
+      '[probation](network.md#disks) has ended, which needs no action. If the note keeps returning, check the ' +
+      "node's kernel log, or replace the disk.",
+  },
   MEMBERSHIP_CHANGING: {
     level: 'note',
     runbook:

@@ -82,6 +82,22 @@ export const linksRow = collapsedRow('Links between nodes')
       .noValue(noValue)
       .span(12),
   )
+  .withPanel(
+    graph(
+      'Unhealthy disks',
+      "1 while a node's disks are suspect, slow, full or failed, compared with those of the other nodes.",
+      'short',
+      {
+        '{{node}}': aggregate(
+          'max',
+          ofCluster('logloom_disk_condition', 'condition!="healthy"'),
+          'node',
+        ),
+      },
+    )
+      .noValue(noValue)
+      .span(24),
+  )
 
 /** The table merges the columns that have the same labels. */
 function withState(expr: string): string {

@@ -1,10 +1,10 @@
-// The cluster of the `network` scenario, with one client for each broker, and the checks on what those clients see.
+// The cluster of the `network` and `disks` scenarios, with one client for each broker, and the checks on what they see.
 
 import type { Segment } from '../../../loglets/chain.ts'
 import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { SimDeployment } from '../operator/sim-deployment.ts'
 import { check } from '../service/checks.ts'
-import type { World } from '../world.ts'
+import type { Rng, World } from '../world.ts'
 import { FailoverClient, type Operation, topic } from './failover-client.ts'
 import type { FaultTarget } from './faults.ts'
 
@@ -21,24 +21,29 @@ const pollMs = 100
 /** A node counts as slow only from 80 ms on, so the others may wait about that long for it. */
 const latencySlackMs = 100
 
+export interface ClusterShape {
+  readonly size: number
+  readonly spec: string
+  /** Three racks, which the nodes take in turn. */
+  readonly hasRacks?: boolean
+  /** All nodes but n2 have the label of the spec. */
+  readonly hasLabel?: boolean
+}
+
 export class NetworkCluster {
   readonly deployment: SimDeployment
   readonly nodes: readonly string[]
   readonly clients: readonly FailoverClient[]
+  readonly hasRacks: boolean
   private readonly stripesMin: number
   /** The newest segment that any node has seen. */
   private newest: Segment | undefined
   /** The longest operation before the first fault. */
   private baselineMs = 0
 
-  constructor(world: World) {
-    const { rng } = world
-    // Five nodes take four times as long to simulate as three.
-    const size = rng.chance(0.8) ? 3 : rng.pick([4, 4, 5, 5, 5, 5, 5, 5, 5, 7])
-    const hasRacks = rng.chance(0.2)
-    const hasLabel = size > 3 && rng.chance(0.2)
-    const base = size >= 5 && rng.chance(0.3) ? 'striped:auto:native,replicas=5' : rng.pick(specs)
-    const spec = hasLabel ? `${rng.pick(specs)},on=${label}` : base
+  constructor(world: World, shape = drawShape(world.rng)) {
+    const { size, spec, hasRacks = false, hasLabel = false } = shape
+    this.hasRacks = hasRacks
     this.deployment = new SimDeployment(world, size, {
       specs: [spec],
       topologyOf: node => ({
@@ -159,6 +164,16 @@ export class NetworkCluster {
       }
     }
   }
+}
+
+function drawShape(rng: Rng): ClusterShape {
+  // Five nodes take four times as long to simulate as three.
+  const size = rng.chance(0.8) ? 3 : rng.pick([4, 4, 5, 5, 5, 5, 5, 5, 5, 7])
+  const hasRacks = rng.chance(0.2)
+  const hasLabel = size > 3 && rng.chance(0.2)
+  const base = size >= 5 && rng.chance(0.3) ? 'striped:auto:native,replicas=5' : rng.pick(specs)
+  const spec = hasLabel ? `${rng.pick(specs)},on=${label}` : base
+  return { size, spec, hasRacks, hasLabel }
 }
 
 function describe({ home, broker }: FailoverClient): string {

@@ -24,6 +24,7 @@ import { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from '../crash.ts'
 import { ServiceNode } from '../service/service-node.ts'
+import { SimDevice } from '../sim-device.ts'
 import { SimDisk } from '../sim-disk.ts'
 import { SimStore } from '../sim-store.ts'
 import type { Strict } from '../strict.ts'
@@ -58,6 +59,9 @@ export interface MachineOptions {
 
 export class SimMachine {
   disk: SimDisk
+  /** The speed of that disk. */
+  readonly device: SimDevice
+  isDiskHung = false
   /** Set while it accepts clients. */
   node: ServiceNode | undefined
   /** The log of its latest process. */
@@ -80,6 +84,7 @@ export class SimMachine {
     const { flags, name, world } = options
     this.options = options
     this.disk = new SimDisk(options.diskBytes ?? diskBytes)
+    this.device = new SimDevice(world)
     this.storeId = `s-${world.rng.hex(4)}`
     this.diskMs = world.rng.pick([0.5, 2, 10])
     const fixed = { node: name, clusterSecret: 's'.repeat(32), memoryBudgetBytes: 1 << 30 }
@@ -166,7 +171,14 @@ export class SimMachine {
   private async run(process: Process, onFatal: (error: unknown) => void): Promise<void> {
     const { logger, name, peers, world } = this.options
     const settings = { ...this.settings, ...this.options.topology?.() }
-    const disk = process.disk(this.disk, () => this.diskMs)
+    const disk = this.device.limit(
+      process.disk(
+        this.disk,
+        () => this.diskMs,
+        () => this.isDiskHung,
+      ),
+      process,
+    )
     const host = { disk, clock: process, random: world.rng, logger, onFatal }
     const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
     await logDirs.refresh()

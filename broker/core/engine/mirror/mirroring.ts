@@ -52,6 +52,8 @@ const catchUpRequests = 3
 const reportAfterMs = new Knob('mirror.reportAfterMs', 2000)
 /** About the bytes of a bucket's concurrent uploads. Only the shipper has the loglet that states them exactly. */
 const uploadBytes = 64 << 20
+/** A broker with a hung or full disk counts as having failed this often, so that it loses each election. */
+const unfitFailures = 1000
 
 export class Mirroring {
   private readonly context: MirrorContext
@@ -69,6 +71,7 @@ export class Mirroring {
   /** Whether a diverged mirror was checked for a promotion. */
   private isChecked = false
   private failures = 0
+  private isUnfit = false
   private failingSince: number | undefined
 
   constructor(context: MirrorContext, options: MirroringOptions) {
@@ -171,6 +174,12 @@ export class Mirroring {
     return this.peers.describeBrokers()
   }
 
+  /** An unfit broker cannot write the chain, so it stops shipping, and lets another one win the election. */
+  setUnfit(isUnfit: boolean): void {
+    if (isUnfit && !this.isUnfit && this.isShipping) this.current.abort()
+    this.isUnfit = isUnfit
+  }
+
   async stop(): Promise<void> {
     this.stopping.abort()
     this.current.abort()
@@ -183,7 +192,8 @@ export class Mirroring {
   }
 
   private status(): PeerStatus {
-    const { isShipping, failures } = this
+    const { isShipping } = this
+    const failures = this.failures + (this.isUnfit && !isShipping ? unfitFailures : 0)
     const { report, problem } = this.context.progress
     const { nodeId: node } = this.context
     return {
@@ -243,8 +253,9 @@ export class Mirroring {
     const others = await this.peers.askAll(config.id, signal)
     const shipper = others.find(({ isShipping }) => isShipping)
     if (shipper !== undefined) return this.follow(config, shipper, signal)
+    const own = this.status().failures
     const isFirst = others.every(({ failures, node }) =>
-      failures === this.failures ? nodeId < node : this.failures < failures,
+      failures === own ? nodeId < node : own < failures,
     )
     if (!isFirst) return clock.sleep(electionMs, signal)
     this.isShipping = true

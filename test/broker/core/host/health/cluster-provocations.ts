@@ -33,6 +33,17 @@ export const clusterProvocations = {
     }
   }),
 
+  DISK_SLOW: onNodes(async nodes => {
+    nodes.machine('n3').device.syncMs = 500
+    while (!nodes.reports('DISK_SLOW')) await nodes.write('x').then(() => nodes.clock.sleep(200))
+  }),
+
+  DISK_SUSPECT: onNodes(async nodes => {
+    nodes.machine('n3').isDiskHung = true
+    await nodes.clock.sleep(10_000)
+    nodes.machine('n3').isDiskHung = false
+  }),
+
   METASTORE_UNAVAILABLE: onNodes(nodes => nodes.kill('n2', 'n3')),
 
   NODE_REMOVED: onNodes(async nodes => {

@@ -1,0 +1,49 @@
+// The speed of a simulated disk. As on a real one, a write only fills the page cache, and syncs queue for the device.
+
+import { entryBytes } from '../../loglets/entry-size.ts'
+import type { Clock, Disk, DiskFile } from '../../loglets/ports/ports.ts'
+import type { World } from './world.ts'
+
+export class SimDevice {
+  bytesPerMs = Number.POSITIVE_INFINITY
+  /** Added to each sync. */
+  syncMs = 0
+  private readonly world: World
+  /** When the syncs that have started will have been written. */
+  private idleAt = 0
+
+  constructor(world: World) {
+    this.world = world
+  }
+
+  /** The same disk with this speed, for the process that has the clock. */
+  limit(disk: Disk, clock: Clock): Disk {
+    return { ...disk, open: async (...args) => this.limitFile(await disk.open(...args), clock) }
+  }
+
+  private limitFile(file: DiskFile, clock: Clock): DiskFile {
+    const writeDurably = file.writeDurably?.bind(file)
+    let dirtyBytes = 0
+    const sync = (bytes: number, work: () => Promise<void>): Promise<void> => {
+      const { now } = this.world
+      this.idleAt = Math.max(this.idleAt, now) + bytes / this.bytesPerMs
+      const ms = this.idleAt - now + this.syncMs
+      return ms > 0 ? clock.sleep(ms).then(work) : work()
+    }
+    return {
+      ...file,
+      ...(writeDurably && {
+        writeDurably: (buffers, at) => sync(entryBytes(buffers), () => writeDurably(buffers, at)),
+      }),
+      write: (buffers, at) => {
+        dirtyBytes += entryBytes(buffers)
+        return file.write(buffers, at)
+      },
+      datasync: () => {
+        const bytes = dirtyBytes
+        dirtyBytes = 0
+        return sync(bytes, () => file.datasync())
+      },
+    }
+  }
+}
