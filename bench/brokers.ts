@@ -157,6 +157,8 @@ export interface NodeOptions {
   readonly roles?: readonly ('broker' | 'logserver')[]
   readonly env?: Readonly<Record<string, string>>
   readonly args?: readonly string[]
+  /** By default, a new directory that is removed when the cluster stops. */
+  readonly data?: string
 }
 
 export interface Cluster {
@@ -178,10 +180,10 @@ export async function startCluster(
   const peers = names.map((name, i) => `${name}=ws://127.0.0.1:${ports[i]}`).join(',')
   const data = context.directory('cluster')
   const servers = await Promise.all(
-    nodes.map(({ roles = ['broker', 'logserver'], env = {}, args = [] }, i) =>
+    nodes.map(({ roles = ['broker', 'logserver'], env = {}, args = [], data: own }, i) =>
       serve(
         context,
-        join(data, names[i] as string),
+        own ?? join(data, names[i] as string),
         env,
         [
           ...flagsOf({

@@ -3,6 +3,7 @@
 import { advise } from './advise/scenario.ts'
 import { background } from './background/scenario.ts'
 import { commits } from './commits/scenario.ts'
+import { diskFaults } from './disks/faults.ts'
 import { switchDisks } from './disks/scenario.ts'
 import { kafkaImport } from './import/scenario.ts'
 import { scheduledJobs } from './jobs/scheduled.ts'
@@ -86,6 +87,7 @@ export const scenarios: readonly Scenario[] = [
   verifiable,
   nodeScaling,
   nodeCosts,
+  diskFaults,
   topics,
   keyedSubscribers,
   keyIndex,

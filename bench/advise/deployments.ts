@@ -109,7 +109,7 @@ export async function startOnLinks(context: SetupContext, setup: LinkSetup): Pro
   const cluster = await startLabCluster(network, [context.checkout ?? scriptOf('../..')], 'peer')
   await cluster.untilHealthy()
   await cluster.command(nodeName(context.draw(0, setup.nodes - 1)), ['log', 'switch', setup.spec])
-  const load = await SaturatingLoad.connect(cluster, setup.through)
+  const load = await SaturatingLoad.connect(cluster, setup.through ?? [...cluster.processes.keys()])
   for (const host of network.hosts) network.limit(host, setup.linkKb * 1000)
   load.start(setup.inFlightKb * 1000)
   return {

@@ -32,7 +32,7 @@ await serveCall(async (run: LinkRun, { tick }) => {
   const cluster = await startLabCluster(network, [run.checkout], 'peer')
   try {
     await cluster.untilHealthy()
-    const load = await SaturatingLoad.connect(cluster)
+    const load = await SaturatingLoad.connect(cluster, [...cluster.processes.keys()])
     tick(`started ${run.nodes} nodes`)
     return await measure({ run, network, cluster, load, tick })
   } finally {

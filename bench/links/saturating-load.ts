@@ -1,6 +1,7 @@
 // An SDK producer with default settings on each node of a lab. It records each ack, to find gaps and lost records.
 
 import type { Client } from '../../client/index.ts'
+import { sumBy } from '../../wire/statistics.ts'
 import type { LabCluster } from '../lab/lab-cluster.ts'
 import { bulk, Writer } from '../network/writer.ts'
 
@@ -23,10 +24,11 @@ export class SaturatingLoad {
   }
 
   static async connect(
-    cluster: LabCluster,
-    nodes: readonly string[] = [...cluster.processes.keys()],
+    cluster: Pick<LabCluster, 'connect'>,
+    nodes: readonly string[],
+    adminNode = 'n1',
   ): Promise<SaturatingLoad> {
-    const client = await cluster.connect('n1')
+    const client = await cluster.connect(adminNode)
     await client.admin().createTopic(topic, { partitions })
     const writers = nodes.map(async node => {
       const producer = (await cluster.connect(node)).producer()
@@ -41,6 +43,10 @@ export class SaturatingLoad {
 
   get errors(): readonly string[] {
     return this.writers.flatMap(writer => writer.errors)
+  }
+
+  get ackedBytes(): number {
+    return sumBy(this.writers, writer => writer.ackedBytes)
   }
 
   /** Each producer keeps this much unacknowledged. */

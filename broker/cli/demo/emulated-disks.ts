@@ -25,13 +25,27 @@ interface OpenFile {
 type Call = (...args: unknown[]) => unknown
 type Callback = (error: Error | null, result?: number) => void
 
-/** Patches node:fs for the whole process. Call it before the broker is imported. */
-export function emulateDisks(directories: readonly string[], megabytesPerSecond: number): void {
-  const bytesPerMs = megabytesPerSecond * 1000
+const hungPollMs = 100
+
+/**
+ * Patches node:fs for the whole process. Call it before the broker is imported. A function gives the current speed of
+ * a directory, whose syncs hang while that is 0.
+ */
+export function emulateDisks(
+  directories: readonly string[],
+  megabytesPerSecond: number | ((directory: string) => number),
+): void {
+  const speedOf =
+    typeof megabytesPerSecond === 'number' ? () => megabytesPerSecond : megabytesPerSecond
   const files = new Map<unknown, OpenFile>()
   const disks = directories.map(directory => ({ directory: directory + sep, idleAt: 0 }))
   /** Takes the bytes from the bucket, and delays the callback until they are written. */
   const afterWriting = (disk: EmulatedDisk, bytes: number, done: Callback): Callback => {
+    const bytesPerMs = 1000 * speedOf(disk.directory.slice(0, -sep.length))
+    if (bytesPerMs === 0) {
+      return (error, result) =>
+        setTimeout(() => afterWriting(disk, bytes, done)(error, result), hungPollMs)
+    }
     const endsAt = Math.max(disk.idleAt, performance.now()) + bytes / bytesPerMs
     disk.idleAt = endsAt
     return (error, result) => {

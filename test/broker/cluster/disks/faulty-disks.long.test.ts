@@ -1,0 +1,105 @@
+// Real processes under a load that saturates their emulated disks, of which one hangs, fills up or slows down.
+//
+// Areas: loglets/native
+
+import { readdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { withContext } from '../../../../bench/context.ts'
+import type { DiskCluster, DiskClusterOptions } from '../../../../bench/disks/disk-cluster.ts'
+import { until } from '../../../support/until.ts'
+
+// The nodes preload the emulation from the files next to this module, which must be the built ones.
+const builtUrl = new URL('../../../../dist/bench/disks/disk-cluster.js', import.meta.url)
+const built = (await import(builtUrl.href)) as { readonly DiskCluster: typeof DiskCluster }
+const waitMs = 90_000
+const options = { timeout: 300_000 }
+const spec = 'striped:auto:native'
+
+/** Runs `work` under load, and then checks that no write has failed and no record is lost. */
+function underLoad(
+  shape: Pick<DiskClusterOptions, 'nodes' | 'logDirs'>,
+  work: (cluster: DiskCluster) => Promise<void>,
+): Promise<void> {
+  return withContext(
+    tmpdir(),
+    () => {},
+    async context => {
+      const cluster = await built.DiskCluster.start(context, { ...shape, spec, diskMb: 1 })
+      await until(async () => (await cluster.openSegment()).leaves.length === shape.nodes, waitMs)
+      cluster.load.start(256_000)
+      await work(cluster)
+      await cluster.load.stop()
+      expect(cluster.load.errors).toEqual([])
+      expect(await cluster.load.verify()).toBeGreaterThan(0)
+    },
+  )
+}
+
+function directoryOf({ directories }: DiskCluster, node: number, index = 0): string {
+  return directories[node - 1]?.[index] as string
+}
+
+/** The text of a finding on the last node. */
+async function findingOf({ processes }: DiskCluster, code: string): Promise<string | undefined> {
+  const response = await fetch(`http://${new URL(processes.urls.at(-1) as string).host}/health`)
+  const { findings } = (await response.json()) as { findings: { code: string; text: string }[] }
+  return findings.find(each => each.code === code)?.text
+}
+
+it('the log leaves a disk while it is hung, full or slow, and returns afterwards', options, () =>
+  underLoad({ nodes: 5 }, async cluster => {
+    const admin = cluster.load.client.admin()
+    const cases = [
+      [1, 'hung', 'failed'],
+      [2, 'full', 'full'],
+      [3, 0.4, 'slow'],
+    ] as const
+    for (const [node, fault, disk] of cases) {
+      cluster.setFaults({ [directoryOf(cluster, node)]: fault })
+      await until(async () => !(await cluster.isUsed(`n${node}`)), waitMs)
+      await admin.sealLog()
+      const { leaves } = await cluster.openSegment()
+      expect(leaves.map(({ servers }) => servers.length)).toEqual([3, 3, 3, 3])
+      expect((await admin.describeCluster()).nodes).toContainEqual(
+        expect.objectContaining({ node: `n${node}`, disk }),
+      )
+      cluster.setFaults({})
+      await until(() => cluster.isUsed(`n${node}`), waitMs)
+    }
+  }),
+)
+
+it('without a spare node, health names the disk that limits the log', options, () =>
+  underLoad({ nodes: 3 }, async cluster => {
+    const { index } = await cluster.openSegment()
+    const path = directoryOf(cluster, 2)
+    cluster.setFaults({ [path]: 0.4 })
+    await until(async () => (await findingOf(cluster, 'DISK_SLOW')) !== undefined, waitMs)
+    expect(await findingOf(cluster, 'DISK_SLOW')).toContain(`${path} on node n2, or add a node`)
+    expect((await cluster.openSegment()).index).toBe(index)
+  }),
+)
+
+it('a node moves its replicas from a hung log directory to its other one', options, () =>
+  underLoad({ nodes: 3, logDirs: 2 }, async cluster => {
+    const { index } = await cluster.openSegment()
+    const countReplicas = (): number =>
+      readdirSync(join(directoryOf(cluster, 1, 2), 'loglets')).length
+    const before = countReplicas()
+    cluster.setFaults({ [directoryOf(cluster, 1, 1)]: 'hung' })
+    await until(() => countReplicas() === before + 3, waitMs)
+    await until(async () => (await cluster.openSegment()).index === index + 1, waitMs)
+    // The quorum now needs the replicas of n1.
+    cluster.setFaults({
+      [directoryOf(cluster, 1, 1)]: 'hung',
+      [directoryOf(cluster, 2)]: 'hung',
+      [directoryOf(cluster, 2, 1)]: 'hung',
+      [directoryOf(cluster, 2, 2)]: 'hung',
+    })
+    const { ackedBytes } = cluster.load
+    await until(() => cluster.load.ackedBytes > ackedBytes + 2_000_000, waitMs)
+    cluster.setFaults({})
+  }),
+)
