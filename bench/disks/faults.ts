@@ -56,7 +56,7 @@ const pollMs = 250
 const short: Params = {
   nodes: 5,
   spec: 'striped:auto:native',
-  diskMb: 3,
+  diskMb: 1.5,
   faults: 'hung,full,slow',
   seconds: 15,
   settleSeconds: 60,

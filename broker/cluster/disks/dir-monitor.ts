@@ -38,14 +38,16 @@ interface Reference {
   readonly at: number
 }
 
-/** A disk is delayed if it is this busy, and its utilization or its syncs exceed the median disk's by the factor. */
-const delayed = { utilizationMin: 0.75, syncMsMin: 20, factor: 1.4 }
+/** A disk is delayed if it is this busy, and its utilization or its syncs exceed the median disk's by a factor. */
+const delayed = { utilizationMin: 0.75, syncMsMin: 20, factors: { utilization: 1.4, syncMs: 3 } }
 /** A probe is slow above the first limit and fast below the second. Between them, a disk keeps its condition. */
 const limits = { slow: { factor: 1.6, marginMs: 80 }, fast: { factor: 1.3, marginMs: 40 } }
 /** Consecutive probes that change the condition. */
 const probesNeeded = { slow: 3, fast: 2 }
 /** The time from a probe to the next one, by what it has shown. */
 const pauseMs = { slow: 1000, fast: 5000, stillFaulty: 10_000, healthy: 20_000, stalled: 1000 }
+/** Probes must not keep a disk that stays slow busy, so their pause grows to a share of the fault's duration. */
+const faultBackoff = { share: 1 / 4, maxMs: 60_000 }
 /** Until then, the other nodes are spared the probes whose result the last reference predicts. */
 const referenceTtlMs = 300_000
 /** A probe waits for two iterations of the event loop: after its write, and after its sync. */
@@ -67,6 +69,7 @@ export class DirMonitor {
   private fastProbes = 0
   private probesFrom = Number.NEGATIVE_INFINITY
   private isProbing = false
+  private slowSince = 0
 
   constructor(dir: LogDir, options: DirMonitorOptions) {
     this.dir = dir
@@ -89,7 +92,7 @@ export class DirMonitor {
   }
 
   /**
-   * Runs a probe if one is due. `loads` are those of all disks that get new replicas; empty if this one gets none.
+   * Runs a probe if one is due. `loads` are those of the disks that get new replicas; empty if this one gets none.
    * @throws the error of the disk
    */
   async check(loads: readonly DiskLoad[]): Promise<void> {
@@ -150,7 +153,7 @@ export class DirMonitor {
     if (this.state === 'slow' && recentReference?.bytes === bytes) {
       const ms = await probe.run(bytes)
       if (ms === undefined || exceeds(ms, recentReference.ms, limits.slow))
-        return pauseMs.stillFaulty
+        return this.slowPauseMs
     }
     const [ms, peers] = await Promise.all([probe.run(bytes), probePeers(bytes)])
     if (ms === undefined || peers.length === 0) {
@@ -183,9 +186,15 @@ export class DirMonitor {
   private onSlowProbe(): number {
     this.fastProbes = 0
     if (this.state !== 'slow' && ++this.slowProbes < probesNeeded.slow) return pauseMs.slow
+    if (this.state !== 'slow') this.slowSince = this.options.clock.now()
     this.slowProbes = 0
     this.state = 'slow'
-    return pauseMs.stillFaulty
+    return this.slowPauseMs
+  }
+
+  private get slowPauseMs(): number {
+    const ms = faultBackoff.share * (this.options.clock.now() - this.slowSince)
+    return Math.max(pauseMs.stillFaulty, Math.min(faultBackoff.maxMs, ms))
   }
 
   private onFastProbe(): number {
@@ -196,8 +205,8 @@ export class DirMonitor {
 
 function isDelayed({ utilization, syncMs }: DiskLoad, loads: readonly DiskLoad[]): boolean {
   if (utilization < delayed.utilizationMin || syncMs < delayed.syncMsMin) return false
-  const limit = (key: keyof DiskLoad): number =>
-    delayed.factor * (median(loads.map(load => load[key])) ?? Infinity)
+  const limit = (key: keyof typeof delayed.factors): number =>
+    delayed.factors[key] * (median(loads.map(load => load[key])) ?? Infinity)
   return utilization > limit('utilization') || syncMs > limit('syncMs')
 }
 

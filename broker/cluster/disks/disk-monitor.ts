@@ -65,7 +65,8 @@ export class DiskMonitor {
     const { condition } = this.report
     if (condition !== before)
       logger.info({ condition }, "the condition of this node's disks has changed")
-    const loads = [this.report, ...reports].flatMap(report => report.loads)
+    const healthy = reports.filter(report => report.condition === 'healthy')
+    const loads = [this.report, ...healthy].flatMap(report => report.loads)
     const targets = unsealedIn === undefined ? [] : dirs.targets()
     for (const monitor of this.online()) {
       const isCompared = targets.includes(monitor.dir) || monitor.dir.isAvoided
