@@ -35,6 +35,10 @@ export const otherSeeds: SeedTable = {
       'all replicas found while health is ok',
     ],
   },
+  disks: {
+    seeds: 4,
+    states: ['plan: unusableLeader', 'plan: noSpare', 'plan: secondFailure', 'plan: allAlike'],
+  },
   moves: {
     seeds: 65,
     states: [

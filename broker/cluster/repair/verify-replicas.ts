@@ -61,6 +61,7 @@ async function verifyReplica(
   { server, status }: ReplicaSurvey,
 ): Promise<Ranges | Error> {
   if (status === undefined) return new Error('the node is down, was removed, or has a new disk')
+  if (calls.hasFailedDisk(server.node)) return new Error('its disk hangs, or is offline')
   // A known gap in a replica that is in sync is only seconds old, and is being filled.
   const isCurrent = isInSync(leaf, server.node)
   if (isCurrent && status.condition === 'absent') return []

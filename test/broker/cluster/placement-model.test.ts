@@ -18,6 +18,7 @@ import {
 import { decodePlacement, encodePlacement } from '../../../loglets/native/placement.ts'
 import { span } from '../../../loglets/native/ranges.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
+import { type DiskCondition, diskConditions } from '../../../wire/responses/links.ts'
 import {
   leastShortfall,
   quorumShortfall,
@@ -31,6 +32,7 @@ interface Node extends Racked {
   readonly isUp: boolean
   readonly isDraining: boolean
   readonly penalty?: number
+  readonly disk?: DiskCondition
 }
 
 const rarely = fc.nat(5).map(n => n === 5)
@@ -90,6 +92,77 @@ const inRacks = (racks: string): readonly Node[] =>
     isUp: true,
     isDraining: false,
   }))
+
+describe('a new loglet on faulty disks', () => {
+  const specs = fc
+    .constantFrom('', 'striped:3:', 'striped:auto:')
+    .map(each => `${each}native,replicas=3`)
+  const disks = fc.array(fc.constantFrom<DiskCondition>('healthy', 'healthy', ...diskConditions), {
+    minLength: 9,
+    maxLength: 9,
+  })
+  const withDisks = fc
+    .tuple(clusters, disks)
+    .map(([nodes, conditions]) =>
+      nodes.map((node, i): Node => ({ ...node, isUp: true, disk: conditions[i] as DiskCondition })),
+    )
+  const stores = ({ disk }: Node): boolean => disk !== 'full' && disk !== 'failed'
+  const usedBy = (leaves: ReturnType<typeof place>): readonly Node[] =>
+    leaves.flatMap(({ sequencer, servers }) => [sequencer, ...servers])
+
+  it('keeps its size and the racks that work, and avoids each disk that healthy ones can replace', () => {
+    fc.assert(
+      fc.property(withDisks, fc.nat(8), specs, (nodes, self, spec) => {
+        const leaves = place(nodes, `n${self + 1}`, spec)
+        const working = nodes.filter(stores)
+        const healthy = nodes.filter(({ disk }) => disk === 'healthy')
+        for (const { servers } of leaves) {
+          expect(servers).toHaveLength(Math.min(3, nodes.length))
+          expect(servers.filter(stores)).toHaveLength(Math.min(3, working.length))
+          if (working.length >= 3) expect(quorumShortfall(servers)).toBe(leastShortfall(working, 3))
+        }
+        if (healthy.length < 3 || leastShortfall(healthy, 3) > leastShortfall(working, 3)) return
+        expect(usedBy(leaves).filter(node => !healthy.includes(node))).toEqual([])
+      }),
+      { ...runs, numRuns: 400 },
+    )
+  })
+
+  it('ignores a fault that all disks have', () => {
+    fc.assert(
+      fc.property(withDisks, fc.constantFrom(...diskConditions), specs, (nodes, disk, spec) => {
+        const placeOn = (condition: DiskCondition): readonly string[] =>
+          namesOf(
+            usedBy(
+              place(
+                nodes.map(node => ({ ...node, disk: condition })),
+                'n1',
+                spec,
+              ),
+            ),
+          )
+        expect(placeOn(disk)).toEqual(placeOn('healthy'))
+      }),
+      { ...runs, numRuns: 400 },
+    )
+  })
+
+  it('keeps the only node that all brokers can reach, and does not replace a disk with an isolated node', () => {
+    const used = (...penalties: readonly number[]): readonly string[] => {
+      const nodes = inRacks('----').map(
+        (node, i): Node => ({
+          ...node,
+          penalty: penalties[i] ?? 0,
+          disk: i === 0 ? 'failed' : 'healthy',
+        }),
+      )
+      return namesOf(usedBy(place(nodes, 'n2', 'native')))
+    }
+    expect(used(0, 0, 0, 0)).not.toContain('n1')
+    expect(used(0, 2, 2, 2)[0]).toBe('n1')
+    expect(used(0, 0, 0, 4)).toContain('n1')
+  })
+})
 
 describe('a new loglet', () => {
   const replicaCounts = fc.constantFrom(1, 3, 3, 5)

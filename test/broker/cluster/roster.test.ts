@@ -2,16 +2,20 @@
 
 import { expect, it } from 'vitest'
 import { type NodeDescription, Roster, type RosterOptions } from '../../../broker/cluster/roster.ts'
-import type { Handler } from '../../../loglets/ports/net.ts'
+import { type Handler, NetError } from '../../../loglets/ports/net.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 
-it('a node that announces its client URL is known by it immediately', async () => {
-  const describe = (node: string): NodeDescription => ({
-    node,
-    incarnation: `${node}-1`,
-    version: '1.0.0',
-    peers: {},
-  })
+const describe = (node: string): NodeDescription => ({
+  node,
+  incarnation: `${node}-1`,
+  version: '1.0.0',
+  peers: {},
+})
+
+function openRoster(options: Partial<RosterOptions> = {}): {
+  readonly roster: Roster
+  readonly handler: Handler | undefined
+} {
   let handler: Handler | undefined
   const net = {
     self: 'n1',
@@ -19,7 +23,7 @@ it('a node that announces its client URL is known by it immediately', async () =
       handler = given
       return () => {}
     },
-    call: () => Promise.reject(new Error('no response')),
+    call: () => Promise.reject(new NetError('TIMEOUT', 'no response')),
     peers: () => [{ node: 'n2', incarnation: 'n2-1', hasOutgoing: true, hasIncoming: true }],
     onConnectionChange: () => () => {},
   } as unknown as RosterOptions['net']
@@ -32,12 +36,36 @@ it('a node that announces its client URL is known by it immediately', async () =
     nodes: () => ['n1', 'n2'],
     self: () => describe('n1'),
     onChange: () => {},
+    ...options,
   })
+  return { roster, handler }
+}
+
+it('a node that announces its client URL is known by it immediately', async () => {
+  const { roster, handler } = openRoster()
   const url = 'ws://127.0.0.1:5641'
   await handler?.('n2', { ...describe('n2'), peers: {}, url })
   expect(roster.members().map(member => member.url)).toEqual([undefined, url])
   // A node cannot describe another node.
   await handler?.('n3', { ...describe('n2'), peers: {}, url: 'ws://127.0.0.1:1' })
   expect(roster.members()[1]?.url).toBe(url)
+  await roster.close()
+})
+
+it('a faulty disk counts for the placement only while all connected nodes report their disks', async () => {
+  const report = {
+    condition: 'failed',
+    faults: [],
+    loads: [],
+    hasSpace: true,
+    misplacedReplicas: [],
+  } as const
+  const { roster, handler } = openRoster({ disks: { report, runRound: () => {} } })
+  const disks = (): readonly unknown[] => roster.members().map(({ disk }) => disk)
+  await handler?.('n2', { ...describe('n2'), peers: {}, network: {} })
+  expect(disks()).toEqual([undefined, undefined])
+  expect(roster.view.describe('n1').disk).toBe('failed')
+  await handler?.('n2', { ...describe('n2'), peers: {}, network: { disk: { condition: 'slow' } } })
+  expect(disks()).toEqual(['failed', 'slow'])
   await roster.close()
 })

@@ -2,6 +2,7 @@
 // must match exactly once, so update an entry when its code changes.
 
 import { assertionBugs } from './assertion-bugs.ts'
+import { diskBugs } from './disk-bugs.ts'
 import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
@@ -45,6 +46,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...engineBugs,
   ...spaceBugs,
   ...networkBugs,
+  ...diskBugs,
   ...operatorBugs,
   {
     name: 'file: acks before the sync',

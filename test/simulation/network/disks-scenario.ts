@@ -44,9 +44,9 @@ const withoutSpare = (rng: Rng): ClusterShape => ({ size: 3, spec: rng.pick(spec
 const anySize = (rng: Rng): ClusterShape => ({ size: rng.pick([3, 4, 5]), spec: rng.pick(specs) })
 
 const plans: readonly (readonly [Plan, (rng: Rng) => ClusterShape])[] = [
-  [allAlike, anySize],
-  [unusableLeader, withSpare],
   [slowDisk, withSpare],
+  [unusableLeader, withSpare],
+  [allAlike, anySize],
   [noSpare, withoutSpare],
   [secondFailure, withSpare],
   [flappingDisk, rng => ({ size: 4, spec: 'striped:auto:native', hasRacks: rng.chance(0.3) })],
