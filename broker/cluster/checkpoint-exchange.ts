@@ -62,6 +62,8 @@ export interface CheckpointExchangeOptions {
 export class CheckpointExchange {
   private readonly options: CheckpointExchangeOptions
   private readonly unregisters: (() => void)[]
+  /** The `state.make` requests in flight. */
+  private readonly making = new Map<AbortController, NodeId>()
   private ownProgress: (() => Progress) | undefined
 
   constructor(options: CheckpointExchangeOptions) {
@@ -131,10 +133,8 @@ export class CheckpointExchange {
 
   /** Has a node whose state has reached `past` write a checkpoint. Returns its position, if there is such a node. */
   async ahead(past: number): Promise<number | undefined> {
-    const { net } = this.options
     return this.firstOf(async node => {
-      const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
-      const response = await net.call(node, verbs.make, { past, wait: false }, options)
+      const response = await this.make(node, { past, wait: false })
       return Number(response.applied) >= past ? Number(response.applied) : undefined
     })
   }
@@ -149,12 +149,8 @@ export class CheckpointExchange {
     acceptsStore = false,
   ): Promise<void> {
     const request = { past, ...(acceptsStore && { store: true }) }
-    const { net } = this.options
-    const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
     const results = await Promise.allSettled(
-      this.workingNodes().map(async node =>
-        Number((await net.call(node, verbs.make, request, options)).applied),
-      ),
+      this.workingNodes().map(async node => Number((await this.make(node, request)).applied)),
     )
     const replicas = 1 + results.filter(r => r.status === 'fulfilled' && r.value >= past).length
     if (replicas < replicasNeeded)
@@ -183,8 +179,27 @@ export class CheckpointExchange {
     })
   }
 
+  /** Stops waiting for the nodes whose disks have failed. */
+  onMembersChanged(): void {
+    for (const [abort, node] of this.making) {
+      if (this.options.hasFailedDisk?.(node))
+        abort.abort(new Error(`the disk of ${node} has failed`))
+    }
+  }
+
   close(): void {
     for (const stop of this.unregisters) stop()
+  }
+
+  private async make(node: NodeId, request: Message): Promise<Message> {
+    const { net, makeTimeoutMs: timeoutMs = makeTimeoutMs } = this.options
+    const abort = new AbortController()
+    this.making.set(abort, node)
+    try {
+      return await net.call(node, verbs.make, request, { timeoutMs, signal: abort.signal })
+    } finally {
+      this.making.delete(abort)
+    }
   }
 
   private workingNodes(): readonly NodeId[] {

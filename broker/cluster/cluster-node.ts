@@ -262,6 +262,7 @@ export class ClusterNode {
         this.brokers.update()
         this.announced?.gateway.announceBrokers()
         this.replication.wake()
+        this.checkpoints.onMembersChanged()
         membership.wake()
         this.topology.update()
       },

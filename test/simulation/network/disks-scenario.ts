@@ -77,11 +77,14 @@ async function unusableLeader(cluster: NetworkCluster): Promise<void> {
   // The first node by name monitors the placement, and runs the repairs.
   const node = rng.pick(['n1', leader() ?? 'n1'])
   const end = start(rng.pick(['hung', 'full']), cluster, node)
-  await untilLeft(cluster, node, leaveMsMax.unusable)
-  await strict.until('another leader', leaveMsMax.unusable, () => (leader() ?? node) !== node)
-  await clock.sleep(5000)
   const [via = '', drained = ''] = nodes.filter(name => name !== node)
-  await strict.within('a trim', 5000, request(via, 'trimLog', { lsn: 1 }))
+  await Promise.all([
+    untilLeft(cluster, node, leaveMsMax.unusable),
+    strict.until('another leader', leaveMsMax.unusable, () => (leader() ?? node) !== node),
+    strict.within('a trim', leaveMsMax.unusable, request(via, 'trimLog', { lsn: 1 })),
+  ])
+  await clock.sleep(5000)
+  await strict.within('the next trim', 5000, request(via, 'trimLog', { lsn: 2 }))
   await request(via, 'drainNode', { node: drained })
   await strict.until('the drain', 30_000, () =>
     (deployment.machine(via).log?.chain.segments ?? [])

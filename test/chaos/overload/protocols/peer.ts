@@ -101,6 +101,7 @@ function sampleOf(verb: string, replica: Fields): Fields {
     'log.verify': { from: 0 },
     'log.store': { incarnation: 'x', at: 0, entries: [[Buffer.from('x')]] },
     'log.inventory': { version: 0 },
+    'cluster.probeDisk': { bytes: 4096 },
     'state.make': { past: 0, wait: false },
     'state.read': { applied: 0, at: 0 },
     'state.data': { name: 'x', at: 0 },
