@@ -42,7 +42,7 @@ interface Reference {
 const delayed = { utilizationMin: 0.75, syncMsMin: 20, factors: { utilization: 1.4, syncMs: 3 } }
 /** A probe is slow above the first limit and fast below the second. Between them, a disk keeps its condition. */
 const limits = { slow: { factor: 1.6, marginMs: 80 }, fast: { factor: 1.3, marginMs: 40 } }
-/** Consecutive probes that change the condition. */
+/** The probes that change the condition. */
 const probesNeeded = { slow: 3, fast: 2 }
 /** The time from a probe to the next one, by what it has shown. */
 const pauseMs = { slow: 1000, fast: 5000, stillFaulty: 10_000, healthy: 20_000, stalled: 1000 }
@@ -152,8 +152,7 @@ export class DirMonitor {
     const bytes = this.probeBytes()
     if (this.state === 'slow' && recentReference?.bytes === bytes) {
       const ms = await probe.run(bytes)
-      if (ms === undefined || exceeds(ms, recentReference.ms, limits.slow))
-        return this.slowPauseMs
+      if (ms === undefined || exceeds(ms, recentReference.ms, limits.slow)) return this.slowPauseMs
     }
     const [ms, peers] = await Promise.all([probe.run(bytes), probePeers(bytes)])
     if (ms === undefined || peers.length === 0) {
@@ -167,6 +166,10 @@ export class DirMonitor {
     this.slowdown = ms / referenceMs
     // The event loop's delay must neither make a disk slow, nor make a slow one fast.
     if (exceeds(ownMs, referenceMs, limits.slow)) return this.onSlowProbe()
+    // One unclear result does not refute the slow ones before it.
+    if (this.slowProbes > 0 && exceeds(ownMs, referenceMs, limits.fast)) {
+      return --this.slowProbes > 0 ? pauseMs.slow : pauseMs.fast
+    }
     this.slowProbes = 0
     if (this.state === 'healthy') return pauseMs.healthy
     const limit = this.state === 'slow' ? limits.fast : limits.slow

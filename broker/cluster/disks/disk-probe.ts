@@ -7,8 +7,9 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { incompressibleBytes } from '../../../wire/bytes/incompressible.ts'
+import { ratio } from '../../../wire/statistics.ts'
 
-export const probeFileName = 'PROBE'
+const probeFileName = 'PROBE'
 /** A probe that takes longer counts with this time. */
 export const probeMsMax = 4000
 const bytesMax = 256 << 20
@@ -57,12 +58,14 @@ export class DiskProbe {
     try {
       const file = await disk.open(probeFileName, { create: true })
       try {
-        const [startedAt, syncedBefore] = [this.clock.now(), io.syncMeter.bytes]
+        const startedAt = this.clock.now()
+        const { bytes: bytesBefore, syncs: syncsBefore } = io.syncMeter
         await file.write(buffers, 0)
         await file.datasync()
-        // The disk was busy throughout, and has divided that time among all syncs.
-        const share = bytes / (io.syncMeter.bytes - syncedBefore)
-        return (this.clock.now() - startedAt) * share
+        // The disk has divided the time among all syncs. On average, the first one was half done at the start.
+        const otherBytes = io.syncMeter.bytes - bytesBefore - bytes
+        const earlierBytes = ratio(otherBytes, io.syncMeter.syncs - syncsBefore - 1) / 2
+        return ((this.clock.now() - startedAt) * bytes) / (bytes + otherBytes - earlierBytes)
       } finally {
         await file.close()
       }
