@@ -143,11 +143,12 @@ async function noSpare(cluster: NetworkCluster): Promise<void> {
   const { clock, rng } = deployment
   const node = rng.pick(nodes)
   const fault = rng.pick(['slow', 'slow', 'slow syncs', 'hung', 'full'] as const)
-  const load = fault.startsWith('slow') ? saturate(cluster) : undefined
+  const isSlow = fault.startsWith('slow')
+  const load = fault === 'slow' ? saturate(cluster) : undefined
   if (fault === 'slow') deployment.machine(node).device.bytesPerMs = 0.4 * bytesPerMs
   const end = fault === 'slow' ? undefined : start(fault, cluster, node)
-  await clock.sleep(load ? leaveMsMax.slow : leaveMsMax.unusable)
-  const code = load ? 'DISK_SLOW' : fault === 'hung' ? 'LOG_DIR_FAILING' : 'STORAGE_LOW'
+  await clock.sleep(isSlow ? leaveMsMax.slow : leaveMsMax.unusable)
+  const code = isSlow ? 'DISK_SLOW' : fault === 'hung' ? 'LOG_DIR_FAILING' : 'STORAGE_LOW'
   checkFinding(cluster, code, node)
   cluster.checkNewSegments(segment, 0)
   load?.stop()
