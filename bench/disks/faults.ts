@@ -137,7 +137,7 @@ function section({ rows }: Result, p: Params): Section {
   return {
     body: blocks(
       `Each of ${p.nodes} nodes has an SDK producer, and together they saturate the disks. The spec is \`${p.spec}\`.
-      **The disks are emulated:** each data directory syncs at most ${p.diskMb} MB/s, on one real disk. Then the disk
+      **The disks are emulated:** each data directory syncs at most ${p.diskMb} MB/s. Then the disk
       of the node that monitors the placement hangs, reports no free space, or slows down to 40%. The emulation does
       not affect the state store.`,
       `Each row is a single run. The throughput is measured for ${p.seconds} s before the fault, and again from

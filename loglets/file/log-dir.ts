@@ -46,8 +46,8 @@ export class LogDir {
   readonly disk: Disk
   readonly io: IoMonitor
   isCordoned = false
-  /** Set by a cluster node while the disk is hung, slow or on probation. Other directories are preferred then. */
-  isAvoided = false
+  /** A cluster node raises it while the disk is on probation, slow or hung. New loglets go to those with the lowest. */
+  penalty = 0
   /** As of the last `refresh`, less what was appended since. Undefined if the disk does not report it. */
   space: DiskSpace | undefined
   /** The free space that the state needs for its next commit and checkpoint. The log does not count it as its own. */

@@ -51,8 +51,8 @@ export class LogDirs {
   /** Where new loglets go. If all disks are nearly full, the log uses the headroom of those that have the most. */
   targets(): readonly LogDir[] {
     const usable = this.usable()
-    const preferred = usable.filter(({ isAvoided }) => !isAvoided)
-    if (usable.length > 0) return preferred.length > 0 ? preferred : usable
+    const lowest = Math.min(...usable.map(({ penalty }) => penalty))
+    if (usable.length > 0) return usable.filter(({ penalty }) => penalty === lowest)
     const full = byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
     return full.filter(({ space }) => (space?.free ?? 0) >= (full[0]?.space?.free ?? 0) / 2)
   }

@@ -62,7 +62,7 @@ export class ReplicaDirs {
 
   /** The directories that get new replicas, by free space as of now. */
   async targets(): Promise<readonly LogDir[]> {
-    const responsive = this.provider.dirs.all.filter(({ isAvoided }) => !isAvoided)
+    const responsive = this.provider.dirs.all.filter(({ io }) => io.pendingMs < hungIoMs)
     await Promise.all(responsive.map(dir => dir.refresh()))
     return this.provider.dirs.targets()
   }

@@ -58,7 +58,7 @@ export class DiskMonitor {
     )
     for (const monitor of this.online()) {
       monitor.measure()
-      monitor.dir.isAvoided = monitor.condition !== 'healthy'
+      monitor.dir.penalty = diskConditions.indexOf(monitor.condition)
     }
     const before = this.report.condition
     this.report = this.describe()
@@ -69,7 +69,7 @@ export class DiskMonitor {
     const loads = [this.report, ...healthy].flatMap(report => report.loads)
     const targets = unsealedIn === undefined ? [] : dirs.targets()
     for (const monitor of this.online()) {
-      const isCompared = targets.includes(monitor.dir) || monitor.dir.isAvoided
+      const isCompared = targets.includes(monitor.dir) || monitor.dir.penalty > 0
       monitor.check(isCompared ? loads : []).catch(this.logFailure(monitor.dir))
     }
   }
@@ -107,14 +107,15 @@ export class DiskMonitor {
     const isFailed = this.monitorOf(dirs.data).condition === 'failed' || targets.length === 0
     const rank = Math.max(Math.min(...ranks), diskConditions.indexOf(space.condition))
     const faulty = this.online().filter(({ condition }) => condition !== 'healthy')
-    const hasHealthyTarget = targets.some(({ condition }) => condition === 'healthy')
+    const hasBetterTarget = (dir: LogDir): boolean =>
+      targets.some(each => each.dir.penalty < dir.penalty)
     return {
       condition: isFailed ? 'failed' : (diskConditions[rank] as DiskCondition),
       faults: faulty.map(describeFault),
       loads: targets.map(({ load }) => load),
       hasSpace: space.hasSpace,
       misplacedReplicas: faulty.flatMap(({ condition, dir }) =>
-        hasHealthyTarget && condition !== 'suspect' ? (unsealedIn?.(dir.id) ?? []) : [],
+        hasBetterTarget(dir) && condition !== 'suspect' ? (unsealedIn?.(dir.id) ?? []) : [],
       ),
     }
   }
