@@ -85,7 +85,7 @@ export const diskFaults = scenario<Params, Result>({
     return { rows }
   },
   section,
-  printout: ({ rows }) => blocks(rowsTable(rows), goalsTable(rows)),
+  printout: ({ rows }, p) => blocks(rowsTable(rows, p), goalsTable(rows, p)),
 })
 
 async function measure(
@@ -133,6 +133,11 @@ async function measureThroughput(load: SaturatingLoad, seconds: number): Promise
   return (load.ackedBytes - ackedBytes) / 1000 / (performance.now() - from)
 }
 
+/** The MB/s that healthy disks allow with three replicas. A busy CPU lowers the measured throughput, but not this. */
+function limitOf({ diskMb, nodes }: Params): number {
+  return (diskMb * nodes) / 3
+}
+
 function section({ rows }: Result, p: Params): Section {
   return {
     body: blocks(
@@ -141,22 +146,22 @@ function section({ rows }: Result, p: Params): Section {
       of the node that monitors the placement hangs, reports no free space, or slows down to 40%. The emulation does
       not affect the state store.`,
       `Each row is a single run. The throughput is measured for ${p.seconds} s before the fault, and again from
-      ${p.settleSeconds} s after it. Without one of its disks, the cluster can reach
-      ${percent((p.nodes - 1) / p.nodes)}. The node has *left* once it has neither a replica nor a sequencer of the open
+      ${p.settleSeconds} s after it. With three replicas, healthy disks set a limit of ${number(limitOf(p))} MB/s. Without
+      one of them, the cluster can reach ${percent((p.nodes - 1) / p.nodes)} of that. The node has *left* once it has neither a replica nor a sequencer of the open
       segment. The gap is the longest time in which no producer got an ack. All acknowledged records were read back.`,
-      rowsTable(rows),
+      rowsTable(rows, p),
     ),
   }
 }
 
-function rowsTable(rows: readonly Row[]): string {
+function rowsTable(rows: readonly Row[], p: Params): string {
   return table(
     [
       'fault',
       'left after, s',
       'MB/s before',
       'MB/s after',
-      'share',
+      'share of the limit',
       'gap, s',
       'new segments',
       'failed sends',
@@ -166,7 +171,7 @@ function rowsTable(rows: readonly Row[]): string {
       secondsText(row.leftAfterMs),
       number(row.before),
       number(row.after),
-      percent(row.after / row.before),
+      percent(row.after / limitOf(p)),
       secondsText(row.gapMs),
       row.newSegments,
       row.failedSends,
@@ -174,13 +179,13 @@ function rowsTable(rows: readonly Row[]): string {
   )
 }
 
-function goalsTable(rows: readonly Row[]): string {
+function goalsTable(rows: readonly Row[], p: Params): string {
   return goalsText(
-    rows.map(({ fault, leftAfterMs, before, after, newSegments }) => {
+    rows.map(({ fault, leftAfterMs, after, newSegments }) => {
       if (fault === 'none')
         return { label: 'new segments without a fault', value: newSegments, max: 0 }
       if (fault === 'slow')
-        return { label: 'share with a slow disk', value: after / before, min: 0.75 }
+        return { label: 'share with a slow disk', value: after / limitOf(p), min: 0.75 }
       return {
         label: `leaving a ${fault} disk, ms`,
         value: leftAfterMs,

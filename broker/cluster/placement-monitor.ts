@@ -44,7 +44,7 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
   readonly logger: BrokerLogger
   /** Whether repair/ takes care of sealed segments and corrupt entries. */
   readonly isRepaired: () => boolean
-  /** The nodes that are up, but have lost the files of their replica. */
+  /** The nodes that are up, but have lost the files of their replica, or were restored from a backup. */
   readonly unusableOn: (segment: Segment) => readonly string[]
 }
 
@@ -52,13 +52,15 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
 interface PlacementProblem {
   readonly segment: Segment
   readonly reason: string
-  /** Set if the problem must last for more than `checksNeeded` checks. */
+  /** Replaces `checksNeeded`. */
   readonly checksMin?: number
 }
 
 const checkIntervalMs = 500
 /** Consecutive checks that must find the same problem before the node acts. */
 const checksNeeded = 4
+/** A node has confirmed the fault of its disk before it reports it. */
+const diskChecksNeeded = 2
 /** A server with a penalty may soon fail again, so it must stay up for a minute before replicas are spread to it. */
 const penalizedChecksNeeded = 120
 /** Delay before the next sealed segment is copied: losing one node may affect hundreds of segments. */
@@ -133,9 +135,11 @@ function findProblem(
   const { segments } = log.chain
   const last = segments.at(-1)
   if (last === undefined) return undefined
+  const diskFault = faultyDisk(options, last)
+  if (diskFault !== undefined)
+    return { segment: last, reason: diskFault, checksMin: diskChecksNeeded }
   const reason =
     unhealthyNode(options, last) ??
-    faultyDisk(options, last) ??
     missingServers(options, last) ??
     lostReplicas(options, last) ??
     changedWidth(options, last) ??
@@ -196,7 +200,7 @@ function drainingNodes(
 
 function unusableReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
   const [node] = options.unusableOn(segment)
-  return node && `${node} has lost the files of segment ${segment.index}`
+  return node && `${node} has lost files of segment ${segment.index}, or was restored`
 }
 
 /** Reports a `striped:auto` segment that does not have one stripe per live log server. */

@@ -1,4 +1,5 @@
-// Keeps a node that was restored from a backup out of all quorums, until it may count again (docs/design/membership.md).
+// Keeps a node that was restored from a backup out of all quorums, until it may count again
+// (docs/design/membership.md).
 //
 //   restored ── the chain records its recovery ──► votes ── the chain ends that open segment ──► counts
 //
@@ -13,7 +14,7 @@ import {
   segmentByIndex,
   withRecoveries,
 } from '../../../loglets/chain.ts'
-import { isNative } from '../../../loglets/native/placement.ts'
+import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { tailLossId } from '../../../loglets/native/sealed-end.ts'
 import type { Standing } from '../../../loglets/native/standing.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
@@ -29,6 +30,7 @@ import { hasQuorum, votesOf } from '../votes.ts'
 import {
   describeRecovery,
   excludedNodes,
+  isComplete,
   planRecovery,
   type RecoveryPlan,
   type RecoveryView,
@@ -42,8 +44,8 @@ export interface RecoveryOptions extends RestoreOptions {
   /** The description of a node that is connected, or of this one. */
   readonly describe: (node: NodeId) => NodeDescription | undefined
   readonly broadcast: () => Promise<void>
-  /** See {@link MemberReconciler.nodesAhead}. */
-  readonly nodesAhead: () => readonly NodeId[]
+  /** See `findOtherLog`. */
+  readonly findOtherLog: () => string | undefined
 }
 
 const pollMs = 200
@@ -183,7 +185,7 @@ export class Recovery {
     await Promise.allSettled(others.map(async ({ node }) => metaStore.learnFrom?.(node)))
     const { isVoted } = metaStore
     const chain = chainIn((await (isVoted ? metaStore.known() : metaStore.read())).value)
-    this.advance(chain, cluster)
+    this.advance(chain)
     if (chain === undefined) this.blocker = undefined
     else {
       const open = lastSegment(chain)
@@ -200,23 +202,23 @@ export class Recovery {
   }
 
   /** Follows the recovery that the chain records. A log that has moved elsewhere needs none. */
-  private advance(chain: Chain | undefined, { config }: Membership): void {
+  private advance(chain: Chain | undefined): void {
     const { record } = this
     if (record === undefined || !this.isRestored) return
-    const recovery = chain?.recoveries?.find(
-      ({ node, id }) => node === config.self && id === record.id,
-    )
-    const index = chain === undefined ? -1 : (recovery?.index ?? record.index)
-    if (index === undefined) return
-    const counts = !chain || recovery?.isForced === true || lastSegment(chain).index > index
-    if (counts || index !== record.index) this.record = { ...record, index, counts }
+    const recovery = chain?.recoveries?.find(({ id }) => id === record.id)
+    if (chain === undefined) this.record = { ...record, index: -1, counts: true }
+    else if (recovery !== undefined) {
+      const [{ index }, counts] = [recovery, isComplete(recovery, chain)]
+      if (counts || index !== record.index) this.record = { ...record, index, counts }
+    }
   }
 
   private async act(cluster: Membership, view: RecoveryView, plan: RecoveryPlan): Promise<void> {
     const { self } = cluster.config
     const open = lastSegment(view.chain)
     const excluded = excludedNodes(view)
-    const isDue = this.isDue(plan, open)
+    const otherLog = this.options.findOtherLog()
+    const isDue = this.isDue(plan, open, otherLog)
     const isForcing = 'by' in plan && plan.by === self && isDue && excluded.length > 0
     const isNew = isForcing && this.forced?.open.id !== open.id
     const ids = view.up.flatMap(({ node, restored }) =>
@@ -227,7 +229,7 @@ export class Recovery {
     const kind = plan.kind === 'resume' ? 'resume' : 'fence'
     this.forced = isForcing ? { kind, open, ids } : undefined
     // The log's end is found and discarded by the broker, when it opens the log. A storage backend has lost nothing.
-    const isLeftToBroker = isForcing && kind === 'fence' && isNative(open.spec)
+    const isLeftToBroker = isForcing && kind === 'fence' && nativePlacements(open).length > 0
     const isInvolved = this.isRestored || (this.acceptsLoss && this.options.assumeLoss === true)
     const mayOpen = isLeftToBroker || !isInvolved || (plan.kind === 'recover' && this.hasVote)
     if (isNew && plan.kind === 'accept') {
@@ -235,20 +237,20 @@ export class Recovery {
       cluster.logger.warn(fields, 'accepting a loss: the log continues without the absent nodes')
     }
     if (isForcing) await this.options.broadcast()
-    this.blocker = mayOpen ? undefined : describeRecovery(plan, excluded)
+    this.blocker = mayOpen ? undefined : (otherLog ?? describeRecovery(plan, excluded))
     if (isForcing && !isLeftToBroker) {
       const lost = this.acceptsLoss ? { lostFrom: open.start } : {}
       await this.write(cluster, () => ids.map(each => ({ ...each, ...lost })), open)
     } else if (!isForcing && !this.hasVote) await this.recoverVote(cluster, view)
   }
 
-  /** Whether the plan has been the same for long enough. */
-  private isDue(plan: RecoveryPlan, open: Segment): boolean {
-    const { clock, nodesAhead } = this.options
-    const key = JSON.stringify([plan, open.id, nodesAhead()])
+  /** Whether the plan has been the same for long enough, and no running node contradicts its membership. */
+  private isDue(plan: RecoveryPlan, open: Segment, otherLog: string | undefined): boolean {
+    const { clock } = this.options
+    const key = JSON.stringify([plan, open.id, otherLog])
     if (key !== this.plan.key) this.plan = { key, since: clock.now() }
     const waitMs = 'absent' in plan && plan.absent.length > 0 ? absentWaitMs : connectWaitMs
-    return nodesAhead().length === 0 && clock.now() - this.plan.since >= waitMs
+    return otherLog === undefined && clock.now() - this.plan.since >= waitMs
   }
 
   private async recoverVote(
