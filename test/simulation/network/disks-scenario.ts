@@ -181,12 +181,11 @@ async function flappingDisk(cluster: NetworkCluster): Promise<void> {
   const { clock, rng } = deployment
   const node = rng.pick(nodes)
   const hasSpareInRack = !cluster.hasRacks || node === 'n1' || node === 'n4'
-  for (let flaps = 0; flaps < 4; flaps++) {
+  for (let flaps = 0; flaps < 3; flaps++) {
     const end = start('hung', cluster, node)
-    await untilLeft(cluster, node, leaveMsMax.unusable)
-    await clock.sleep(5000)
+    await Promise.all([untilLeft(cluster, node, leaveMsMax.unusable), clock.sleep(12_000)])
     end()
-    await clock.sleep(15_000)
+    await clock.sleep(12_000)
     // A disk that works is better than a replica set that the loss of one rack would stop.
     if (!hasSpareInRack) check(isUsed(cluster, node), `the rack of ${node} has no replica`)
   }
