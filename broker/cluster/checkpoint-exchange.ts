@@ -50,6 +50,8 @@ export interface CheckpointExchangeOptions {
   readonly storedPosition?: number | undefined
   /** The other nodes that are up. */
   readonly others: () => readonly NodeId[]
+  /** Such a node is not asked to write or send a checkpoint, since each request would time out. */
+  readonly hasFailedDisk?: (node: NodeId) => boolean
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
   /** A node that has not joined yet gets a checkpoint too, but does not count. */
@@ -62,6 +64,8 @@ export interface CheckpointExchangeOptions {
 export class CheckpointExchange {
   private readonly options: CheckpointExchangeOptions
   private readonly unregisters: (() => void)[]
+  /** The `state.make` requests in flight. */
+  private readonly making = new Map<AbortController, NodeId>()
   private ownProgress: (() => Progress) | undefined
 
   constructor(options: CheckpointExchangeOptions) {
@@ -131,10 +135,8 @@ export class CheckpointExchange {
 
   /** Has a node whose state has reached `past` write a checkpoint. Returns its position, if there is such a node. */
   async ahead(past: number): Promise<number | undefined> {
-    const { net } = this.options
     return this.firstOf(async node => {
-      const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
-      const response = await net.call(node, verbs.make, { past, wait: false }, options)
+      const response = await this.make(node, { past, wait: false })
       return Number(response.applied) >= past ? Number(response.applied) : undefined
     })
   }
@@ -149,11 +151,10 @@ export class CheckpointExchange {
     acceptsStore = false,
   ): Promise<void> {
     const request = { past, ...(acceptsStore && { store: true }) }
-    const { isJoining, net, others } = this.options
-    const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
-    const nodes = others()
+    const { isJoining, net } = this.options
+    const nodes = this.workingNodes()
     const results = await Promise.allSettled(
-      nodes.map(async node => Number((await net.call(node, verbs.make, request, options)).applied)),
+      nodes.map(async node => Number((await this.make(node, request)).applied)),
     )
     const covering = nodes.filter(
       (_, i) => results[i]?.status === 'fulfilled' && results[i].value >= past,
@@ -185,16 +186,40 @@ export class CheckpointExchange {
     })
   }
 
+  /** Stops waiting for the nodes whose disks have failed. */
+  onMembersChanged(): void {
+    for (const [abort, node] of this.making) {
+      if (this.options.hasFailedDisk?.(node))
+        abort.abort(new Error(`the disk of ${node} has failed`))
+    }
+  }
+
   close(): void {
     for (const stop of this.unregisters) stop()
+  }
+
+  private async make(node: NodeId, request: Message): Promise<Message> {
+    const { net, makeTimeoutMs: timeoutMs = makeTimeoutMs } = this.options
+    const abort = new AbortController()
+    this.making.set(abort, node)
+    try {
+      return await net.call(node, verbs.make, request, { timeoutMs, signal: abort.signal })
+    } finally {
+      this.making.delete(abort)
+    }
+  }
+
+  private workingNodes(): readonly NodeId[] {
+    const { others, hasFailedDisk } = this.options
+    return others().filter(node => hasFailedDisk?.(node) !== true)
   }
 
   /** Tries the other nodes in order and only logs failures, since the next node may succeed. */
   private async firstOf(
     request: (node: NodeId) => Promise<number | undefined>,
   ): Promise<number | undefined> {
-    const { others, logger } = this.options
-    for (const node of others())
+    const { logger } = this.options
+    for (const node of this.workingNodes())
       try {
         const found = await request(node)
         if (found !== undefined) return found

@@ -30,6 +30,7 @@ import { BrokerDirectory, balanceTargets } from './broker-directory.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterSpace } from './cluster-space.ts'
 import { Decommission } from './decommission/decommission.ts'
+import { DiskMonitor } from './disks/disk-monitor.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
@@ -99,6 +100,7 @@ export class ClusterNode {
   readonly certificate: Certificate | undefined
   readonly diverged: Divergence
   private readonly topology: ClusterTopology
+  private readonly disks: DiskMonitor
   private readonly tlsProbe: TlsProbe | undefined
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
@@ -194,9 +196,12 @@ export class ClusterNode {
       targets: () => balanceTargets(membership.placeable()),
       isServing: () => this.availability?.state === 'serving',
     })
+    const unsealedIn = this.logServer?.unsealedIn.bind(this.logServer)
+    this.disks = new DiskMonitor({ net, clock, logger, dirs: options.logDirs, unsealedIn })
     this.roster = new Roster({
       net,
       clock,
+      disks: this.disks,
       isJoining: node => peers.joining.has(node) || node === membership.absentStandby,
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
@@ -232,6 +237,7 @@ export class ClusterNode {
         this.brokers.update()
         this.announced?.gateway.announceBrokers()
         this.replication.wake()
+        this.checkpoints.onMembersChanged()
         membership.wake()
         this.topology.update()
       },
@@ -288,6 +294,7 @@ export class ClusterNode {
       dir: checkpointsDir,
       storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
+      hasFailedDisk: node => this.links.disk(node) === 'failed',
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       isJoining: node => peers.joining.has(node),
       logger,
@@ -507,6 +514,7 @@ export class ClusterNode {
       await Promise.all([this.watching, this.reconcilingMembers, this.topology.close()])
       await this.membership.discovery?.close()
       await this.roster.close()
+      this.disks.close()
       this.checkpoints.close()
       this.metaStore.close()
       this.sequencers.close()

@@ -1,20 +1,21 @@
 // Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
-// removed or lost, has started to drain, or has another rack or label, the log continues in a loglet with a new
-// placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here, whole, if a
-// replica is lost, corrupt or missing.
+// removed or lost, has started to drain, or has a faulty disk or another rack or label, the log continues in a loglet
+// with a new placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here,
+// whole, if a replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, only the healthiest brokers count.
 // It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
-import { preferHealthy } from '../../loglets/native/native-provider.ts'
 import { decodePlacement } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
+import { faultyDisk } from './disks/faulty-disk.ts'
+import { chooseLeader } from './leader.ts'
 import { unhealthyNode } from './links/unhealthy-node.ts'
 import {
   addedPenalizedServers,
@@ -51,13 +52,15 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
 interface PlacementProblem {
   readonly segment: Segment
   readonly reason: string
-  /** Set if the problem must last for more than `checksNeeded` checks. */
+  /** Replaces `checksNeeded`. */
   readonly checksMin?: number
 }
 
 const checkIntervalMs = 500
 /** Consecutive checks that must find the same problem before the node acts. */
 const checksNeeded = 4
+/** A node has confirmed the fault of its disk before it reports it. */
+const diskChecksNeeded = 2
 /** A server with a penalty may soon fail again, so it must stay up for a minute before replicas are spread to it. */
 const penalizedChecksNeeded = 120
 /** Delay before the next sealed segment is copied: losing one node may affect hundreds of segments. */
@@ -119,8 +122,7 @@ export async function monitorPlacement(
 
 /** Whether this node is the one that changes placements. */
 export function isPlacementLeader(members: readonly NodeDescription[], self: string): boolean {
-  const brokers = preferHealthy(members.filter(({ url }) => url !== undefined))
-  return brokers.map(({ node }) => node).sort()[0] === self
+  return chooseLeader(members.filter(({ url }) => url !== undefined)) === self
 }
 
 /** The first problem, starting with the open segment; undefined if there is none, or if another node must act. */
@@ -133,6 +135,9 @@ function findProblem(
   const { segments } = log.chain
   const last = segments.at(-1)
   if (last === undefined) return undefined
+  const diskFault = faultyDisk(options, last)
+  if (diskFault !== undefined)
+    return { segment: last, reason: diskFault, checksMin: diskChecksNeeded }
   const reason =
     unhealthyNode(options, last) ??
     missingServers(options, last) ??

@@ -20,6 +20,7 @@ import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-limits.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { mirrorScenario } from './mirror/mirror-scenario.ts'
+import { disksScenario } from './network/disks-scenario.ts'
 import { meshScenario } from './network/mesh-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
@@ -69,6 +70,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   racks: racksScenario,
   mesh: meshScenario,
   network: networkScenario,
+  disks: disksScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
   register: metaStoreScenario,

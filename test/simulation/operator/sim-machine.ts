@@ -25,6 +25,7 @@ import { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from '../crash.ts'
 import { ServiceNode } from '../service/service-node.ts'
+import { SimDevice } from '../sim-device.ts'
 import type { SimDisk } from '../sim-disk.ts'
 import { SimStore } from '../sim-store.ts'
 import type { Strict } from '../strict.ts'
@@ -68,6 +69,8 @@ export class SimMachine {
   /** The factor for the disk's latency. */
   diskSlowdown = 1
   isDiskHung = false
+  /** The speed of the disk's syncs. */
+  readonly device: SimDevice
   /** Whether its latest process has stopped because the node was removed. */
   isRemoved = false
   /** Set while it accepts clients. */
@@ -89,6 +92,7 @@ export class SimMachine {
     const { flags, name, world } = options
     this.options = options
     this.directory = emptyDirectory(world.rng, options.diskBytes ?? diskBytes)
+    this.device = new SimDevice(world)
     this.diskMs = world.rng.pick([0.5, 2, 10])
     const fixed = { node: name, clusterSecret: 's'.repeat(32), memoryBudgetBytes: 1 << 30 }
     this.settings = resolveSettings({ flags: { ...flags, ...fixed } })
@@ -189,11 +193,12 @@ export class SimMachine {
     const { logger, name, peers, world } = this.options
     const settings = { ...this.settings, ...this.options.startFlags?.() }
     const { directory, releaseLevel } = this
-    const disk = process.disk(
+    const delayed = process.disk(
       this.disk,
       () => this.diskMs * this.diskSlowdown,
       () => this.isDiskHung,
     )
+    const disk = this.device.limit(delayed, process)
     const host = { disk, clock: process, random: world.rng, logger, onFatal }
     const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
     await logDirs.refresh()
