@@ -90,7 +90,7 @@ export class BrokerDirectory {
 
   /** Whether this node has links to at most half of the nodes that count, itself included. */
   private get isInMinority(): boolean {
-    const counted = this.roster.countedNodes()
+    const counted = this.roster.counted()
     return 2 * counted.filter(node => this.roster.view.isLinked(node)).length <= counted.length
   }
 

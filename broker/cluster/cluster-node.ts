@@ -202,7 +202,8 @@ export class ClusterNode {
       net,
       clock,
       disks: this.disks,
-      isJoining: node => peers.joining.has(node) || node === membership.absentStandby,
+      isJoining: node => peers.joining.has(node),
+      absentNonVoter: () => membership.absentNonVoter,
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
@@ -252,6 +253,10 @@ export class ClusterNode {
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
       standaloneLog && new LogImport({ ...importer, standaloneLog, check: () => diverged.check() })
+    const staying = (): readonly NodeId[] =>
+      this.roster
+        .logServerNodes()
+        .filter(node => !membership.isDraining(node) && !peers.joining.has(node))
     this.provider = new NativeLogletProvider({
       net,
       clock,
@@ -260,17 +265,8 @@ export class ClusterNode {
       members: () => membership.placeable(),
       isUp: name => members().some(member => member.node === name),
       absentServers: () => this.absentServers(),
-      serversTotal: label =>
-        this.roster
-          .logServerNodes()
-          .filter(node => !membership.isDraining(node) && !peers.joining.has(node))
-          .filter(node => matchesLabel(topologyOf(node), label)).length,
-      isStandbyDown: () => {
-        const { absentStandby: node } = membership
-        return this.roster
-          .logServerNodes()
-          .some(each => each === node && !membership.isDraining(node))
-      },
+      serversTotal: label => staying().filter(node => matchesLabel(topologyOf(node), label)).length,
+      serversCounted: () => this.roster.counted(staying()).length,
       labelLevel: disasterRecoveryLevel,
       get acceptLoss() {
         return recovery.acceptLoss

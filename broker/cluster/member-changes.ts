@@ -20,7 +20,7 @@ export interface MemberView {
   readonly isVoted: boolean
 }
 
-/** Adds at most one learner, as the last member. So of an even number, it is the standby. */
+/** Adds at most one learner, as the last member. So of an even number, it is the non-voting one. */
 export function planMembers(view: MemberView): readonly MetaStoreMember[] {
   const { members, up, learners, isVoted } = view
   const ready = up.filter(
@@ -46,7 +46,7 @@ export function findPromotionBlocker(
   }
   const votes = votesOf([...members, node], others)
   const missing = members.map(nodeOf).filter(each => !votes.up.includes(each))
-  // Releases up to 0.23.0 reject a learner's connections, so it cannot catch up, and they count the standby.
+  // Releases up to 0.23.0 reject a learner's connections, so it cannot catch up, and they count all votes.
   const isMixed = others.some(each => each.admitsLearners !== true && votes.up.includes(each.node))
   if (isMixed ? missing.length > 0 : !hasQuorum(votes)) {
     return (

@@ -27,8 +27,8 @@ export const describeVerb = 'cluster.describe'
 export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
   readonly nodes: () => readonly NodeId[]
-  /** Whether majorities leave the node out: it has not joined yet, or is a standby that is down. */
   readonly isJoining: (node: NodeId) => boolean
+  readonly absentNonVoter?: () => NodeId | undefined
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
   readonly sequencing: () => readonly string[]
@@ -162,12 +162,18 @@ export class Roster implements PeerClockSource {
     return this.nodesWith(({ store }) => store !== undefined)
   }
 
-  /** The nodes that a majority is taken of, up or not. */
-  countedNodes(): readonly NodeId[] {
-    return this.options.nodes().filter(node => !this.options.isJoining(node))
+  /**
+   * Those of the nodes, up or not, whose majority the log needs to continue. A non-voting member that is down is left
+   * out, so that a fourth node costs no availability. Two nodes need each other, or records would have one replica.
+   */
+  counted(nodes = this.options.nodes()): readonly NodeId[] {
+    const { absentNonVoter, isJoining } = this.options
+    const members = nodes.filter(node => !isJoining(node))
+    const absent = members.length >= 4 ? absentNonVoter?.() : undefined
+    return members.filter(node => node !== absent)
   }
 
-  /** How many of the {@link countedNodes} run a broker. */
+  /** How many members run a broker. */
   brokersTotal(): number {
     return this.brokerNodes().filter(node => !this.options.isJoining(node)).length
   }
@@ -179,10 +185,9 @@ export class Roster implements PeerClockSource {
 
   /** See `LinkMonitorOptions`. */
   private servers(): readonly NodeId[] {
-    const { isJoining, nodes } = this.options
     const logServers = this.logServerNodes()
     const hasLogServer = logServers.some(node => node === this.view.self || this.known.has(node))
-    return (hasLogServer ? logServers : nodes()).filter(node => !isJoining(node))
+    return this.counted(hasLogServer ? logServers : undefined)
   }
 
   /** The disk reports of the other {@link servers}. */

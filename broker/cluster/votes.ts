@@ -10,7 +10,7 @@ import {
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { NodeDescription } from './roster.ts'
 
-/** The lists include the standby (see `countedMembers`), and the numbers do not. */
+/** The lists include a non-voting member (see `countedMembers`), and the numbers do not. */
 export interface Votes {
   readonly members: readonly NodeId[]
   readonly total: number

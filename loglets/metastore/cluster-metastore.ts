@@ -16,7 +16,7 @@ export function nodeOf(member: MetaStoreMember): string {
 }
 
 /**
- * The members whose votes count: all of an odd number, and all but the last of an even number, which is the *standby*.
+ * The members whose votes count: all of an odd number, and all but the last of an even number, the non-voting member.
  * A fourth vote would raise the quorum to three without tolerating another failure. A majority of all members includes
  * a majority of these, so releases that count all of them choose overlapping quorums.
  */

@@ -80,8 +80,8 @@ export interface NativeProviderOptions extends RestoreChecks {
    * needs a majority of them, so that a minority cannot continue on its own.
    */
   readonly serversTotal: (label: string | undefined) => number
-  /** Whether the metastore's standby is a log server that is down. Half of an even number are then enough. */
-  readonly isStandbyDown?: () => boolean
+  /** Replaces that number for the majority, if that leaves out a server. */
+  readonly serversCounted?: () => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
   /** See `LogletContext`. */
@@ -149,7 +149,7 @@ export class NativeLogletProvider implements LogletProvider {
     const total = this.options.serversTotal(label)
     const replicas = replicationFactor(params, servers, total)
     // Most nodes with a label may be in one rack, whose loss must not prevent a failover.
-    const counted = total - Number(this.options.isStandbyDown?.() === true)
+    const counted = this.options.serversCounted?.() ?? total
     const needed = majority(label === undefined ? counted : Math.min(total, replicas))
     const logServers = `log servers${describeLabel(label)}`
     if (hosts.length < needed)

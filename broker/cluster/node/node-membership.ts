@@ -4,7 +4,11 @@
 import type { Segment } from '../../../loglets/chain.ts'
 import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
-import { type ClusterMetaStore, nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
+import {
+  type ClusterMetaStore,
+  countedMembers,
+  nodeOf,
+} from '../../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
@@ -202,13 +206,10 @@ export class NodeMembership implements Membership {
     void this.updateError(isMember ? [] : ['the metastore'])
   }
 
-  /**
-   * The metastore's standby, while it is not connected. The other majorities then leave it out too, so that a fourth
-   * node costs no availability. Two nodes need each other, or records would have a single replica.
-   */
-  get absentStandby(): NodeId | undefined {
+  /** The metastore's non-voting member, while it is not connected. */
+  get absentNonVoter(): NodeId | undefined {
     const { isVoted, members } = this.metaStore
-    if (!isVoted || members.length < 4 || members.length % 2 === 1) return undefined
+    if (!isVoted || countedMembers(members).length === members.length) return undefined
     const node = nodeOf(members.at(-1) as string)
     const isUp = this.net.peers().some(peer => peer.node === node && peer.connected)
     return isUp || node === this.config.self ? undefined : node

@@ -17,7 +17,7 @@ export interface Contradictions {
   /** The nodes that count this one as a member of their cluster, but are unknown here and have another history. */
   readonly outsiders: ReadonlySet<NodeId>
   /**
-   * Whether these nodes can change the metastore alone. With a standby or learners, that takes fewer than a majority.
+   * Whether these nodes can change the metastore alone. With non-voting nodes, that takes fewer than a majority.
    */
   readonly isQuorum?: ((nodes: readonly NodeId[]) => boolean) | undefined
 }

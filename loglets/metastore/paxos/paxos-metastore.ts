@@ -390,7 +390,7 @@ function successor(record: PaxosRecord, id: string, step = 1): PaxosRecord {
   return { ...record, ...head, birth, lineage: extendLineage(record, head) }
 }
 
-/** A new cluster has no standby, or the first of two nodes would create it alone. */
+/** In a new cluster all votes count, or the first of two nodes would create it alone. */
 function hasQuorum(
   { instance, members }: PaxosRecord,
   has: (member: MetaStoreMember) => boolean,
