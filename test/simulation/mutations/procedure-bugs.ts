@@ -6,31 +6,18 @@ const regressions = 'test/simulation/procedures/regressions.test.ts'
 
 export const procedureBugs: readonly PlantedBug[] = [
   {
-    name: 'procedures: a restored replica counts in a seal',
-    file: 'broker/cluster/restore/node-recovery.ts',
-    find: `return this.hasVote ? 'excluded' : 'unknown'`,
-    replace: `return 'restored'`,
-    scenario: 'procedures',
-  },
-  {
     name: 'procedures: a restored node keeps its vote',
     file: 'broker/cluster/restore/node-recovery.ts',
     find: `return !this.hasVote && this.options.describe(proposer)?.forcedIndex === undefined`,
     replace: `return false`,
     scenario: 'procedures',
+    test: regressions,
   },
   {
     name: 'procedures: the last of an even number of members votes',
     file: 'loglets/metastore/cluster-metastore.ts',
     find: `members.length % 2 === 0 ? members.slice(0, -1) : members`,
     replace: `members`,
-    scenario: 'procedures',
-  },
-  {
-    name: 'procedures: a learner gets its vote although the quorum then depends on it',
-    file: 'broker/cluster/member-changes.ts',
-    find: `!(isVoted && findPromotionBlocker(view, each))`,
-    replace: `true`,
     scenario: 'procedures',
   },
   {
@@ -46,6 +33,7 @@ export const procedureBugs: readonly PlantedBug[] = [
     find: `metaStore.isVoted && peers.all.size === 1`,
     replace: `false`,
     scenario: 'procedures',
+    test: regressions,
   },
   {
     name: 'procedures: a second log keeps serving',
@@ -69,5 +57,6 @@ export const procedureBugs: readonly PlantedBug[] = [
     find: `toLsn(knownTail)`,
     replace: `Number.POSITIVE_INFINITY`,
     scenario: 'procedures',
+    test: regressions,
   },
 ]

@@ -1,13 +1,17 @@
 // Faults that the `procedures` scenario found, as fixed sequences of steps: a seed's steps change with the scenario.
 
 import { expect, it } from 'vitest'
-import { snapshotDirectory } from '../operator/sim-directory.ts'
+import { nativeLeaves } from '../../../broker/cluster/repair/leaves.ts'
+import { type Chain, lastSegment } from '../../../loglets/chain.ts'
+import { temporaryErrors } from '../operator/sim-commands.ts'
+import { copyDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { runServices } from '../service/service-cluster.ts'
 import { World } from '../world.ts'
 import { meetingMsMax } from './acks.ts'
-import { recover } from './advice.ts'
+import { recover, recoverAndCheck } from './advice.ts'
 import { addNode, switchLog } from './commands.ts'
 import { Context } from './context.ts'
+import { cutLinks } from './faults.ts'
 import type { Host } from './host.ts'
 import { Site } from './site.ts'
 
@@ -28,11 +32,16 @@ async function addHealthyNode(site: Site): Promise<Host> {
   return host
 }
 
+function findSequencer(site: Site): Host {
+  const [leaf] = nativeLeaves(lastSegment(site.pick().machine.log?.chain as Chain))
+  return site.hosts.find(({ name }) => name === leaf?.sequencer.node) as Host
+}
+
 function hasDiverged(host: Host): boolean {
   return host.reports().some(({ source, code }) => source === 'exit' && code === 'LOG_DIVERGED')
 }
 
-it('stops a founder that was rolled back to the time when it was alone, once it meets its cluster', () =>
+it('stops a founder that was rolled back to the time when it was alone, once it meets a member', () =>
   onCluster(1, async site => {
     const { acks, context } = site
     const founder = site.pick()
@@ -44,7 +53,7 @@ it('stops a founder that was rolled back to the time when it was alone, once it 
     founder.start()
     expect(await context.waitFor(10_000, () => founder.isServing)).toBe(true)
 
-    for (const host of others) host.start()
+    others[0]?.start()
     expect(await context.waitFor(meetingMsMax, () => hasDiverged(founder))).toBe(true)
     expect(others.filter(hasDiverged)).toEqual([])
   }))
@@ -66,4 +75,61 @@ it('stops the two absent nodes of four, once the other two have accepted a loss'
 
     for (const host of absent) host.start()
     expect(await context.waitFor(meetingMsMax, () => absent.every(hasDiverged))).toBe(true)
+  }))
+
+it('lets an empty founder that lists only itself rejoin, although the members start a moment later', () =>
+  onCluster(1, async site => {
+    const founder = site.pick()
+    await addHealthyNode(site)
+    await addHealthyNode(site)
+    await Promise.all(site.hosts.map(host => host.stop('SIGKILL')))
+    await site.replaceDirectory(founder, 'wipe')
+    founder.start()
+    await site.context.clock.sleep(1500)
+    await recoverAndCheck(site)
+    expect(site.context.steps.filter(step => step.includes('exits with'))).toEqual([])
+  }))
+
+it('acknowledges no write at a reused offset when a loss is accepted with a sequencer that was cut off', () =>
+  onCluster(3, async site => {
+    const { acks, context } = site
+    const sequencer = findSequencer(site)
+    const restored = site.pick(sequencer)
+    const backup = await snapshotDirectory(restored.machine.directory)
+    await recoverAndCheck(site)
+    const reconnect = cutLinks(site, sequencer)
+    // The sequencer still waits for a quorum when its links return.
+    const onAck = acks.beginWrite(sequencer.name, 'pending')
+    const connection = await site.client.connect(sequencer.name)
+    const records = [{ topic: 'records', partition: 0, value: 'pending' }]
+    void context.strict.call('write', temporaryErrors, async () => {
+      const { offsets } = await connection.request('publish', { records })
+      onAck(offsets[0]?.offset as number)
+    })
+    await context.clock.sleep(3000)
+    await site.pick(sequencer, restored).stop('SIGKILL')
+    await site.replaceDirectory(restored, 'roll back', backup)
+    restored.flags = { ...restored.flags, assumeLoss: true }
+    acks.isLossAllowed = true
+    reconnect()
+    restored.start()
+    expect(await context.waitFor(30_000, () => restored.isServing)).toBe(true)
+    await recoverAndCheck(site)
+    expect(context.states.has('a record was lost with a jump and a finding')).toBe(true)
+  }))
+
+it('waits for the absent node if only it and a restored one had the last records', () =>
+  onCluster(3, async site => {
+    const { context } = site
+    const sequencer = findSequencer(site)
+    const restored = site.pick(sequencer)
+    const behind = site.pick(sequencer, restored)
+    const backup = await copyDirectory(restored.machine.directory, context.rng)
+    await behind.stop('SIGKILL')
+    await context.clock.sleep(3000)
+    await Promise.all(site.hosts.map(host => host.stop('SIGKILL')))
+    await site.replaceDirectory(restored, 'restore', backup)
+    for (const host of [behind, restored]) host.start()
+    expect(await context.waitFor(10_000, () => behind.isServing)).toBe(false)
+    await recoverAndCheck(site)
   }))
