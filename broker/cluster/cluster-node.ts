@@ -201,6 +201,7 @@ export class ClusterNode {
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
+      isDiscovered: () => membership.discovery !== undefined,
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
         incarnation,
@@ -222,6 +223,7 @@ export class ClusterNode {
         ...this.describeBroker(),
         ...recovery.describe(),
         admitsLearners: true,
+        ...(membership.hasReplayed && { hasReplayed: true }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
       }),
@@ -287,6 +289,7 @@ export class ClusterNode {
       storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
       replicasNeeded: () => majority(this.roster.brokersTotal()),
+      isJoining: node => peers.joining.has(node),
       logger,
     })
   }
@@ -415,7 +418,7 @@ export class ClusterNode {
       clock: ports.clock,
       logger,
       broker,
-      isInMinority: () => brokers.isInMinority,
+      hasPartialView: () => brokers.hasPartialView,
       links: () => judgeOwnLinks(roster, membership.openSegment),
       isLogWorking: () => this.preVote.isWorking(membership.openSegment),
       isRejected: () => membership.notMemberError !== undefined,

@@ -142,6 +142,7 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
   if (cluster !== undefined) {
     broker.startTask(backendCheck(broker, backends))
     await cluster.finishImport(broker)
+    await cluster.membership.finishJoin(cluster.roster, cluster.ports.clock)
     void cluster.membership.endDeadSessions(broker, cluster.roster)
   }
   const { nodeId, logDirStatus, logStats, gatewayStats } = host
@@ -346,6 +347,7 @@ export function clusterOptionsOf(
   | 'checkpoints'
   | 'replayStart'
   | 'members'
+  | 'brokersTotal'
   | 'stateLimits'
   | 'clockSource'
   | 'isGone'
@@ -359,6 +361,7 @@ export function clusterOptionsOf(
     checkpoints,
     replayStart,
     members: () => cluster.levels.others(),
+    brokersTotal: () => cluster.roster.brokersTotal(),
     stateLimits: () =>
       cluster
         .members()
