@@ -17,7 +17,6 @@ import {
   describeMissingQuorum,
   findShortLeaf,
   hasFewerReplicas,
-  lacksQuorum,
   leafReplicas,
   type MembershipView,
   type UnderReplicatedSegment,
@@ -157,7 +156,11 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
   }
   const open = view.segments.at(-1)
   const stalled =
-    open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
+    open === undefined
+      ? []
+      : leafReplicas(membershipView(view), open).filter(
+          ({ servers, up }) => up.length < sealQuorum(servers.length),
+        )
   const isNeeded = (node: NodeId): boolean =>
     stalled.some(({ servers }) => servers.some(server => server.node === node))
   // A node can get replicas before it has its vote.

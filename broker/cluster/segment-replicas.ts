@@ -90,11 +90,6 @@ export function findShortLeaf(
     .find(leaf => leaf.up.length < leaf.possible)
 }
 
-/** Whether too few servers of the leaf are up to append to it. */
-export function lacksQuorum({ servers, up }: LeafReplicas): boolean {
-  return up.length < majority(servers.length)
-}
-
 /** Describes the first leaf of the open segment that lacks a quorum, if there is one. */
 export function describeMissingQuorum(
   view: MembershipView,

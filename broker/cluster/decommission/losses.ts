@@ -5,6 +5,7 @@
 
 import { majority } from '../../../loglets/majority.ts'
 import type { LogServerId } from '../../../loglets/native/placement.ts'
+import { sealQuorum } from '../../../loglets/native/quorum.ts'
 import { covers, intersect, union } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -46,7 +47,9 @@ function lossOf(
   const { store = own?.server.store } = input.members().find(each => each.node === node) ?? {}
   if (own === undefined || store !== own.server.store) return undefined
   const others = present.filter(replica => replica !== own)
-  const quorum = majority(leaf.servers.length)
+  const { length } = leaf.servers
+  // Half of an even number can end the segment without a server that is down, such as the second of two nodes.
+  const quorum = isUp(own.server) ? majority(length) : sealQuorum(length)
   const working = others.filter(
     ({ server, status }) =>
       isUp(server) && status?.condition !== 'failed' && status?.condition !== 'lost',
@@ -61,7 +64,7 @@ function lossOf(
   const discarded = isSurveyed(own) ? intersect(required, own.held ?? []) : required
   const isKept = input.hasInventories
     ? covers(union(others.map(({ held = [] }) => held)), discarded)
-    : working.length > leaf.servers.length - quorum
+    : working.length > length - majority(length)
   if (!isKept) return 'records'
   return others.length < quorum ? 'quorum' : undefined
 }
