@@ -23,7 +23,11 @@ export class RepairCalls {
   private readonly net: Net
   private readonly signal: AbortSignal
 
-  constructor(net: Net, signal: AbortSignal, hasFailedDisk = (_: NodeId): boolean => false) {
+  constructor(
+    net: Net,
+    signal: AbortSignal,
+    hasFailedDisk: (node: NodeId) => boolean = () => false,
+  ) {
     this.hasFailedDisk = hasFailedDisk
     this.net = net
     this.signal = signal
