@@ -54,6 +54,8 @@ export interface CheckpointExchangeOptions {
   readonly hasFailedDisk?: (node: NodeId) => boolean
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
+  /** A node that has not joined yet gets a checkpoint too, but does not count. */
+  readonly isJoining?: (node: NodeId) => boolean
   /** How long another node may take to write a checkpoint. Default: one minute. */
   readonly makeTimeoutMs?: number
   readonly logger?: Pick<BrokerLogger, 'warn'>
@@ -149,10 +151,15 @@ export class CheckpointExchange {
     acceptsStore = false,
   ): Promise<void> {
     const request = { past, ...(acceptsStore && { store: true }) }
+    const { isJoining, net } = this.options
+    const nodes = this.workingNodes()
     const results = await Promise.allSettled(
-      this.workingNodes().map(async node => Number((await this.make(node, request)).applied)),
+      nodes.map(async node => Number((await this.make(node, request)).applied)),
     )
-    const replicas = 1 + results.filter(r => r.status === 'fulfilled' && r.value >= past).length
+    const covering = nodes.filter(
+      (_, i) => results[i]?.status === 'fulfilled' && results[i].value >= past,
+    )
+    const replicas = [net.self, ...covering].filter(node => isJoining?.(node) !== true).length
     if (replicas < replicasNeeded)
       throw new LogloomError(
         'THROTTLED',

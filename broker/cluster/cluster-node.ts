@@ -202,10 +202,12 @@ export class ClusterNode {
       net,
       clock,
       disks: this.disks,
-      isJoining: node => peers.joining.has(node) || node === membership.absentStandby,
+      isJoining: node => peers.joining.has(node),
+      absentNonVoter: () => membership.absentNonVoter,
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
+      isDiscovered: () => membership.discovery !== undefined,
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
         incarnation,
@@ -251,6 +253,10 @@ export class ClusterNode {
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
       standaloneLog && new LogImport({ ...importer, standaloneLog, check: () => diverged.check() })
+    const staying = (): readonly NodeId[] =>
+      this.roster
+        .logServerNodes()
+        .filter(node => !membership.isDraining(node) && !peers.joining.has(node))
     this.provider = new NativeLogletProvider({
       net,
       clock,
@@ -259,17 +265,8 @@ export class ClusterNode {
       members: () => membership.placeable(),
       isUp: name => members().some(member => member.node === name),
       absentServers: () => this.absentServers(),
-      serversTotal: label =>
-        this.roster
-          .logServerNodes()
-          .filter(node => !membership.isDraining(node) && !peers.joining.has(node))
-          .filter(node => matchesLabel(topologyOf(node), label)).length,
-      isStandbyDown: () => {
-        const { absentStandby: node } = membership
-        return this.roster
-          .logServerNodes()
-          .some(each => each === node && !membership.isDraining(node))
-      },
+      serversTotal: label => staying().filter(node => matchesLabel(topologyOf(node), label)).length,
+      serversCounted: () => this.roster.counted(staying()).length,
       labelLevel: disasterRecoveryLevel,
       get acceptLoss() {
         return recovery.acceptLoss
@@ -295,6 +292,7 @@ export class ClusterNode {
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
       hasFailedDisk: node => this.links.disk(node) === 'failed',
       replicasNeeded: () => majority(this.roster.brokersTotal()),
+      isJoining: node => peers.joining.has(node),
       logger,
     })
   }
@@ -423,7 +421,7 @@ export class ClusterNode {
       clock: ports.clock,
       logger,
       broker,
-      isInMinority: () => brokers.isInMinority,
+      hasPartialView: () => brokers.hasPartialView,
       links: () => judgeOwnLinks(roster, membership.openSegment),
       isLogWorking: () => this.preVote.isWorking(membership.openSegment),
       isRejected: () => membership.notMemberError !== undefined,

@@ -9,7 +9,7 @@ import type { Message, MessageValue, NodeId } from '../../loglets/ports/net.ts'
 import { type CancelTimer, runAfter } from '../../loglets/ports/timers.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
-import type { ClockReading, PeerClock, PeerClockSource } from '../core/engine/time/peer-clock.ts'
+import type { ClockReading, MemberClocks, PeerClockSource } from '../core/engine/time/peer-clock.ts'
 import type { PeerReport } from '../core/load/bottleneck/usage.ts'
 import type { DiskMonitor } from './disks/disk-monitor.ts'
 import type { DiskReport } from './disks/disk-report.ts'
@@ -27,11 +27,13 @@ export const describeVerb = 'cluster.describe'
 export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
   readonly nodes: () => readonly NodeId[]
-  /** Whether majorities leave the node out: it has not joined yet, or is a standby that is down. */
   readonly isJoining: (node: NodeId) => boolean
+  readonly absentNonVoter?: () => NodeId | undefined
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
   readonly sequencing: () => readonly string[]
+  /** Whether the nodes register in a bucket, which still lists those that were killed before this one started. */
+  readonly isDiscovered?: () => boolean
   readonly disks?: Pick<DiskMonitor, 'report' | 'runRound'>
   readonly clockReading?: () => ClockReading | undefined
   readonly onChange: () => void
@@ -121,8 +123,22 @@ export class Roster implements PeerClockSource {
       )
   }
 
-  peerClocks(): readonly PeerClock[] {
-    return this.clocks.read(this.reachable())
+  brokerClocks(): readonly ClockReading[] {
+    return this.clocks.brokers(this.reachable())
+  }
+
+  memberClocks(): MemberClocks {
+    const { clock, isDiscovered, isJoining, net, nodes } = this.options
+    const isListed = (node: NodeId): boolean =>
+      node === net.self || isDiscovered?.() !== true || this.known.has(node)
+    const members = [...new Set([net.self, ...nodes()])].filter(
+      node => !isJoining(node) && isListed(node),
+    )
+    const reachable = this.reachable()
+    const clocks = members.flatMap(node =>
+      node === net.self ? clock.wall() : (this.clocks.system(node, reachable.get(node)) ?? []),
+    )
+    return { total: members.length, clocks }
   }
 
   /** The last description of another node, up or not; undefined if it has sent none to this process. */
@@ -146,12 +162,18 @@ export class Roster implements PeerClockSource {
     return this.nodesWith(({ store }) => store !== undefined)
   }
 
-  /** The nodes that a majority is taken of, up or not. */
-  countedNodes(): readonly NodeId[] {
-    return this.options.nodes().filter(node => !this.options.isJoining(node))
+  /**
+   * Those of the nodes, up or not, whose majority the log needs to continue. A non-voting member that is down is left
+   * out, so that a fourth node costs no availability. Two nodes need each other, or records would have one replica.
+   */
+  counted(nodes = this.options.nodes()): readonly NodeId[] {
+    const { absentNonVoter, isJoining } = this.options
+    const members = nodes.filter(node => !isJoining(node))
+    const absent = members.length >= 4 ? absentNonVoter?.() : undefined
+    return members.filter(node => node !== absent)
   }
 
-  /** How many of the {@link countedNodes} run a broker. */
+  /** How many members run a broker. */
   brokersTotal(): number {
     return this.brokerNodes().filter(node => !this.options.isJoining(node)).length
   }
@@ -163,10 +185,9 @@ export class Roster implements PeerClockSource {
 
   /** See `LinkMonitorOptions`. */
   private servers(): readonly NodeId[] {
-    const { isJoining, nodes } = this.options
     const logServers = this.logServerNodes()
     const hasLogServer = logServers.some(node => node === this.view.self || this.known.has(node))
-    return (hasLogServer ? logServers : nodes()).filter(node => !isJoining(node))
+    return this.counted(hasLogServer ? logServers : undefined)
   }
 
   /** The disk reports of the other {@link servers}. */

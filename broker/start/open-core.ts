@@ -348,6 +348,7 @@ export function clusterOptionsOf(
   | 'checkpoints'
   | 'replayStart'
   | 'members'
+  | 'brokersTotal'
   | 'stateLimits'
   | 'clockSource'
   | 'isGone'
@@ -362,6 +363,7 @@ export function clusterOptionsOf(
     checkpoints,
     replayStart,
     members: () => cluster.levels.others(),
+    brokersTotal: () => cluster.roster.brokersTotal(),
     stateLimits: () =>
       cluster
         .members()

@@ -80,8 +80,8 @@ export interface NativeProviderOptions extends RestoreChecks {
    * needs a majority of them, so that a minority cannot continue on its own.
    */
   readonly serversTotal: (label: string | undefined) => number
-  /** Whether the metastore's standby is a log server that is down. Half of an even number are then enough. */
-  readonly isStandbyDown?: () => boolean
+  /** Replaces that number for the majority, if that leaves out a server. */
+  readonly serversCounted?: () => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
   /** See `LogletContext`. */
@@ -142,14 +142,14 @@ export class NativeLogletProvider implements LogletProvider {
    * penalties, and then to absent ones (replica-sets.ts). With `on=LABEL`, the nodes without that label are ignored.
    * So are the servers with faulty disks, if others can replace them.
    */
-  place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
+  place(params: LogletParams, { leaf, leaves, servers, sequencer: first }: PlaceRequest): string {
     const { on: label } = params.options
-    const live = this.eligibleMembers(params)
+    const live = this.eligibleMembers(params, first)
     const hosts = live.filter(isServer).sort((a, b) => (a.penalty ?? 0) - (b.penalty ?? 0))
     const total = this.options.serversTotal(label)
     const replicas = replicationFactor(params, servers, total)
     // Most nodes with a label may be in one rack, whose loss must not prevent a failover.
-    const counted = total - Number(this.options.isStandbyDown?.() === true)
+    const counted = this.options.serversCounted?.() ?? total
     const needed = majority(label === undefined ? counted : Math.min(total, replicas))
     const logServers = `log servers${describeLabel(label)}`
     if (hosts.length < needed)
@@ -182,14 +182,14 @@ export class NativeLogletProvider implements LogletProvider {
     return placementOf(sequencer, chosen)
   }
 
-  /** The live nodes that the spec may use. All nodes choose the same order apart from its start, which is this node. */
-  private eligibleMembers({ options }: LogletParams): readonly ClusterMember[] {
+  /** The live nodes that the spec may use. All nodes choose the same order apart from its start. */
+  private eligibleMembers(
+    { options }: LogletParams,
+    first = this.options.net.self,
+  ): readonly ClusterMember[] {
     const live = this.options.members().filter(member => matchesLabel(member, options.on))
     const others = live.filter(member => !isServer(member))
-    return rotateTo(
-      interleaveRacks<ClusterMember>(live.filter(isServer), others),
-      this.options.net.self,
-    )
+    return rotateTo(interleaveRacks<ClusterMember>(live.filter(isServer), others), first)
   }
 
   async create(id: string, params: LogletParams): Promise<Loglet> {

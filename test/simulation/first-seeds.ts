@@ -230,6 +230,16 @@ export const otherSeeds: SeedTable = {
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
+  procedures: {
+    seeds: 12,
+    states: [
+      'a node has joined',
+      'a node was wiped',
+      'restored a copy',
+      'two of three directories were recovered',
+      'a record was lost with a jump and a finding',
+    ],
+  },
   racks: {
     seeds: 3,
     states: ['writes continued without a rack', 'a segment is on its label', 'remove succeeded'],
@@ -238,11 +248,13 @@ export const commandSeeds: SeedTable = {
     seeds: 4,
     states: ['a client has moved'],
   },
+  mesh: { seeds: 3, states: ['pattern: ring', 'a broker can write', 'a client has moved'] },
   clocks: {
     seeds: 12,
     states: [
       ...stops.map(stop => `clocks: ${stop}`),
       'clocks: acceptedError',
+      'clocks: loneMinority',
       'clocks: a day passes',
       'a record ended on time',
       'a row ended on time',

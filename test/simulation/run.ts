@@ -21,6 +21,7 @@ import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-lim
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { mirrorScenario } from './mirror/mirror-scenario.ts'
 import { disksScenario } from './network/disks-scenario.ts'
+import { meshScenario } from './network/mesh-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
@@ -67,6 +68,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   procedures: proceduresScenario,
   clocks: clocksScenario,
   racks: racksScenario,
+  mesh: meshScenario,
   network: networkScenario,
   disks: disksScenario,
   blocks: blocksScenario,
