@@ -15,7 +15,7 @@ export interface Votes {
   readonly members: readonly NodeId[]
   readonly total: number
   readonly needed: number
-  /** Nodes that are up with the data directory that holds the vote. */
+  /** Nodes that are up with the data directory that holds the vote, and whose disk has not failed. */
   readonly up: readonly NodeId[]
   /** Nodes that are up with a different data directory. */
   readonly replaced: readonly NodeId[]
@@ -35,7 +35,8 @@ export function votesOf(
     // The directory is unknown until the metastore has recorded it, and for nodes that run an older version.
     const { directory = voterDirectory, restored } = member
     if (directory !== (voterDirectory ?? directory)) found.replaced.push(node)
-    else found[restored?.hasVote === false ? 'restored' : 'up'].push(node)
+    else if (restored?.hasVote === false) found.restored.push(node)
+    else if (member.disk !== 'failed') found.up.push(node)
   }
   const total = countedMembers(voters).length
   return { members: voters.map(nodeOf), total, needed: majority(total), ...found }

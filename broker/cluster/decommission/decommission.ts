@@ -10,6 +10,7 @@
 import { lastSegment } from '../../../loglets/chain.ts'
 import { majority } from '../../../loglets/majority.ts'
 import { type MetaStoreMember, nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
+import { isUnusable } from '../../../loglets/native/faulty-disks.ts'
 import { encodePlacement } from '../../../loglets/native/placement.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { usesNode } from '../../../loglets/virtual-log/draining.ts'
@@ -202,7 +203,7 @@ export class Decommission {
     const stays = (name: NodeId): boolean =>
       name !== node && !draining.includes(name) && !peers.joining.has(name)
     const check = (role: string, nodes: readonly NodeId[], limit: number, up = members()): void => {
-      const actual = up.filter(member => nodes.includes(member.node)).length
+      const actual = up.filter(each => nodes.includes(each.node) && !isUnusable(each.disk)).length
       if (actual >= limit) return
       throw new LogloomError(
         'TOO_FEW_NODES',
