@@ -35,6 +35,8 @@ export class Acks {
   private highest: Ack | undefined
   /** Those that may be lost without a jump, but not without a finding. */
   private beforeRollback: readonly Ack[] = []
+  /** A disk that was rolled back has also forgotten its seals, so later writes can be lost until the nodes meet. */
+  private isRolledBack = false
   private lossReportedAt = -1
 
   constructor(context: Context) {
@@ -51,10 +53,10 @@ export class Acks {
       this.context.print(describe(ack))
       const isBehind = earlier !== undefined && offset <= earlier.offset && this.has(earlier)
       const other = isBehind ? earlier : this.byOffset.get(offset)
-      check(
-        other === undefined,
-        `two histories: ${describe(ack)}, after ${other && describe(other)}`,
-      )
+      if (other !== undefined) {
+        check(this.isRolledBack, `two histories: ${describe(ack)}, after ${describe(other)}`)
+        this.forgetAllBut([...this.beforeRollback, other])
+      }
       this.byOffset.set(offset, ack)
       if (offset > (this.highest?.offset ?? -1)) this.highest = ack
     }
@@ -75,7 +77,12 @@ export class Acks {
    * with the writes that they acknowledged, and must report the loss of those.
    */
   onUndeclaredRollback(witnesses: readonly string[]): void {
-    this.beforeRollback = [...this.byOffset.values()].filter(({ node }) => witnesses.includes(node))
+    this.isRolledBack = true
+    this.forgetAllBut([...this.byOffset.values()].filter(({ node }) => witnesses.includes(node)))
+  }
+
+  private forgetAllBut(mustBeReported: readonly Ack[]): void {
+    this.beforeRollback = mustBeReported
     this.byOffset.clear()
     this.highest = undefined
   }
@@ -95,8 +102,10 @@ export class Acks {
       const lost = `${describe(ack)}, but the log has ${values.get(ack.offset) ?? 'no record'} there`
       const before = kept.findLast(({ offset }) => offset <= ack.offset)?.offset ?? -1
       const after = kept.find(({ offset }) => offset >= ack.offset)?.offset ?? -1
-      check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
-      check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
+      if (!this.isRolledBack) {
+        check(after - before > lostOffsets, `a loss without a jump: ${lost}`)
+        check(this.isLossAllowed, `a loss that the operator has not accepted: ${lost}`)
+      }
       await this.checkReported(ack)
       this.byOffset.delete(ack.offset)
       this.context.count('a record was lost with a jump and a finding')
@@ -106,6 +115,7 @@ export class Acks {
       this.context.count('an undeclared rollback was reported')
     }
     this.beforeRollback = []
+    this.isRolledBack = false
   }
 
   private async checkReported(ack: Ack): Promise<void> {
