@@ -146,9 +146,10 @@ function section({ rows }: Result, p: Params): Section {
       of the node that monitors the placement hangs, reports no free space, or slows down to 40%. The emulation does
       not affect the state store.`,
       `Each row is a single run. The throughput is measured for ${p.seconds} s before the fault, and again from
-      ${p.settleSeconds} s after it. With three replicas, healthy disks set a limit of ${number(limitOf(p))} MB/s. Without
-      one of them, the cluster can reach ${percent((p.nodes - 1) / p.nodes)} of that. The node has *left* once it has neither a replica nor a sequencer of the open
-      segment. The gap is the longest time in which no producer got an ack. All acknowledged records were read back.`,
+      ${p.settleSeconds} s after it. With three replicas, healthy disks set a limit of ${number(limitOf(p))} MB/s.
+      Without one of them, the cluster can reach ${percent((p.nodes - 1) / p.nodes)} of that. The node has *left* once
+      it has neither a replica nor a sequencer of the open segment. The gap is the longest time in which no producer got
+      an ack. All acknowledged records were read back.`,
       rowsTable(rows, p),
     ),
   }
