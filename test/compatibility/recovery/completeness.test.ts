@@ -45,9 +45,11 @@ const lossPattern =
 
 /** For each file with such code, the event of its kind of loss. */
 const lossPaths: Readonly<Record<string, string>> = {
+  'broker/cluster/cluster-node.ts': 'copy-assume-loss',
   'broker/cluster/decommission/decommission.ts': 'forced-removal',
   'broker/cluster/decommission/log-dir-losses.ts': 'lost-log-dirs',
   'broker/cluster/decommission/losses.ts': 'forced-removal',
+  'broker/cluster/restore/node-recovery.ts': 'copy-assume-loss',
   'broker/core/engine/applier.ts': 'memory-segment',
   'broker/core/engine/timeline-starter.ts': 'copy',
   'broker/core/state/history/commands.ts': 'copy-assume-loss',
