@@ -237,7 +237,6 @@ export const commandSeeds: SeedTable = {
       'a node was wiped',
       'restored a copy',
       'two of three directories were recovered',
-      'a record was lost with a jump and a finding',
     ],
   },
   racks: {

@@ -12,6 +12,9 @@ import type { Site } from './site.ts'
 /** Returns the action that the report asks for, if it is possible. */
 type Rule = (site: Site, host: Host, report: Report) => (() => Promise<unknown>) | undefined
 
+/** Ends a run: after a majority was lost, only a trim leads to `ok`, and that would discard intact records too. */
+export class PositionsLostError extends Error {}
+
 const recoveryMsMax = 90_000
 /** How long the operator waits for `ok` before each action. */
 const actionIntervalMs = 4000
@@ -90,8 +93,11 @@ export async function followAdvice(
   const { context } = site
   const deadline = context.clock.now() + recoveryMsMax
   while (!(await context.waitFor(actionIntervalMs, isReached))) {
-    if (context.clock.now() > deadline)
+    if (context.clock.now() > deadline) {
+      if (context.states.has('procedure: two of three') && site.hosts.every(advisesTrim))
+        throw new PositionsLostError()
       throw new StalledError(`the advice does not lead to ${goal}`)
+    }
     await findAction(site)?.()
   }
 }
@@ -112,6 +118,10 @@ export async function upgradeNode(host: Host): Promise<void> {
   await host.stop('SIGTERM')
   host.machine.releaseLevel = featureLevel
   host.start()
+}
+
+function advisesTrim(host: Host): boolean {
+  return host.isServing && host.reports().some(({ text }) => text.includes('`logloom log trim'))
 }
 
 async function restartNode(host: Host): Promise<void> {

@@ -10,7 +10,7 @@ import type { RunResult } from '../log-scenario.ts'
 import { type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { runServices } from '../service/service-cluster.ts'
 import { World } from '../world.ts'
-import { recover, recoverAndCheck, upgradeNode } from './advice.ts'
+import { PositionsLostError, recover, recoverAndCheck, upgradeNode } from './advice.ts'
 import { switchLog } from './commands.ts'
 import { Context } from './context.ts'
 import { crashSoon, impairDisk } from './faults.ts'
@@ -61,7 +61,12 @@ export async function proceduresScenario(seed: number): Promise<RunResult> {
   const size = world.rng.pick([1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 4, 5])
   const site = new Site(context, size)
   try {
-    await runServices(world, () => operate(site))
+    await runServices(world, () =>
+      operate(site).catch((error: unknown) => {
+        if (!(error instanceof PositionsLostError)) throw error
+        context.count('a sealed segment was lost with the majority')
+      }),
+    )
   } catch (cause) {
     const failure = new Error(`${(cause as Error).message}\n${describeRun(site)}`, { cause })
     throw Object.assign(failure, { name: (cause as Error).name })
