@@ -506,6 +506,7 @@ export class ClusterNode {
   close(): Promise<void> {
     this.membership.isClosing = true
     this.closing ??= (async () => {
+      await this.diverged.recorded
       this.release()
       await Promise.all([this.watching, this.reconcilingMembers, this.topology.close()])
       await this.membership.discovery?.close()

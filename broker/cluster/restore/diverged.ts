@@ -1,6 +1,6 @@
 // Stops a node whose history differs from its cluster's (docs/design/membership.md).
 //
-//   state/diverged   the error's message and hint, a line each
+//   state/diverged   the error's message and hint, a line each; empty if the disk was full
 //
 // The file keeps a node stopped that could find a quorum again: it runs a second log, or its state includes entries
 // that the log has lost. After a restart, it would otherwise serve until it noticed that again.
@@ -19,10 +19,14 @@ export interface DivergenceOptions {
 const dir = 'state'
 const fileName = 'diverged'
 export const divergedFile = `${dir}/${fileName}`
+const defaultText =
+  "this node has stopped, because its history differs from its cluster's\n" +
+  'back up its directories; then start it with --join and an empty data directory'
 
 export class Divergence {
   private readonly options: DivergenceOptions
   private readonly controller = new AbortController()
+  private recording = Promise.resolve()
 
   constructor(options: DivergenceOptions) {
     this.options = options
@@ -38,6 +42,11 @@ export class Divergence {
     this.signal.throwIfAborted()
   }
 
+  /** Resolves once a divergence is recorded, if there is one. A start that it has failed waits for that. */
+  get recorded(): Promise<void> {
+    return this.recording
+  }
+
   /** Aborts the signal at once, and reports the error after recording it and `notify`. Never rejects. */
   async stop(
     error: LogloomError,
@@ -46,25 +55,28 @@ export class Divergence {
   ): Promise<void> {
     const { disk, logger, onFatal } = this.options
     if (this.signal.aborted) return
+    const warn = (cause: Error): void =>
+      logger.warn({ error: cause.message }, 'cannot record that this node has diverged')
+    const written = isRecorded ? writeDiverged(disk, error).catch(warn) : Promise.resolve()
+    this.recording = written.then(notify).catch(warn)
     this.controller.abort(error)
-    try {
-      if (isRecorded) {
-        await makeDir(disk, dir)
-        const text = `${error.message}\n${error.hint}\n`
-        await replaceFile(disk, dir, fileName, [new TextEncoder().encode(text)])
-      }
-      await notify?.()
-    } catch (cause) {
-      logger.warn({ error: (cause as Error).message }, 'cannot record that this node has diverged')
-    }
+    await this.recording
     onFatal(error)
   }
+}
+
+async function writeDiverged(disk: Disk, { message, hint }: LogloomError): Promise<void> {
+  await makeDir(disk, dir)
+  // An empty file fits on a full disk.
+  await replaceFile(disk, dir, fileName, [])
+  await replaceFile(disk, dir, fileName, [new TextEncoder().encode(`${message}\n${hint}\n`)])
 }
 
 /** @throws LOG_DIVERGED */
 export async function rejectDiverged(disk: Disk): Promise<void> {
   const bytes = await readFile(disk, divergedFile)
   if (bytes === undefined) return
-  const [message = '', hint = ''] = new TextDecoder().decode(bytes).split('\n')
+  const text = bytes.length > 0 ? new TextDecoder().decode(bytes) : defaultText
+  const [message = '', hint = ''] = text.split('\n')
   throw new LogloomError('LOG_DIVERGED', message, {}, hint === '' ? {} : { hint })
 }

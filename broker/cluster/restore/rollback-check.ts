@@ -33,7 +33,7 @@ export async function checkRollbacks(check: RollbackCheck): Promise<void> {
   if (overrun !== undefined && (await hasLongerReplica(net, overrun))) await stop(check, overrun)
   let openId = lastSegment(log.chain).id
   log.onChain(chain => {
-    const segment = findOverrun(chain, openId, applied() ?? 0)
+    const segment = findOverrun(chain, openId, applied() ?? storedPosition)
     openId = lastSegment(chain).id
     if (segment !== undefined) void stop(check, segment)
   })

@@ -250,7 +250,11 @@ export class SimMachine {
       prove: probe,
       findings: () => [...cluster.findings(), ...(this.node?.services.findings() ?? [])],
     }
-    const broker = await openNode(options, logger)
+    const broker = await openNode(options, logger).catch(async (error: unknown) => {
+      // A real process closes the cluster node before it exits, which waits for this.
+      await cluster.diverged.recorded
+      throw error
+    })
     if (!process.alive) return
     const node = new ServiceNode({
       name,

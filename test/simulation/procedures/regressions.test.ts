@@ -133,3 +133,27 @@ it('waits for the absent node if only it and a restored one had the last records
     expect(await context.waitFor(10_000, () => behind.isServing)).toBe(false)
     await recoverAndCheck(site)
   }))
+
+it('keeps a node stopped that was starting on a full disk when a rollback cut off its state', () =>
+  onCluster(3, async site => {
+    const { acks, context } = site
+    const sequencer = findSequencer(site)
+    const restored = site.pick(sequencer)
+    const witness = site.pick(sequencer, restored)
+    const backup = await snapshotDirectory(restored.machine.directory)
+    await context.clock.sleep(1000)
+    const { disk } = witness.machine
+    disk.otherBytes = disk.freeBytes
+    await context.clock.sleep(1000)
+    await witness.stop('SIGTERM')
+    await Promise.all([sequencer, restored].map(host => host.stop('SIGKILL')))
+    await site.replaceDirectory(restored, 'roll back', backup)
+    acks.onUndeclaredRollback([witness.name])
+    for (const host of [witness, restored]) host.start()
+    expect(await context.waitFor(10_000, () => hasDiverged(witness))).toBe(true)
+
+    disk.otherBytes = 0
+    sequencer.start()
+    expect(await context.waitFor(10_000, () => witness.isServing)).toBe(false)
+    await recoverAndCheck(site)
+  }))
