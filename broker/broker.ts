@@ -254,8 +254,12 @@ export class Broker extends StateView implements BrokerCore {
     return this.admin.describeLoglet(spec, placement)
   }
 
-  switchLog(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
-    return this.admin.switchLog(spec, expectedIndex, sequencer)
+  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
+    return this.admin.switchLog(spec, expectedIndex)
+  }
+
+  switchLogAt(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
+    return this.admin.switchLogAt(spec, expectedIndex, sequencer)
   }
 
   checkSwitch(spec: string): Promise<SwitchCheck> {

@@ -131,7 +131,12 @@ export class LogletRegistry {
    * Chooses the nodes for each leaf of a new loglet; undefined for kinds without placement.
    * @throws {LogletError} if too few nodes are available
    */
-  place(specText: string, sequencer?: string): Placement | undefined {
+  place(specText: string): Placement | undefined {
+    return this.placeAt(specText, undefined)
+  }
+
+  /** Like `place`, with the preferred node for the first sequencer. */
+  placeAt(specText: string, sequencer: string | undefined): Placement | undefined {
     const spec = this.validated(specText)
     const [provider, params] = this.resolve(specText)
     if (provider.place === undefined) return undefined

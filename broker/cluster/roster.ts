@@ -9,7 +9,12 @@ import type { Message, MessageValue, NodeId } from '../../loglets/ports/net.ts'
 import { type CancelTimer, runAfter } from '../../loglets/ports/timers.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
-import type { ClockReading, MemberClocks, PeerClockSource } from '../core/engine/time/peer-clock.ts'
+import type {
+  ClockReading,
+  MemberClocks,
+  PeerClock,
+  PeerClockSource,
+} from '../core/engine/time/peer-clock.ts'
 import type { PeerReport } from '../core/load/bottleneck/usage.ts'
 import type { DiskMonitor } from './disks/disk-monitor.ts'
 import type { DiskReport } from './disks/disk-report.ts'
@@ -123,8 +128,8 @@ export class Roster implements PeerClockSource {
       )
   }
 
-  brokerClocks(): readonly ClockReading[] {
-    return this.clocks.brokers(this.reachable())
+  peerClocks(): readonly PeerClock[] {
+    return this.clocks.brokers(this.reachable()).map(broker => ({ broker }))
   }
 
   memberClocks(): MemberClocks {

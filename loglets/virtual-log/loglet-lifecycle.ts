@@ -215,7 +215,7 @@ export class LogletLifecycle {
     const known = chain === undefined ? [] : [...logletsOf(chain), ...(chain.notes ?? [])]
     if (this.busy.has(id) || [...listed, ...known].some(other => other.id === id)) return undefined
     const hasNotes = chain !== undefined && (this.view.mayStartNotes || chain.notes !== undefined)
-    const placement = registry.place(spec, sequencer)
+    const placement = registry.placeAt(spec, sequencer)
     const source = sourceOf({ id, spec, ...(placement === undefined ? {} : { placement }) })
     this.busy.add(id)
     try {

@@ -473,9 +473,9 @@ export class VirtualLog {
    * Where a new loglet would be placed; undefined for kinds without placement.
    * @throws {LogletSpecError} if this log cannot use the spec, {LogletError} if too few nodes are available
    */
-  place(spec: string, sequencer?: string): readonly string[] | undefined {
+  place(spec: string): readonly string[] | undefined {
     this.registry.validate(spec, this.scope)
-    return this.registry.place(spec, sequencer)
+    return this.registry.place(spec)
   }
 
   /** Whether a process restart loses the content of a loglet with this spec. @throws {LogletSpecError} */

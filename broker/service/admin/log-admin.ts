@@ -74,7 +74,7 @@ export const switchLog: OpHandler<'switchLog'> = async (
   } catch (error) {
     throw operatorError(error)
   }
-  return { ...(await broker.switchLog(spec, expectedIndex, sequencer)) }
+  return { ...(await broker.switchLogAt(spec, expectedIndex, sequencer)) }
 }
 
 export const checkSwitch: OpHandler<'checkSwitch'> = async ({ broker, applications }, { spec }) => {

@@ -303,7 +303,8 @@ export class ClockGuard {
   private async repeatVote(): Promise<void> {
     const { propose, session, source } = this.options
     if (source === undefined) return
-    if (session() !== undefined && source.memberClocks().total > 1) await propose({ type: 'stamp' })
+    if (session() !== undefined && (this.others.members?.total ?? 0) > 1)
+      await propose({ type: 'stamp' })
     await source.refreshClocks()
   }
 

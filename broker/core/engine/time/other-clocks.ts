@@ -5,11 +5,13 @@
 // as a quorum returns.
 
 import { majority } from '../../../../loglets/majority.ts'
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { Session } from '../../state/sessions.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { MemberClocks, PeerClockSource } from './peer-clock.ts'
 
 export interface OtherClocksOptions {
+  readonly clock: Clock
   readonly machine: StateMachine
   readonly isShared: boolean
   /** It is undefined outside a cluster. */
@@ -35,12 +37,21 @@ export class OtherClocks {
     this.ignoredStamp = Math.max(0, ...this.sessions.map(({ stamp }) => stamp))
   }
 
+  /** It is undefined outside a cluster. */
+  get members(): MemberClocks | undefined {
+    const { clock, source } = this.options
+    if (source === undefined) return undefined
+    if (source.memberClocks !== undefined) return source.memberClocks()
+    const clocks = [clock.wall(), ...source.peerClocks().flatMap(({ system }) => system ?? [])]
+    return { clocks, total: clocks.length }
+  }
+
   /** The times of the cluster's brokers that trust their system clocks. */
   get brokerTimes(): readonly number[] {
     const { machine, source } = this.options
     const { epoch } = machine.time.corrections
-    return (source?.brokerClocks() ?? []).flatMap(broker =>
-      broker.epoch === epoch && broker.isTrusted ? [broker.time] : [],
+    return (source?.peerClocks() ?? []).flatMap(({ broker }) =>
+      broker?.epoch === epoch && broker.isTrusted ? [broker.time] : [],
     )
   }
 
@@ -54,14 +65,14 @@ export class OtherClocks {
 
   /** The latest time that a majority's system clocks have reached. It is infinite if this node decides alone. */
   get majorityTime(): number {
-    const { clocks = [], total = 0 } = this.options.source?.memberClocks() ?? {}
+    const { clocks = [], total = 0 } = this.members ?? {}
     if (total <= 1) return Infinity
     return clocks.toSorted((a, b) => b - a)[majority(total) - 1] ?? -Infinity
   }
 
   /** Whether the system clocks of a majority show `time`. The nodes need not run a broker. */
   agreeWith(time: number): boolean {
-    const { clocks = [], total = 0 } = this.options.source?.memberClocks() ?? {}
+    const { clocks = [], total = 0 } = this.members ?? {}
     const agreeing = clocks.filter(each => Math.abs(each - time) <= this.toleranceMs)
     return agreeing.length >= majority(total)
   }
@@ -71,15 +82,15 @@ export class OtherClocks {
    * a majority. Call it regularly, with the broker's time while its system clock differs from that.
    */
   trackOverruling(time: number | undefined): void {
-    const { total = 0 } = this.options.source?.memberClocks() ?? {}
+    const { total = 0 } = this.members ?? {}
     if (time === undefined) this.overruledAmong = 0
     else if (this.agreeWith(time)) this.overruledAmong = total
   }
 
   /** Whether the system clocks of a majority show `system`, which is this node's, instead of `time`. */
   isMajority(system: number, time: number): boolean {
-    const { machine, isShared, source } = this.options
-    const { clocks, total } = source?.memberClocks() ?? this.sessionClocks(system, time)
+    const { machine, isShared } = this.options
+    const { clocks, total } = this.members ?? this.sessionClocks(system, time)
     const agreeing = clocks.filter(
       each => Math.abs(each - system) < Math.min(this.toleranceMs, Math.abs(each - time)),
     )

@@ -1,11 +1,19 @@
 // What a node knows of another node's clocks. Times are in ms since the epoch.
 
 export interface PeerClockSource {
-  /** The times of the other brokers that are connected, and know the time. */
-  brokerClocks(): readonly ClockReading[]
+  /** The clocks of the other nodes that are connected. */
+  peerClocks(): readonly PeerClock[]
   /** Reads them again. Never rejects. */
   refreshClocks(): Promise<void>
-  memberClocks(): MemberClocks
+  /** Without it, the members are this node and those of `peerClocks`. */
+  memberClocks?(): MemberClocks
+}
+
+export interface PeerClock {
+  /** Unused if the source has `memberClocks`. */
+  readonly system?: number
+  /** Absent unless the node runs a broker that knows the time. */
+  readonly broker?: ClockReading
 }
 
 /** The system clocks that vote on the time. */

@@ -123,7 +123,8 @@ export class BottleneckMonitor {
 
   private place(spec: string, sequencer: NodeId | undefined): Layout {
     const { log, self } = this.options
-    const placement = log.place(spec, sequencer)
+    const usual = log.place(spec)
+    const placement = sequencer === undefined ? usual : log.registry.placeAt(spec, sequencer)
     return describeLayout(
       { spec, ...(placement && { placement }) },
       log.registry.properties(spec, placement),
