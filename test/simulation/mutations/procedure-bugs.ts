@@ -26,6 +26,7 @@ export const procedureBugs: readonly PlantedBug[] = [
     find: `  const { instance } = head\n`,
     replace: `  const { instance } = head\n  if (instance >= 0) return false\n`,
     scenario: 'procedures',
+    test: regressions,
   },
   {
     name: 'procedures: an empty founder creates a log at once',
