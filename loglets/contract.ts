@@ -77,6 +77,33 @@ export interface Slice {
 /** The bytes of a slice, or the reason why they cannot be read. */
 export type SliceResult = Uint8Array | { readonly gap: GapKind; readonly detail?: string }
 
+/** Slices with the keys of their pieces (pieces.ts). Each takes four numbers: key, position, start and length. */
+export type SliceTable = Float64Array
+
+/** The result of `readRuns`. */
+export interface Runs {
+  /** It may have other bytes between the slices. The caller MUST NOT change it. */
+  readonly bytes: Uint8Array
+  /** Where each slice starts in `bytes`; -1 if it was not found. */
+  readonly offsets: Int32Array
+}
+
+/** The reads of a loglet that stores the pieces with the same key together, as runs. */
+export interface RunReads {
+  /**
+   * The end of the positions from `at` on that are believed to be in runs; `at` if that one is not. It is only a hint,
+   * and does no I/O.
+   */
+  sortedEnd(at: Position): Position
+
+  /**
+   * Reads slices that each end where a piece with their key ends, which costs little if those of a key are adjacent
+   * and ascending. The bytes are verified. It MAY omit any slice, such as an unsorted, corrupt or trimmed one: the
+   * caller then uses `readSlices`, which finds the reason.
+   */
+  readRuns(slices: SliceTable, signal?: AbortSignal): Promise<Runs>
+}
+
 /** The result of a conditional append that had no effect. */
 export interface Conflict {
   /** The first position that is not taken. Those below it will commit, unless the loglet fails or is sealed first. */
@@ -102,6 +129,8 @@ export interface Loglet {
   readonly assignedTail?: number | undefined
   /** With `appendBelow`: this process orders the appends, so that its own need no request. Default false. */
   readonly isSequencer?: boolean
+  /** Absent if the loglet stores no runs. */
+  readonly runs?: RunReads | undefined
 
   /**
    * Orders and stores one entry. Resolves with its position once the entry **and every earlier position** meet the

@@ -72,4 +72,10 @@ export function logDirMetrics(families: Families, sources: LogDirSources): void 
     labels,
     rows(dir => dir.writtenBytes),
   )
+  families.gauge(
+    'logloom_sort_backlog_bytes',
+    "Estimated size of the directory's log files that are yet to be sorted by partition",
+    labels,
+    rows(({ sortBacklogBytes = 0 }) => sortBacklogBytes),
+  )
 }

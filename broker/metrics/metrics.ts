@@ -18,6 +18,7 @@ import { type LogSources, logMetrics } from './log-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
 import { runScrape } from './run-scrape.ts'
 import { type SecuritySources, securityMetrics } from './security-metrics.ts'
+import { type SortSources, sortMetrics } from './sort-metrics.ts'
 import { switchMetrics } from './switch-metrics.ts'
 import { TextWriter } from './text-format.ts'
 import { topicMetrics } from './topic-metrics.ts'
@@ -26,6 +27,7 @@ import { transactionMetrics } from './transaction-metrics.ts'
 
 export interface MetricsOptions
   extends LogDirSources,
+    SortSources,
     BackendSources,
     LinkSources,
     LogSources,
@@ -75,6 +77,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   bottleneckMetrics(families, broker, gateway)
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)
+  sortMetrics(families, options)
   linkMetrics(families, options)
   mirrorMetrics(families, broker)
   connectionMetrics(families, gateway)

@@ -3,6 +3,7 @@
 import { randomInt } from 'node:crypto'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { Chain } from '../../loglets/chain.ts'
+import type { FileSorter } from '../../loglets/file/sorted/file-sorter.ts'
 import { isUnusable } from '../../loglets/native/faulty-disks.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
@@ -33,7 +34,9 @@ import type { LogDirManager } from '../core/host/log-dir-manager.ts'
 import { describeLogDirs, logDirFindings } from '../core/host/log-dir-status.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { packageVersion } from '../core/host/package-version.ts'
+import type { MemoryBudget } from '../core/load/memory-budget.ts'
 import { GatewayStats } from '../core/load/stats.ts'
+import { createSorter } from '../core/maintenance/sorting/create-sorter.ts'
 import { type AdminToken, reconcileNewToken } from '../core/security/admin-token.ts'
 import { MemoryStore } from '../core/state/store/memory-store.ts'
 import type { StateStore } from '../core/state/store/store.ts'
@@ -96,6 +99,8 @@ interface Host {
   readonly disk: Disk
   readonly logDirs: LogDirManager | undefined
   readonly logDirStatus: () => readonly LogDirStatus[]
+  /** It does not run yet. */
+  readonly sorter: FileSorter | undefined
   /** The position of the stored state. It does not change until the broker opens. */
   readonly storedPosition: number
   readonly logStats: LogStats
@@ -146,7 +151,7 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
     await cluster.membership.finishJoin(cluster.roster, cluster.ports.clock)
     void cluster.membership.endDeadSessions(broker, cluster.roster)
   }
-  const { nodeId, logDirStatus, logStats, gatewayStats } = host
+  const { nodeId, logDirStatus, logStats, gatewayStats, sorter } = host
   const { cordon, monitor } = opened
   const core = {
     broker,
@@ -159,6 +164,7 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
     logDirStatus,
     logStats,
     gatewayStats,
+    sorter,
   }
   await steps.finish?.(core, options)
   return core
@@ -171,7 +177,12 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
   const observer = createLogObserver(logStats, gatewayStats)
   const stats = { logStats, gatewayStats, observer }
   if (directory === undefined) {
-    const absent = { cluster: undefined, logDirs: undefined, logDirStatus: () => [] }
+    const absent = {
+      cluster: undefined,
+      logDirs: undefined,
+      sorter: undefined,
+      logDirStatus: () => [],
+    }
     return { ...stats, ...absent, nodeId: 'memory', disk: ephemeralDisk(), storedPosition: 0 }
   }
   await shrinkStoreIfFull(directory)
@@ -182,7 +193,15 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     directory.origin.copyId,
   )
   const logDirStatus = (): readonly LogDirStatus[] => describeLogDirs(logDirs.dirs)
-  const local = { ...stats, disk, logDirs, logDirStatus, storedPosition }
+  const budget = (): MemoryBudget | undefined => gatewayStats.load?.budget
+  const sorter = createSorter({
+    dirs: logDirs.dirs,
+    directory,
+    settings,
+    budget,
+    logger: options.logger,
+  })
+  const local = { ...stats, disk, logDirs, logDirStatus, sorter, storedPosition }
   const { config, imported, onLogMoved } = steps
   if (config === undefined) return { ...local, cluster: undefined, nodeId: directory.nodeId }
   const cluster = await ClusterNode.start({

@@ -80,7 +80,7 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
 }
 
 function collectMetricSources(
-  { broker, cluster, nodeId, logDirStatus, logStats, gatewayStats }: Core,
+  { broker, cluster, nodeId, logDirStatus, logStats, gatewayStats, sorter }: Core,
   { settings, directory, backends, certificate, canary, logger }: GatewayParts,
   { services }: Gateway,
   authenticator: Authenticator,
@@ -98,6 +98,7 @@ function collectMetricSources(
     gateway: gatewayStats,
     applications: registry => services.metrics(registry),
     log: logStats,
+    sorter,
     logDirs: logDirStatus,
     logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],
     authFailures: authenticator.failures,

@@ -130,7 +130,7 @@ async function runBackgroundWork(
   if (intervalMs > 0 && !settings.readOnly) {
     void runCanary({ broker, logger, clock: nodeClock, nodeId, intervalMs, stats: canary }, signal)
   }
-  await core.monitor?.(signal)
+  await Promise.all([core.monitor?.(signal), core.sorter?.run(signal)])
 }
 
 /** Returns the function that stops the broker. A node also stops when it is removed or fenced. */

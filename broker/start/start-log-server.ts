@@ -17,6 +17,7 @@ import type { LogDirSettings } from '../core/host/log-dir-manager.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { packageCommit, packageVersion } from '../core/host/package-version.ts'
 import { startUsageMeter } from '../core/load/bottleneck/usage-meter.ts'
+import { createSorter } from '../core/maintenance/sorting/create-sorter.ts'
 import { describePlan, logPlan } from './plan/describe-plan.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
 import { makePlan } from './plan/make-plan.ts'
@@ -93,6 +94,14 @@ export async function startLogServer({
     resources.use(node)
     serveCordon(node.net, logDirs)
     startUsageMeter({ dirs: logDirs.dirs, cluster: node })
+    const stopping = new AbortController()
+    const sorting = createSorter({ dirs: logDirs.dirs, directory, settings, logger }).run(
+      stopping.signal,
+    )
+    resources.defer(() => {
+      stopping.abort()
+      return sorting
+    })
     const url = config.peers.get(nodeId) ?? ''
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')

@@ -15,11 +15,11 @@ import {
   type PlaceRequest,
   type StoredBlock,
 } from '../contract.ts'
+import type { SplitEntry } from '../pieces.ts'
 import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
-import type { SplitEntry } from './group-entries.ts'
 import { inspectLoglet } from './inspect.ts'
 import { successorPrefix } from './keys.ts'
 import { readLastBlock } from './last-block.ts'

@@ -1,31 +1,19 @@
-// Encodes a grouped block (format.ts): the pieces of its entries that have the same key are stored together, so that a
-// reader of one key can fetch them alone. The caller chooses the pieces and the keys, which mean nothing here.
+// Encodes a grouped block (format.ts), which stores the pieces with the same key together (../pieces.ts).
 
 import { assert } from '../../wire/assert.ts'
 import { type SlicerClock, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import type { Entry } from '../contract.ts'
 import { entryBytes, entryCrc } from '../entry-size.ts'
+import { noKey, type Piece, type SplitEntry } from '../pieces.ts'
 import type { BlockStore } from './block-store.ts'
 import { encodeDirectory } from './directory.ts'
 import { type BlockHeader, crcBytes, encodeHeader } from './format.ts'
-
-/** The bytes of an entry from the end of the previous piece to `end`. */
-export interface Piece {
-  /** An unsigned 32-bit number. Runs are sorted by it. */
-  readonly key: number
-  readonly end: number
-}
-
-/** Returns the pieces of an entry in order, none of them empty. Any bytes after the last get {@link noKey}. */
-export type SplitEntry = (entry: Entry) => readonly Piece[]
 
 export interface EncodedBlock {
   readonly header: BlockHeader
   readonly parts: readonly Uint8Array[]
 }
 
-/** For bytes that are read only with their whole entry. */
-export const noKey = 0
 /** Below this fraction of the target size, one request for a whole block is cheaper than two for a part of it. */
 const groupedFractionMin = 1 / 512
 /** Smaller pieces are copied, because the store pays for each buffer. */

@@ -25,11 +25,12 @@ import {
   position,
 } from '../contract.ts'
 import type { PendingAppend } from '../pending-append.ts'
+import type { SplitEntry } from '../pieces.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
 import { type BlockHeader, encodePreamble } from './format.ts'
-import { groupEntries, isWorthGrouping, type SplitEntry } from './group-entries.ts'
+import { groupEntries, isWorthGrouping } from './group-entries.ts'
 import { blockKey } from './keys.ts'
 import type { Markers } from './markers.ts'
 import { encodeTrailer } from './stored-heads.ts'

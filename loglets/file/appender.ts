@@ -117,7 +117,8 @@ export class Appender {
   /** File offset up to which the latest watermark record covers the file. */
   private watermarkEnd: number
   private index: SparseIndex
-  private readonly rollBytes: number
+  /** The size of a full file. */
+  readonly rollBytes: number
   private readonly preallocation: Preallocation
   private queue: QueuedRecord[] = []
   private queueBytes = 0
@@ -132,6 +133,8 @@ export class Appender {
   private readonly idle = new AbortController()
   private idleLoop: Promise<void> | undefined
   private groupCount = 0
+  /** The closed files that do not have their trailer yet. */
+  readonly unfinished = new Set<SegmentFile>()
   /** Writes the trailers of full files sequentially. */
   private finishing: Promise<void> = Promise.resolve()
 
@@ -205,6 +208,19 @@ export class Appender {
       if (error instanceof LogletRefusedError) this.sealing = false
       throw error
     }
+  }
+
+  /** Starts a new file before the newest is full. Does nothing during a write, or after a seal. */
+  async rollEarly(): Promise<void> {
+    const isActive = !this.sealing && !this.idle.signal.aborted && this.failure === undefined
+    if (!isActive || this.writing !== undefined || this.written.next === this.segment.first) return
+    await this.excludingWrites(async () => {
+      await this.syncWritten()
+      if (this.failure !== undefined) return
+      // The trailer must be at the end of the file.
+      if (this.preallocation.hasZerosAfter(this.written.end)) await this.truncateToWritten()
+      await this.roll()
+    })
   }
 
   /** Resolves once everything that was acked before the call is synced. */
@@ -528,9 +544,13 @@ export class Appender {
   }
 
   private writeTrailer(segment: SegmentFile, mark: Watermark, points: readonly number[]): void {
+    this.unfinished.add(segment)
     this.finishing = this.finishing
       .then(() => segment.use(file => finishSegmentFile(file, mark, points)))
-      .then(() => this.options.onFinished(segment))
+      .then(() => {
+        this.unfinished.delete(segment)
+        return this.options.onFinished(segment)
+      })
       .catch(error => {
         this.fail(error)
       })
@@ -558,6 +578,15 @@ export class Appender {
     this.watermarkEnd = this.durable.end
   }
 
+  /** Sets `writing`, which MUST be unset, so that no group starts until `work` is done. */
+  private async excludingWrites(work: () => Promise<void>): Promise<void> {
+    this.writing = work().catch(error => {
+      this.fail(error)
+    })
+    await this.writing
+    this.writing = this.queue.length > 0 ? this.writeAll() : undefined
+  }
+
   private async watchIdle(): Promise<void> {
     const { clock, syncIntervalMs = 0 } = this.options
     try {
@@ -568,12 +597,8 @@ export class Appender {
           seen = this.groupCount
           continue
         }
-        // No appends for a while. Set `writing`, so that no group starts until the watermark record is written.
-        this.writing = this.writeWatermarkRecord().catch(error => {
-          this.fail(error)
-        })
-        await this.writing
-        this.writing = this.queue.length > 0 ? this.writeAll() : undefined
+        // No appends for a while.
+        await this.excludingWrites(() => this.writeWatermarkRecord())
         if (this.writing === undefined) break
       }
     } catch {

@@ -3,7 +3,13 @@
 
 import { LogletLostError } from '../contract.ts'
 import type { Disk, DiskFile } from '../ports/ports.ts'
-import { decodeFileHeader, decodeTrailer, fileHeaderBytes, trailerBytes } from './format.ts'
+import {
+  decodeFileHeader,
+  decodeTrailer,
+  fileHeaderBytes,
+  isSortedHeader,
+  trailerBytes,
+} from './format.ts'
 import { scanRecords } from './scan.ts'
 import { SegmentFile } from './segment-file.ts'
 
@@ -42,7 +48,7 @@ export async function checkNewest(id: string, last: SegmentFile): Promise<void> 
       `${last.path} has neither a readable header nor records: its content is lost`,
       'unknown',
     )
-  if (await hasTrailer(file))
+  if (isSortedHeader(header) || (await hasTrailer(file)))
     throw new LogletLostError(
       `${last.path} was followed by another file, which is missing`,
       'unknown',

@@ -11,12 +11,17 @@ import {
   LogletRefusedError,
   LogletUnavailableError,
   type Position,
+  type RunReads,
+  type Runs,
   type Slice,
   type SliceResult,
+  type SliceTable,
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Disk } from '../ports/ports.ts'
+import { endOfRange } from '../ranges.ts'
+import { noRuns, routeRuns } from '../runs.ts'
 import { joinResults, positionOfSlice, readSorted, runEnd } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 import type { Appender, AppendTarget } from './appender.ts'
@@ -24,6 +29,7 @@ import { isIoError } from './io-monitor.ts'
 import type { OpenFiles } from './open-files.ts'
 import type { CorruptRange } from './recovery.ts'
 import { gapItem, type SegmentFile } from './segment-file.ts'
+import { SortableFiles } from './sorted/sortable-files.ts'
 import { writeTrimPoint } from './trim-point.ts'
 
 /** Most corrupt ranges that are remembered from reads. */
@@ -43,6 +49,8 @@ export interface DiskGuard {
   releaseReserve(): Promise<void>
   /** Called when a file is missing. Rejects if the whole disk is, since the file may come back. */
   checkMounted(): Promise<void>
+  /** The files that the sorter may work on. Their owner adds them, and deletes them when it closes. */
+  readonly sortable?: Set<SortableFiles>
 }
 
 export interface FileLogletParts {
@@ -68,6 +76,11 @@ export type FileLogletLocation = Pick<
 
 export class FileLoglet implements Loglet {
   readonly kind = 'file'
+  readonly sortable: SortableFiles
+  readonly runs: RunReads = {
+    sortedEnd: at => endOfRange(this.sortable.sorted, at) as Position,
+    readRuns: (slices, signal) => this.readRuns(slices, signal),
+  }
   private readonly parts: FileLogletParts
   private trimmed: number
   private sealing: Promise<void> | undefined
@@ -78,6 +91,26 @@ export class FileLoglet implements Loglet {
   constructor(parts: FileLogletParts) {
     this.parts = parts
     this.trimmed = parts.trimPoint
+    const { appender, directory, disk, id, segments, watch } = parts
+    const fullBytes = appender.rollBytes
+    this.sortable = new SortableFiles({
+      disk,
+      directory,
+      id,
+      cacheName: 'sorted.json',
+      closedFiles: () =>
+        segments.flatMap((segment, i) => {
+          const to = segments[i + 1]?.first
+          const isClosed = to !== undefined && !appender.unfinished.has(segment)
+          return isClosed ? { segment, to, bytes: fullBytes } : []
+        }),
+      openFile: () =>
+        watch.sealed
+          ? undefined
+          : { bytes: appender.readableEnd, fullBytes, roll: () => appender.rollEarly() },
+      trimPoint: () => this.trimmed,
+    })
+    parts.guard?.sortable?.add(this.sortable)
   }
 
   async sync(): Promise<void> {
@@ -242,7 +275,8 @@ export class FileLoglet implements Loglet {
   }
 
   private async shutDown(): Promise<void> {
-    await this.trimming.settled()
+    this.parts.guard?.sortable?.delete(this.sortable)
+    await Promise.all([this.sortable.close(), this.trimming.settled()])
     await this.parts.appender.close()
     this.parts.watch.end(this.closedError())
     for (const segment of this.parts.segments) {
@@ -321,6 +355,34 @@ export class FileLoglet implements Loglet {
     }
   }
 
+  private async readRuns(slices: SliceTable, signal: AbortSignal | undefined): Promise<Runs> {
+    signal?.throwIfAborted()
+    if (this.closing !== undefined) throw this.closedError()
+    return routeRuns(slices, at => {
+      if (at < this.trimmed) return { from: 0, to: this.trimmed }
+      const { segment, to, end } = this.locate(at)
+      const from = Math.max(segment?.first ?? 0, this.trimmed)
+      if (segment === undefined || end !== undefined) return { from, to }
+      return { from, to, read: part => this.runsAt(segment, part) }
+    })
+  }
+
+  private async runsAt(segment: SegmentFile, slices: SliceTable): Promise<Runs> {
+    try {
+      return await this.parts.openFiles.read(async () => {
+        const found = await segment.readRuns(slices)
+        await this.limitOpenFiles(segment)
+        return found
+      })
+    } catch (error) {
+      if (this.closing !== undefined) throw this.closedError()
+      // The caller's `readSlices` reports these, and a trim that has overtaken the read.
+      if (isIoError(error) || isMissing(error) || segment.first < this.trimmed)
+        return noRuns(slices)
+      throw error
+    }
+  }
+
   private lostSlice({ position }: Slice, segment: SegmentFile): SliceResult {
     const detail = `position ${position} cannot be read from ${segment.path}`
     this.recordCorruption(position, position + 1, detail)
@@ -373,7 +435,7 @@ export class FileLoglet implements Loglet {
     while ((segments[1]?.first ?? Number.POSITIVE_INFINITY) <= this.trimmed) {
       const segment = segments.shift() as SegmentFile
       this.parts.openFiles.forget(segment)
-      await segment.close()
+      await Promise.all([this.sortable.cancel(segment), segment.close()])
       await disk.remove(segment.path)
       removed++
     }

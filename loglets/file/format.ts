@@ -13,7 +13,7 @@
 //
 // Record types: 1 data (body = the entry), 2 seal, 3 watermark, 4 index (body = pairs of u64 position, u64 file
 // offset), 5 skip (earlier positions are not in this replica), 6 cut (earlier positions may have been acked, and are
-// lost). Records other than data carry the next position.
+// lost). Records other than data carry the next position. Format 3 and the types 7 and 8 are in sorted/format.ts.
 //
 // Each record includes the CRC of the previous one, which distinguishes stale bytes from current ones. The header CRC
 // keeps the length trustworthy when a body is corrupt. The salt (the CRC of the file header) rejects records from other
@@ -32,8 +32,18 @@ const fileMagic = 0x4c4c464c
 const recordMagic = 0x4c524543
 const trailerMagic = 0x4c454e44
 const format = 2
+export const sortedFormat = 3
 
-export const recordType = { data: 1, seal: 2, watermark: 3, index: 4, skip: 5, cut: 6 } as const
+export const recordType = {
+  data: 1,
+  seal: 2,
+  watermark: 3,
+  index: 4,
+  skip: 5,
+  cut: 6,
+  table: 7,
+  sortedIndex: 8,
+} as const
 
 export interface RecordHeader {
   readonly type: number
@@ -44,11 +54,11 @@ export interface RecordHeader {
   readonly crc: number
 }
 
-export function encodeFileHeader(id: string, first: number): Uint8Array {
+export function encodeFileHeader(id: string, first: number, version = format): Uint8Array {
   const bytes = new Uint8Array(fileHeaderBytes)
   const view = viewOf(bytes)
   view.setUint32(0, fileMagic)
-  view.setUint32(4, format)
+  view.setUint32(4, version)
   setU64(view, 8, first)
   bytes.set(new TextEncoder().encode(id), 16)
   view.setUint32(60, crc32(bytes.subarray(0, 60)))
@@ -61,12 +71,16 @@ export function decodeFileHeader(bytes: Uint8Array, id: string): number | undefi
   const view = viewOf(bytes)
   if (view.getUint32(0) !== fileMagic || view.getUint32(60) !== crc32(bytes.subarray(0, 60)))
     return undefined
-  if (view.getUint32(4) !== format)
+  if (view.getUint32(4) !== format && !isSortedHeader(bytes))
     throw new Error(
-      `unsupported segment file format ${view.getUint32(4)}: this version reads format ${format}`,
+      `unsupported segment file format ${view.getUint32(4)}: this version reads formats ${format} and ${sortedFormat}`,
     )
   const stored = new TextDecoder().decode(bytes.subarray(16, 56)).replace(/\0+$/, '')
   return stored === id ? getU64(view, 8) : undefined
+}
+
+export function isSortedHeader(bytes: Uint8Array): boolean {
+  return getU32(bytes, 4) === sortedFormat && getU32(bytes, 60) === crc32(bytes.subarray(0, 60))
 }
 
 /** The salt of a file's record headers, and its first record's "previous CRC". Needs no readable file header. */

@@ -13,8 +13,10 @@ import {
   isAllZeros,
 } from '../../wire/bytes/incompressible.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
+import { AppendSyncs } from './append-syncs.ts'
 import { IoMonitor } from './io-monitor.ts'
 import { isNoSpace } from './segment-create.ts'
+import type { SortableFiles } from './sorted/sortable-files.ts'
 import { availableBytes, lowBytes, reserveBytes, watermarkBytes } from './watermarks.ts'
 
 /** Only an `online` directory gets new loglets. A `cordoned` one is being drained, or is not listed in `logDirs`. */
@@ -45,6 +47,9 @@ export class LogDir {
   readonly path: string
   readonly disk: Disk
   readonly io: IoMonitor
+  readonly appendSyncs: AppendSyncs
+  /** The files of its open loglets and replicas. */
+  readonly sortable = new Set<SortableFiles>()
   isCordoned = false
   /** A cluster node raises it while the disk is on probation, slow or hung. New loglets go to those with the lowest. */
   penalty = 0
@@ -56,6 +61,8 @@ export class LogDir {
   usedBytes: number | undefined
   /** Bytes that this process has appended and synced. */
   writtenBytes = 0
+  /** About how many bytes the sorter has yet to examine. */
+  sortBacklogBytes = 0
   /** Why it is offline, and the remedy. */
   problem: string | undefined
   /** False if it was already offline when it was added. */
@@ -74,6 +81,7 @@ export class LogDir {
     this.path = path
     this.io = new IoMonitor(disk, path, clock)
     this.disk = this.io.disk
+    this.appendSyncs = new AppendSyncs(clock)
     this.clock = clock
     this.problem = problem
     this.isOpen = problem === undefined

@@ -103,6 +103,7 @@ export class LogDirsProvider implements LogletProvider {
       guard: dirs.guardOf(dir),
       observe: report => {
         dir.onSynced(report.bytes)
+        dir.appendSyncs.add(report.ms)
         observe?.(report, dir)
       },
     })

@@ -113,6 +113,7 @@ export class LogDirs {
         return redirect()
       },
       fileBytesMax: () => fileBytesMax(dir.space?.total ?? Infinity),
+      sortable: dir.sortable,
       onFreed: () => dir.refresh(),
       releaseReserve: () => dir.releaseReserve(),
       checkMounted: async () => {

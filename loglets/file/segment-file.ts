@@ -1,25 +1,29 @@
 // Reads one segment file: finds records through a sparse index, reads them in as few calls as possible, and checks
-// them.
+// them. The file may have been sorted (sorted/format.ts), which its index shows.
 //
 // The handle and the index are loaded on first use and released when too many files are open. A file is never closed
 // during a read: descriptors are reused, and a late read would get the bytes of another file.
 
-import type { GapKind, LogItem, Position, Slice, SliceResult } from '../contract.ts'
+import type {
+  GapKind,
+  LogItem,
+  Position,
+  Runs,
+  Slice,
+  SliceResult,
+  SliceTable,
+} from '../contract.ts'
 import type { Disk, DiskFile } from '../ports/ports.ts'
-import {
-  bodyMatches,
-  decodeIndex,
-  decodeRecordHeader,
-  decodeTrailer,
-  fileHeaderBytes,
-  recordHeaderBytes,
-  recordType,
-  saltOf,
-  trailerBytes,
-} from './format.ts'
+import { noRuns } from '../runs.ts'
+import { bodyMatches, decodeRecordHeader, recordHeaderBytes, recordType, saltOf } from './format.ts'
 import { scanRecords } from './scan.ts'
+import { loadFileIndex } from './segment-index.ts'
 import { readSlicesOf } from './slice-reader.ts'
+import { EntryReader } from './sorted/entry-reader.ts'
+import { RunReader } from './sorted/run-reader.ts'
 import { SparseIndex } from './sparse-index.ts'
+
+type FileIndex = SparseIndex | { readonly entries: EntryReader; readonly runs: RunReader }
 
 const readAheadBytes = 64 * 1024
 const readBytesMax = 4 << 20
@@ -33,13 +37,15 @@ export class SegmentFile {
   readonly salt: number
   private readonly disk: Disk
   private handle: Promise<DiskFile> | undefined
-  private index: Promise<SparseIndex> | undefined
+  private index: Promise<FileIndex> | undefined
   /** The value of `index`, once it is loaded. */
-  private loaded: SparseIndex | undefined
+  private loaded: FileIndex | undefined
   /** Size of a closed file, which no longer grows. */
   private closedSize: number | undefined
   private readers = 0
-  private idle: (() => void) | undefined
+  /** Called when the last reader is done. */
+  private onIdle: (() => void)[] = []
+  private replacing: Promise<unknown> | undefined
   private retired = false
 
   constructor(disk: Disk, path: string, id: string, first: number) {
@@ -67,9 +73,10 @@ export class SegmentFile {
     this.loaded = index
   }
 
-  /** Memory held by the entry table, which {@link release} frees. */
+  /** Memory held by the entry table or the directory, which {@link release} frees. */
   get tableBytes(): number {
-    return this.loaded?.entries.bytes ?? 0
+    const { loaded } = this
+    return (loaded instanceof SparseIndex ? loaded.entries.bytes : loaded?.runs.bytes) ?? 0
   }
 
   /** Releases the handle and the index; false while a read is running. */
@@ -79,6 +86,7 @@ export class SegmentFile {
     this.handle = undefined
     this.index = undefined
     this.loaded = undefined
+    this.closedSize = undefined
     if (handle !== undefined) await (await handle).close()
     return true
   }
@@ -86,12 +94,20 @@ export class SegmentFile {
   /** Closes the file permanently, once the last reader is done. Later reads reject. */
   async close(): Promise<void> {
     // Running reads keep their handle, so they can finish.
-    if (this.readers > 0)
-      await new Promise<void>(resolve => {
-        this.idle = resolve
-      })
+    if (this.readers > 0) await this.idle()
     this.retired = true
     await this.release()
+  }
+
+  /** Runs `rename`, which puts another file with the same entries at its path, between two reads. */
+  async replace(rename: () => Promise<void>): Promise<void> {
+    const replacing = this.idle()
+      .then(() => this.release())
+      .then(rename)
+    this.replacing = Promise.allSettled([replacing]).then(() => {
+      this.replacing = undefined
+    })
+    await replacing
   }
 
   /**
@@ -99,9 +115,11 @@ export class SegmentFile {
    * records end (undefined for a closed file). A corrupt range becomes a `lost` gap up to the next intact record.
    */
   read(from: number, to: number, maxBytes: number, end: number | undefined): Promise<LogItem[]> {
-    return this.use(async file =>
-      this.readItems(file, from, to, maxBytes, end ?? (await this.size(file))),
-    )
+    return this.use(async file => {
+      const index = await this.loadedIndex(file)
+      if (!(index instanceof SparseIndex)) return index.entries.read(file, from, to, maxBytes)
+      return this.readItems(file, index, { from, to }, maxBytes, end ?? (await this.size(file)))
+    })
   }
 
   /** See {@link readSlicesOf}. */
@@ -110,29 +128,37 @@ export class SegmentFile {
     end: number | undefined,
     lost: (slice: Slice) => SliceResult,
   ): Promise<readonly SliceResult[]> {
-    return this.use(async file =>
-      readSlicesOf(
-        {
-          file,
-          salt: this.salt,
-          index: await this.loadedIndex(file),
-          end: end ?? (await this.size(file)),
-        },
-        slices,
-        lost,
-      ),
-    )
+    return this.use(async file => {
+      const index = await this.loadedIndex(file)
+      if (!(index instanceof SparseIndex)) return index.entries.readSlices(file, slices, lost)
+      const source = { file, salt: this.salt, index, end: end ?? (await this.size(file)) }
+      return readSlicesOf(source, slices, lost)
+    })
+  }
+
+  /** See the contract's `readRuns`. */
+  readRuns(slices: SliceTable): Promise<Runs> {
+    return this.use(async file => {
+      const index = await this.loadedIndex(file)
+      return index instanceof SparseIndex ? noRuns(slices) : index.runs.read(file, slices)
+    })
   }
 
   /** The file stays open, and is not removed, until `work` is done. */
   async use<T>(work: (file: DiskFile) => Promise<T>): Promise<T> {
+    while (this.replacing !== undefined) await this.replacing
     this.readers++
     try {
       return await work(await this.file())
     } finally {
       this.readers--
-      if (this.readers === 0) this.idle?.()
+      if (this.readers === 0) for (const resolve of this.onIdle.splice(0)) resolve()
     }
+  }
+
+  private idle(): Promise<void> {
+    if (this.readers === 0) return Promise.resolve()
+    return new Promise(resolve => this.onIdle.push(resolve))
   }
 
   private async size(file: DiskFile): Promise<number> {
@@ -142,13 +168,12 @@ export class SegmentFile {
 
   private async readItems(
     file: DiskFile,
-    from: number,
-    to: number,
+    index: SparseIndex,
+    { from, to }: { readonly from: number; readonly to: number },
     maxBytes: number,
     end: number,
   ): Promise<LogItem[]> {
     const items: LogItem[] = []
-    const index = await this.loadedIndex(file)
     let { at } = index.rangeOf(from)
     let expected = from
     let bytes = 0
@@ -222,7 +247,7 @@ export class SegmentFile {
     return { at: end, position: Number.MAX_SAFE_INTEGER }
   }
 
-  private loadedIndex(file: DiskFile): Promise<SparseIndex> {
+  private loadedIndex(file: DiskFile): Promise<FileIndex> {
     if (this.index === undefined) {
       this.index = this.loadIndex(file)
       this.index.then(
@@ -237,23 +262,12 @@ export class SegmentFile {
     return this.index
   }
 
-  /** Reads the index record of a closed file; scans the records if there is no intact one. */
-  private async loadIndex(file: DiskFile): Promise<SparseIndex> {
-    const size = await file.size()
-    const at = decodeTrailer(await file.read(Math.max(0, size - trailerBytes), trailerBytes))
-    if (at !== undefined) {
-      const record = await file.read(at, size - trailerBytes - at)
-      const header = decodeRecordHeader(record, 0, this.salt)
-      if (header?.type === recordType.index && bodyMatches(record, 0, header))
-        return new SparseIndex(
-          decodeIndex(record.subarray(recordHeaderBytes, recordHeaderBytes + header.length)),
-        )
-    }
-    const index = new SparseIndex()
-    for await (const item of scanRecords(file, fileHeaderBytes, size, this.salt))
-      if (item.kind === 'record' && item.header.type === recordType.data)
-        index.add(item.header.position, item.at, item.header.length)
-    return index
+  private async loadIndex(file: DiskFile): Promise<FileIndex> {
+    const { first, salt } = this
+    const index = await loadFileIndex(file, first, salt)
+    if (index instanceof SparseIndex) return index
+    const { blocks, pages } = index
+    return { entries: new EntryReader(blocks, first, salt), runs: new RunReader(pages, first) }
   }
 }
 

@@ -22,6 +22,7 @@ import { decodePlacement } from './placement.ts'
 import type { Replica } from './replica.ts'
 import { type LinkListener, type ReplicaLink, serveStreamLink } from './replica-link.ts'
 import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
+import { serveRuns, sortedMessage } from './run-reads.ts'
 import { SentEntries } from './sent-entries.ts'
 import { SharedTimeouts } from './shared-timeouts.ts'
 import { restoredError } from './standing.ts'
@@ -88,6 +89,7 @@ export class LogServer implements LocalServer {
       serve(verbs.sync, request => this.sync(request)),
       serve(verbs.read, request => this.read(request)),
       serve(verbs.slices, request => this.slices(request)),
+      serve(verbs.runs, async request => serveRuns(await this.replica(request), request)),
       serve(verbs.trim, async request =>
         stateMessage(await (await this.replica(request)).trim(countField(request, 'before'))),
       ),
@@ -241,7 +243,7 @@ export class LogServer implements LocalServer {
       return { position: position(at ?? 0), start: start ?? 0, length: length ?? 0 }
     })
     try {
-      return { slices: slicesMessage(await replica.readSlices(slices)) }
+      return { slices: slicesMessage(await replica.readSlices(slices)), ...sortedMessage(replica) }
     } catch (error) {
       if (error instanceof RangeError) throw new NativeError(nativeErrors.outOfRange, error.message)
       throw error

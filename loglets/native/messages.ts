@@ -9,7 +9,8 @@
 //   log.wait       store, known | local (a position), timeoutMs      state, once the tail is past it or on timeout
 //                  headOffset?                                       and the cached heads from `known` on
 //   log.read       store, from, to, maxBytes, headOffset?            items; with `headOffset`, cut after their heads
-//   log.slices     store, slices                                     slices
+//   log.slices     store, slices                                     slices, and the ranges that are `sorted`
+//   log.runs       store, slices                                     see run-reads.ts
 //   log.sync       store, upTo                                       state, once everything below is synced
 //   log.trim       store, before                                     state
 //   log.remove     store                                             {}
@@ -37,6 +38,7 @@ export const verbs = {
   wait: 'log.wait',
   read: 'log.read',
   slices: 'log.slices',
+  runs: 'log.runs',
   sync: 'log.sync',
   trim: 'log.trim',
   remove: 'log.remove',

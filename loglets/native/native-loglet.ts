@@ -39,6 +39,7 @@ import {
 } from './quorum.ts'
 import { type ReadRequest, readItems, readSlices } from './read.ts'
 import type { Replica } from './replica.ts'
+import { NativeRunReads } from './run-reads.ts'
 import { seal } from './seal.ts'
 import { sealedEnd } from './sealed-end.ts'
 import type { Sequencer } from './sequencer.ts'
@@ -64,6 +65,7 @@ const watchRetryMs = 100
 
 export class NativeLoglet implements Loglet {
   readonly kind = 'native'
+  readonly runs: NativeRunReads
   private readonly options: NativeLogletOptions
   private readonly context: LogletContext
   private readonly closer = new AbortController()
@@ -91,6 +93,7 @@ export class NativeLoglet implements Loglet {
     const closing = this.closer.signal
     const localReplica = (): Replica | undefined => this.localReplica
     this.context = { ...options, knownTail, closing, localReplica, undecided: { since: undefined } }
+    this.runs = new NativeRunReads(this.context)
     // One listener per request.
     setMaxListeners(0, closing)
     this.localStore = options.placement.servers.find(({ node }) => node === options.net.self)?.store
@@ -193,7 +196,7 @@ export class NativeLoglet implements Loglet {
   ): Promise<readonly SliceResult[]> {
     signal?.throwIfAborted()
     if (this.closed !== undefined) throw this.closedError('unknown')
-    return this.rethrowClosed(readSlices(this.context, slices, signal))
+    return this.rethrowClosed(readSlices(this.context, this.runs, slices, signal))
   }
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {

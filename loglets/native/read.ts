@@ -22,6 +22,7 @@ import {
   verbs,
 } from './messages.ts'
 import { callServer, type LogletContext, noQuorumError } from './quorum.ts'
+import type { NativeRunReads } from './run-reads.ts'
 import { planRequests, splitRanges } from './slice-requests.ts'
 
 export type ReadRequest = {
@@ -76,18 +77,20 @@ export async function readItems(
 /** See the contract's `readSlices`. */
 export function readSlices(
   context: LogletContext,
+  runs: NativeRunReads,
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
   return readSorted(slices, positionOfSlice, sorted =>
     readRuns(planRequests(sorted), requestsInFlightMax, async ranges =>
-      splitRanges(ranges, await requestSlices(context, ranges, signal)),
+      splitRanges(ranges, await requestSlices(context, runs, ranges, signal)),
     ),
   )
 }
 
 async function requestSlices(
   context: LogletContext,
+  runs: NativeRunReads,
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
@@ -101,6 +104,7 @@ async function requestSlices(
       const fields = { slices: requested.map(s => [s.position, s.start, s.length]) }
       const options = { timeoutMs: readTimeoutMs, signal }
       const reply = await callServer(context, server, verbs.slices, fields, options)
+      if (server === context.readOrder.servers[0]) runs.onResponse(server, reply)
       const found = parseSlices(listField(reply, 'slices'), requested)
       missing.forEach((i, n) => {
         results[i] = found[n] ?? { gap: 'lost' }

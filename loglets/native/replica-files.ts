@@ -7,11 +7,22 @@
 // gaps of the file that it used. Positions that the gap index does not cover count as held only once they were read.
 
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
-import { type LogItem, position, type Slice, type SliceResult } from '../contract.ts'
+import {
+  type LogItem,
+  position,
+  type Runs,
+  type Slice,
+  type SliceResult,
+  type SliceTable,
+} from '../contract.ts'
 import type { FileLoglet, FileLogletLocation } from '../file/file-loglet.ts'
+import { isIoError } from '../file/io-monitor.ts'
 import { isNoSpace } from '../file/segment-create.ts'
 import { gapItem } from '../file/segment-file.ts'
+import { SortableFiles } from '../file/sorted/sortable-files.ts'
 import { Knob } from '../knob.ts'
+import { covers, includes, intersect, type Ranges, span, subtract, union } from '../ranges.ts'
+import { noRuns, routeRuns } from '../runs.ts'
 import { positionOfSlice, readSorted } from '../slices.ts'
 import { BackfillFile } from './backfill/backfill-file.ts'
 import {
@@ -21,13 +32,17 @@ import {
   measureFiles,
   saveGapIndex,
 } from './backfill/gap-index.ts'
-import { covers, includes, intersect, type Ranges, span, subtract, union } from './ranges.ts'
 
 /** A backfill file, or all segment files. */
-type Source = Pick<BackfillFile, 'name' | 'from' | 'to' | 'gaps' | 'read' | 'readSlices'>
+type Source = Pick<
+  BackfillFile,
+  'name' | 'from' | 'to' | 'gaps' | 'read' | 'readSlices' | 'readRuns'
+>
 
 /** About the most that a restart has to read of an open replica. */
 const unindexedBytesMax = new Knob('replica.unindexedBytes', 32 << 20)
+/** Until a backfill file is measured. */
+const backfillBytesGuess = 64 << 20
 
 export class ReplicaFiles {
   readonly location: FileLogletLocation
@@ -39,6 +54,9 @@ export class ReplicaFiles {
   private readonly log: Source
   private readonly indexing = new SerialQueue()
   private backfills: readonly BackfillFile[] = []
+  private readonly sortableBackfills: SortableFiles
+  /** The last value of `sorted`, and what it was computed from. */
+  private lastSorted: { readonly inputs: readonly unknown[]; readonly ranges: Ranges } | undefined
   private unread: Ranges = []
   private corrupt: Ranges = []
   private sizes: FileSizes = {}
@@ -62,13 +80,31 @@ export class ReplicaFiles {
       gaps: [],
       read: (from, to, maxBytes) => loglet.readNext(position(from), position(to), maxBytes),
       readSlices: slices => loglet.readSlices(slices),
+      readRuns: slices => loglet.runs.readRuns(slices),
     }
+    const { disk, directory, id } = this.location
+    this.sortableBackfills = new SortableFiles({
+      disk,
+      directory,
+      id,
+      cacheName: 'sorted-backfills.json',
+      closedFiles: () =>
+        this.backfills
+          .toSorted((a, b) => a.from - b.from)
+          .map(({ file, name, to }) => ({
+            segment: file,
+            to,
+            bytes: this.sizes[name] ?? backfillBytesGuess,
+          })),
+      trimPoint: () => loglet.trimPoint,
+    })
   }
 
   async load(): Promise<void> {
     const { location, log } = this
     const names = await location.disk.list(location.directory)
     this.backfills = names.flatMap(name => BackfillFile.named(location, name) ?? [])
+    if (this.backfills.length > 0) location.guard?.sortable?.add(this.sortableBackfills)
     const index = await loadGapIndex(location, log.to)
     this.sizes = index?.sizes ?? {}
     for (const source of this.sources) source.gaps = index?.gaps[source.name] ?? []
@@ -95,6 +131,17 @@ export class ReplicaFiles {
   /** The positions of which it is not known yet whether they are here. */
   get unchecked(): Ranges {
     return this.untrimmed(this.isMeasured ? this.unread : span(0, this.end))
+  }
+
+  /** The positions that are read from sorted files. */
+  get sorted(): Ranges {
+    const [inLog, inBackfills] = [this.loglet.sortable.sorted, this.sortableBackfills.sorted]
+    const inputs = [inLog, inBackfills, this.backfills]
+    if (this.lastSorted?.inputs.every((input, i) => input === inputs[i]) !== true) {
+      const backfilled = union(this.backfills.map(({ from, to }) => span(from, to)))
+      this.lastSorted = { inputs, ranges: union([subtract(inLog, backfilled), inBackfills]) }
+    }
+    return this.lastSorted.ranges
   }
 
   /** True while an entry that a read found to be corrupt is neither repaired nor trimmed. */
@@ -135,6 +182,9 @@ export class ReplicaFiles {
     const replaced = this.backfills.find(({ name }) => name === file.name)
     this.backfills = [file, ...this.backfills.filter(other => other !== replaced)]
     this.changes++
+    if (replaced !== undefined) await this.sortableBackfills.cancel(replaced.file)
+    this.sortableBackfills.forget(span(file.from, file.to))
+    if (!this.isClosed) this.location.guard?.sortable?.add(this.sortableBackfills)
     await replaced?.close()
   }
 
@@ -178,6 +228,28 @@ export class ReplicaFiles {
     })
   }
 
+  /** See the contract's `readRuns`. */
+  async readRuns(slices: SliceTable): Promise<Runs> {
+    if (this.backfills.length === 0) return this.log.readRuns(slices)
+    const { sources } = this
+    const { trimPoint } = this.loglet
+    const bounds = [trimPoint, ...sources.flatMap(({ from, to }) => [from, to])]
+    try {
+      return await routeRuns(slices, at => {
+        const [source] = at < trimPoint ? [] : sourcesAt(sources, at)
+        return {
+          from: bounds.reduce((from, bound) => (bound <= at ? Math.max(from, bound) : from), 0),
+          to: bounds.reduce((to, bound) => (bound > at ? Math.min(to, bound) : to), Infinity),
+          read: source && (part => source.readRuns(part)),
+        }
+      })
+    } catch (error) {
+      // The caller's `readSlices` reports it.
+      if (isIoError(error)) return noRuns(slices)
+      throw error
+    }
+  }
+
   /** Deletes the backfill files below the trim point. */
   async deleteTrimmed(): Promise<void> {
     const { disk, directory } = this.location
@@ -185,6 +257,7 @@ export class ReplicaFiles {
     const trimmed = this.backfills.filter(({ to }) => to <= trimPoint)
     this.backfills = this.backfills.filter(({ to }) => to > trimPoint)
     for (const file of trimmed) {
+      await this.sortableBackfills.cancel(file.file)
       await file.close()
       await disk.remove(`${directory}/${file.name}`)
     }
@@ -240,7 +313,8 @@ export class ReplicaFiles {
 
   async close(): Promise<void> {
     this.isClosed = true
-    await this.indexing.settled()
+    this.location.guard?.sortable?.delete(this.sortableBackfills)
+    await Promise.all([this.sortableBackfills.close(), this.indexing.settled()])
     for (const file of this.backfills) await file.close()
   }
 

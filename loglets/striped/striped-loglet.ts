@@ -27,6 +27,7 @@ import {
   LogletUnavailableError,
   type Position,
   position,
+  type RunReads,
   type Slice,
   type SliceResult,
   type TailListener,
@@ -39,6 +40,7 @@ import { TailWatch } from '../tail-watch.ts'
 import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { type Caller, PendingAcks } from './pending-acks.ts'
+import { stripedRunReads } from './read-runs.ts'
 import { readStripedSlices } from './read-slices.ts'
 import { globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
 import { StripeTails } from './stripe-tails.ts'
@@ -90,6 +92,7 @@ export class StripedLoglet implements Loglet {
   readonly copyBytes: number
   readonly blockBytes: number
   readonly stripeCount: number
+  readonly runs: RunReads | undefined
   private readonly stripes: readonly Loglet[]
   private readonly ports: StripedPorts
   private readonly tails: StripeTails
@@ -122,6 +125,7 @@ export class StripedLoglet implements Loglet {
   ) {
     this.stripes = stripes
     this.ports = ports
+    this.runs = stripedRunReads(stripes.map(({ runs }) => runs))
     this.copyBytes = stripes.reduce((sum, { copyBytes = 0 }) => sum + copyBytes, 0)
     this.blockBytes = stripes.reduce((sum, { blockBytes = 0 }) => sum + blockBytes, 0)
     this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)

@@ -15,10 +15,13 @@ import {
   lsn,
   type Position,
   position,
+  type Runs,
   type SliceResult,
+  type SliceTable,
 } from '../contract.ts'
 import { followTail } from '../follow-tail.ts'
 import { readEntries } from '../read-entries.ts'
+import { noRuns, sliceField, sliceFields, toInnerSlices } from '../runs.ts'
 import { readMarkedSlices } from './filler-marker.ts'
 
 /** An entry or a gap, in LSN space. */
@@ -173,6 +176,26 @@ export class SegmentReader {
     const results = await read(slices.filter((_, i) => gaps[i] === undefined))
     let next = 0
     return gaps.map(gap => (gap === undefined ? (results[next++] as SliceResult) : { gap }))
+  }
+
+  /** See the contract's `RunReads`. `at` must be in the segment. */
+  sortedEnd(at: Lsn): Lsn {
+    const end = this.loglet?.runs?.sortedEnd(this.toPosition(at))
+    return end === undefined ? at : lsn(Math.min(this.toLsn(end), this.segment.end ?? Infinity))
+  }
+
+  /** See the contract's `RunReads`. The slices must be in the segment. */
+  async readRuns(slices: SliceTable): Promise<Runs> {
+    const { loglet, segment } = this
+    if (loglet?.runs === undefined || segment.isTrimmed === true) return noRuns(slices)
+    const { start: first, holes, trimmedTo, missing, discarded } = segment
+    const runs = await loglet.runs.readRuns(first === 0 ? slices : toInnerSlices(slices, { first }))
+    if ((holes ?? trimmedTo ?? missing ?? discarded) === undefined) return runs
+    const offsets = runs.offsets.map((offset, i) => {
+      const at = lsn(slices[i * sliceFields + sliceField.position] as number)
+      return gapAt(segment, at) === undefined ? offset : -1
+    })
+    return { bytes: runs.bytes, offsets }
   }
 
   private convert(item: LogItem): LsnItem {

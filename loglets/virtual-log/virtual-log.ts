@@ -50,6 +50,7 @@ import { type ModifyOptions, modifySegment } from './modify.ts'
 import { type OpenChainOptions, openChain } from './open-log.ts'
 import type { OwnershipOptions } from './ownership.ts'
 import { type ReconfigureOptions, type ReconfigureResult, reconfigure } from './reconfigure.ts'
+import { LogRunReads } from './run-reads.ts'
 import type { LsnItem, LsnSlice, SegmentReader } from './segment.ts'
 import { trimPointOf, trimSegments, truncateChain } from './trim.ts'
 
@@ -84,6 +85,7 @@ export class VirtualLog {
   /** The checkpoints on a storage backend. */
   readonly checkpoints: CheckpointStore
   readonly registry: LogletRegistry
+  readonly runs: LogRunReads
   private readonly view: ChainView
   private readonly lifecycle: LogletLifecycle
   private readonly follower: Follower
@@ -102,6 +104,7 @@ export class VirtualLog {
     this.isAlone = options.isAlone ?? false
     this.registry = registry
     this.view = new ChainView({ metaStore, registry, clock, random, onEvent, ownership })
+    this.runs = new LogRunReads(this.view, () => this.trimPoint)
     this.lifecycle = new LogletLifecycle(this.view)
     this.checkpoints = new CheckpointStore(this.view, this.lifecycle)
     this.follower = new Follower({

@@ -54,6 +54,8 @@ export type LogDirStatus = {
   readonly ioPendingMs?: number
   /** Failed I/O calls since the node started, if there were any. */
   readonly ioErrors?: number
+  /** About how many bytes of log files are yet to be sorted by partition, if any. */
+  readonly sortBacklogBytes?: number
 }
 
 export interface LogDescription {

@@ -10,8 +10,8 @@ import {
   repairVerbs,
 } from '../../../loglets/native/backfill/repair-messages.ts'
 import type { LogServerId } from '../../../loglets/native/placement.ts'
-import { type Ranges, span } from '../../../loglets/native/ranges.ts'
 import { type Net, NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
+import { type Ranges, span } from '../../../loglets/ranges.ts'
 import type { Leaf } from './leaves.ts'
 
 export interface ServerInventory extends LogServerId {

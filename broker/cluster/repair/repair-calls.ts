@@ -9,8 +9,8 @@ import {
 } from '../../../loglets/native/backfill/repair-messages.ts'
 import { countField } from '../../../loglets/native/messages.ts'
 import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
-import { intersect, type Ranges, union } from '../../../loglets/native/ranges.ts'
 import type { Message, Net, NodeId } from '../../../loglets/ports/net.ts'
+import { intersect, type Ranges, union } from '../../../loglets/ranges.ts'
 import type { LeafSurvey } from './inventories.ts'
 import { replicaBytes } from './repair-plan.ts'
 

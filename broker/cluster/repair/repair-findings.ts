@@ -1,6 +1,6 @@
 // The health findings about replicas that are not in sync, and about their repair. Pure.
 
-import { covers } from '../../../loglets/native/ranges.ts'
+import { covers } from '../../../loglets/ranges.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { type Finding, finding } from '../../core/host/health.ts'

@@ -11,6 +11,13 @@ import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-mess
 import { defaultReplicasMin, type LogServerId } from '../../../loglets/native/placement.ts'
 import { chooseAcrossRacks, rackExcess } from '../../../loglets/native/racks.ts'
 import {
+  describeLabel,
+  matchesLabel,
+  type NodeTopology,
+  pickTopology,
+} from '../../../loglets/native/topology.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
+import {
   countPositions,
   covers,
   intersect,
@@ -18,14 +25,7 @@ import {
   span,
   subtract,
   union,
-} from '../../../loglets/native/ranges.ts'
-import {
-  describeLabel,
-  matchesLabel,
-  type NodeTopology,
-  pickTopology,
-} from '../../../loglets/native/topology.ts'
-import type { NodeId } from '../../../loglets/ports/net.ts'
+} from '../../../loglets/ranges.ts'
 import type { DiskCondition } from '../../../wire/responses/links.ts'
 import {
   isSurveyed,

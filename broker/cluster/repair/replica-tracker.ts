@@ -7,8 +7,8 @@
 // down, has refused or skipped an entry, or has lost one, drops out at once.
 
 import { majority } from '../../../loglets/majority.ts'
-import { covers, intersect, span } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import { covers, intersect, span } from '../../../loglets/ranges.ts'
 import type { LeafSurvey, ReplicaSurvey, Reports } from './inventories.ts'
 import type { Leaf } from './leaves.ts'
 

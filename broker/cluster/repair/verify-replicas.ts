@@ -1,8 +1,8 @@
 // The part of `log verify` that reads each replica, on its own server. A server records the gaps that it finds, so they
 // are repaired like any others.
 
-import { type Ranges, subtract, union } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import { type Ranges, subtract, union } from '../../../loglets/ranges.ts'
 import type { VerifyResult } from '../../core/engine/verify-log.ts'
 import { isCallError, type LeafSurvey, type ReplicaSurvey } from './inventories.ts'
 import type { RepairCalls } from './repair-calls.ts'

@@ -2,6 +2,7 @@
 // ask for gigabytes. Each loglet has its own bound, so that a hung disk does not hold up the reads of the others.
 
 import { verbs } from '../../../loglets/native/messages.ts'
+import { runRequestBytes } from '../../../loglets/native/run-reads.ts'
 import type { Message } from '../../../loglets/ports/net.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
@@ -21,6 +22,7 @@ export class ReadGate {
   /** Calls `serve` immediately unless the request is a read. A read is dropped if the connection ends first. */
   run(verb: string, body: Message, serve: () => Promise<void>): Promise<void> {
     if (verb === verbs.read) return this.read(body['id'], sizeOf(body['maxBytes']), serve)
+    if (verb === verbs.runs) return this.read(body['id'], sizeOf(2 * runRequestBytes), serve)
     if (verb !== verbs.slices || !Array.isArray(body['slices'])) return serve()
     let bytes = 0
     for (const slice of body['slices']) bytes += Array.isArray(slice) ? sizeOf(slice[2]) : 0

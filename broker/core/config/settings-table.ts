@@ -156,6 +156,10 @@ const storage = {
   lostLogDirs: list(
     'ids of permanently lost log directories; the broker starts without them and their records',
   ),
+  sortFiles: flag(
+    true,
+    'rewrite full log files by partition in the background, so that old records are read faster',
+  ),
   acceptLoss: text('', 'start despite lost data; the value is the loss id in the startup error'),
   assumeLoss: flag(
     false,

@@ -35,6 +35,7 @@ export const addedSettings = {
   promote: false,
   rack: '',
   removeMirror: '',
+  sortFiles: true,
 } as const
 
 /** The package's `Settings`, which such a program can still build. */

@@ -10,7 +10,7 @@ const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
 /** The directories' last known figures. Accesses no disk. */
 export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
   return dirs.all.map(dir => {
-    const { id, path, state, problem, space, usedBytes, writtenBytes, io } = dir
+    const { id, path, state, problem, space, usedBytes, writtenBytes, sortBacklogBytes, io } = dir
     const reservedBytes = dir.reservedBytes()
     const { problem: ioProblem, pendingMs, errors: ioErrors } = io
     const status = {
@@ -21,6 +21,7 @@ export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
       ...(ioProblem !== undefined && { ioProblem }),
       ...(pendingMs >= 1000 && { ioPendingMs: Math.floor(pendingMs) }),
       ...(ioErrors > 0 && { ioErrors }),
+      ...(sortBacklogBytes > 0 && { sortBacklogBytes }),
     }
     if (problem !== undefined) return { ...status, problem }
     return Object.assign(
@@ -61,13 +62,21 @@ export function parseLogDirs(values: readonly unknown[]): readonly LogDirStatus[
       ioProblem = '',
       ioPendingMs = 0,
       ioErrors = 0,
+      sortBacklogBytes = 0,
     } = dir
     return (
       states.includes(dir.state) &&
       [id, path, problem, ioProblem].every(text => typeof text === 'string') &&
-      [writtenBytes, totalBytes, freeBytes, reservedBytes, usedBytes, ioPendingMs, ioErrors].every(
-        Number.isFinite,
-      )
+      [
+        writtenBytes,
+        totalBytes,
+        freeBytes,
+        reservedBytes,
+        usedBytes,
+        ioPendingMs,
+        ioErrors,
+        sortBacklogBytes,
+      ].every(Number.isFinite)
     )
   })
 }

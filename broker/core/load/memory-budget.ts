@@ -5,6 +5,7 @@
 //   input       received, but not admitted  1/4, then 1/2   reading pauses (input-memory.ts)
 //   requests    in flight, for each API     1/4             THROTTLED, beyond a connection's allowance
 //   writes      admitted                    1/4 to 3/4      THROTTLED (admission.ts)
+//   sorting     the log file being sorted   1/4             sorting pauses (create-sorter.ts)
 //
 // The shares add up to more than the budget, because they are rarely all in use. Writes and read-ahead take only what
 // the others leave. The append backlog shares its bytes with the requests, so the broker's own proposals count only to
@@ -27,7 +28,7 @@ const uploadsBytesMax = 128 << 20
 /** The fraction of `outputBytesHigh` that each connection keeps, however full the send buffers are in total. */
 const outputShareMin = 1 / 16
 
-export const heldKinds = ['requests', 'partial', 'output', 'reserved', 'ahead'] as const
+export const heldKinds = ['requests', 'partial', 'output', 'reserved', 'ahead', 'sorting'] as const
 export type HeldKind = (typeof heldKinds)[number]
 
 /** An API other than `produce`, the elements of Kafka's requests, ZooKeeper's queued requests, or SQL statements. */
@@ -53,6 +54,7 @@ export class MemoryBudget {
     output: 0,
     reserved: 0,
     ahead: 0,
+    sorting: 0,
   }
   /** The classes with a limit for the whole broker. */
   private readonly requests = { parsed: 0, prepared: 0 }
@@ -94,8 +96,8 @@ export class MemoryBudget {
   }
 
   get heldBytes(): number {
-    const { ahead, requests, partial, output, reserved } = this.held
-    return Math.max(requests, this.backlog()) + partial + output + reserved + ahead
+    const { ahead, requests, partial, output, reserved, sorting } = this.held
+    return Math.max(requests, this.backlog()) + partial + output + reserved + ahead + sorting
   }
 
   /** Above the soft limit, nothing is read ahead. */

@@ -80,6 +80,8 @@ export const clockJumpsLevel = 30
 export const mirrorRepairLevel = 30
 /** The topic setting for an index of record keys. */
 export const keyIndexLevel = 31
+/** Log files that are sorted by partition. */
+export const sortedFilesLevel = 32
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -3,7 +3,12 @@
 
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { transcodeAll, transcodedBytesMax } from '../../core/batches/transcode.ts'
-import { column, type Extent, type PlannedBatches } from '../../core/engine/read/planned-batches.ts'
+import {
+  column,
+  contentBytes,
+  type Extent,
+  type PlannedBatches,
+} from '../../core/engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
 import type { Steps } from '../../core/state/steps.ts'
 import { setBaseOffset } from './base-offset.ts'
@@ -60,7 +65,7 @@ class NativeOutput {
     }
     this.extentAt = start
     const extentBytes = batches.extents.reduce(
-      (max, { isSmall, length }) => (isSmall ? Math.max(max, length) : max),
+      (max, extent) => (extent.isSmall ? Math.max(max, contentBytes(extent)) : max),
       0,
     )
     this.bytes = new Uint8Array(
@@ -69,18 +74,18 @@ class NativeOutput {
     this.view = viewOf(this.bytes)
   }
 
-  add({ content, from, recovered, start, to }: Extent): void {
+  add({ content, from, recovered, to }: Extent): void {
     if (!(content instanceof Uint8Array) || recovered !== undefined) return
     const { batches, bytes, extentAt, regionIndexes, regions, view } = this
     const rows: number[] = []
     for (let n = from; n < to; n++) {
-      const row = batches.inLogOrder[n] as number
+      const row = batches.inExtentOrder[n] as number
       if (regionIndexes[row] !== -1) rows.push(row)
     }
     if (rows.length === 0) return
     const { output, lengths } = transcodeAll(
       content,
-      rows.map(row => (batches.field(row, column.start) - start) | 0),
+      rows.map(row => batches.offsets[row] as number),
     )
     bytes.set(output, extentAt)
     let source = extentAt

@@ -9,7 +9,12 @@
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { isUncompressedNative } from '../../core/batches/transcode.ts'
-import { column, type Extent, type PlannedBatches } from '../../core/engine/read/planned-batches.ts'
+import {
+  column,
+  contentBytes,
+  type Extent,
+  type PlannedBatches,
+} from '../../core/engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
 import type { Steps } from '../../core/state/steps.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
@@ -87,7 +92,7 @@ class Output {
     this.targets = targets
     this.extentAt = recordBytes
     this.extents = batches.extents.filter(({ isSmall }) => isSmall)
-    const extentBytes = this.extents.reduce((max, { length }) => Math.max(max, length), 0)
+    const extentBytes = this.extents.reduce((max, extent) => Math.max(max, contentBytes(extent)), 0)
     const { buffer } = Buffer.allocUnsafeSlow(recordBytes + extentBytes)
     this.bytes = new Uint8Array(buffer)
     this.view = viewOf(this.bytes)
@@ -104,15 +109,15 @@ class Output {
     return this.copied < extents.length
   }
 
-  private copyExtent({ content, from, recovered, start, to }: Extent): void {
+  private copyExtent({ content, from, recovered, to }: Extent): void {
     const { batches, bytes, extentAt, targets, view } = this
     const isIntact = content instanceof Uint8Array && recovered === undefined
     if (isIntact) bytes.set(content, extentAt)
     for (let n = from; n < to; n++) {
-      const row = batches.inLogOrder[n] as number
+      const row = batches.inExtentOrder[n] as number
       const target = targets[row] as number
       if (target < 0) continue
-      const source = extentAt + batches.field(row, column.start) - start
+      const source = extentAt + (batches.offsets[row] as number)
       if (isIntact && isKafkaBatch(bytes, source)) {
         bytes.copyWithin(target, source + wrapperBytes, source + batches.field(row, column.length))
         setBaseOffset(view, target, batches.field(row, column.base))
@@ -125,6 +130,8 @@ function firstBatchIs(
   read: PlannedRead,
   test: (bytes: Uint8Array, at: number) => boolean,
 ): boolean {
-  const { content, start } = read.sourceOf(0) as Extent
-  return content instanceof Uint8Array && test(content, read.startOf(0) - start)
+  const { content } = read.sourceOf(0) as Extent
+  return (
+    content instanceof Uint8Array && test(content, read.batches.offsets[read.rowOf(0)] as number)
+  )
 }

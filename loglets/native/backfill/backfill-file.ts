@@ -2,9 +2,16 @@
 // files are append-only, so entries that they skipped or that are corrupt there cannot be written in place.
 //
 // It is named `<from>-<to>.backfill` and has the layout of a closed segment file (file/format.ts). It gets its name
-// only once it is complete and durable, and never changes afterwards, so it needs no recovery.
+// only once it is complete and durable, and is only ever replaced by its sorted copy, so it needs no recovery.
 
-import { type LogItem, LogletClosedError, type Slice, type SliceResult } from '../../contract.ts'
+import {
+  type LogItem,
+  LogletClosedError,
+  type Runs,
+  type Slice,
+  type SliceResult,
+  type SliceTable,
+} from '../../contract.ts'
 import type { FileLogletLocation } from '../../file/file-loglet.ts'
 import {
   encodeFileHeader,
@@ -18,7 +25,8 @@ import { finishSegmentFile } from '../../file/segment-create.ts'
 import { gapItem, SegmentFile } from '../../file/segment-file.ts'
 import { SparseIndex } from '../../file/sparse-index.ts'
 import type { DiskFile } from '../../ports/ports.ts'
-import type { Ranges } from '../ranges.ts'
+import type { Ranges } from '../../ranges.ts'
+import { noRuns } from '../../runs.ts'
 
 /** Opening the replica deletes it after a crash. */
 const temporaryName = 'backfill.tmp'
@@ -27,10 +35,10 @@ export class BackfillFile {
   readonly name: string
   readonly from: number
   readonly to: number
+  readonly file: SegmentFile
   /** Positions that could not be read from it. */
   gaps: Ranges = []
   private readonly location: FileLogletLocation
-  private readonly file: SegmentFile
   private isClosed = false
 
   constructor(location: FileLogletLocation, from: number, to: number) {
@@ -59,6 +67,10 @@ export class BackfillFile {
   async readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
     const lost = (): SliceResult => ({ gap: 'lost' })
     return (await this.use(() => this.file.readSlices(slices, undefined, lost))) ?? slices.map(lost)
+  }
+
+  async readRuns(slices: SliceTable): Promise<Runs> {
+    return (await this.use(() => this.file.readRuns(slices))) ?? noRuns(slices)
   }
 
   async close(): Promise<void> {

@@ -3,7 +3,7 @@
 
 import type { FileLoglet, FileLogletLocation } from '../../file/file-loglet.ts'
 import { readFile, replaceFile } from '../../metastore/atomic-file.ts'
-import { isRanges, type Range, type Ranges } from '../ranges.ts'
+import { isRanges, type Range, type Ranges } from '../../ranges.ts'
 
 /** Bytes by file name. */
 export type FileSizes = Readonly<Record<string, number>>

@@ -7,8 +7,8 @@
 //   log.collect     id, version                        {}; removes a replica which that chain version does not use
 
 import type { Message } from '../../ports/net.ts'
+import { isRanges, type Ranges } from '../../ranges.ts'
 import { countField, NativeError, stringField } from '../messages.ts'
-import { isRanges, type Ranges } from '../ranges.ts'
 
 export const repairVerbs = {
   inventory: 'log.inventory',

@@ -7,7 +7,7 @@
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { readFile, replaceFile } from '../../metastore/atomic-file.ts'
 import type { Clock } from '../../ports/ports.ts'
-import { type Ranges, span, union } from '../ranges.ts'
+import { type Ranges, span, union } from '../../ranges.ts'
 import type { Replica } from '../replica.ts'
 import { itemEnd } from '../replica-files.ts'
 import type { ReplicaStore } from '../replica-store.ts'

@@ -16,7 +16,7 @@ import {
   type NativeProviderOptions,
 } from '../../../loglets/native/native-provider.ts'
 import { decodePlacement, encodePlacement } from '../../../loglets/native/placement.ts'
-import { span } from '../../../loglets/native/ranges.ts'
+import { span } from '../../../loglets/ranges.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
 import { type DiskCondition, diskConditions } from '../../../wire/responses/links.ts'
 import {

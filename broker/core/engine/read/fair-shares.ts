@@ -8,6 +8,8 @@
 // Equal shares would move the partitions to different positions, and turn one sequential read into a read per batch.
 // The shares are therefore smaller, and smallest for a partition that the sweep serves. Partitions that were written
 // together get more than that from the sweep, even if their keys are skewed, so they are never owed anything.
+//
+// Sorted batches are read a partition at a time, so there the deficits only decide whose turn it is.
 
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { PlannedBatches } from './planned-batches.ts'
@@ -154,10 +156,10 @@ class Weights {
 /** The small uncached batches among the first `rows`, for each run of them in the log. An estimate. */
 function measureBatchesPerRead(batches: PlannedBatches, rows: number): number {
   let [count, runs, previousLsn] = [0, 0, Number.NEGATIVE_INFINITY]
-  for (const { from, isSmall, lsn, start, to } of batches.extents) {
-    if (!isSmall) continue
+  for (const { from, isRun, isSmall, lsn, start, to } of batches.extents) {
+    if (isRun || !isSmall) continue
     const before = count
-    for (let n = from; n < to; n++) if ((batches.inLogOrder[n] as number) < rows) count++
+    for (let n = from; n < to; n++) if ((batches.inExtentOrder[n] as number) < rows) count++
     if (count === before) continue
     if (lsn !== previousLsn + 1 || start >= firstBatchStartMax) runs++
     previousLsn = lsn

@@ -1,5 +1,5 @@
 // The batches of a read plan (read-plan.ts). A plan has many thousands and lives until its response is sent, so it has
-// no object per batch: each is a row of a table in one typed array, and neighbors in the log share one extent.
+// no object per batch: each is a row of a table in one typed array, and neighbors on disk share one extent.
 
 import { batchHeaderBytes } from '../../../../wire/batches/batch.ts'
 import { sortByKeys } from '../../../../wire/radix-sort.ts'
@@ -10,15 +10,20 @@ import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
 
-/** A range of one log entry that holds consecutive small batches of a plan, or a large one. */
+/**
+ * A range of one log entry that holds consecutive small batches of a plan, or a large one. A run extent instead has
+ * consecutive sorted batches of one partition, and the location of the first.
+ */
 export interface Extent extends Location {
   length: number
-  /** Its batches are `[from, to)` of {@link PlannedBatches.inLogOrder}. */
+  /** Its batches are `[from, to)` of {@link PlannedBatches.inExtentOrder}. */
   readonly from: number
   to: number
-  readonly isSmall: boolean
+  /** Whether all its batches are small. */
+  isSmall: boolean
+  readonly isRun: boolean
   content: Uint8Array | Error | 'pending'
-  /** By start, the batches that were missing or corrupt here and had to be read from elsewhere. */
+  /** By row, the batches that were missing or corrupt here and had to be read from elsewhere. */
   recovered: Map<number, Uint8Array | 'gap'> | undefined
 }
 
@@ -36,12 +41,14 @@ export const column = {
 } as const
 type Column = (typeof column)[keyof typeof column]
 const columns = 12
-const sourceCodes = { uncached: 0, cached: -1, gap: -2 } as const
+const sourceCodes = { uncached: 0, cached: -1, gap: -2, sorted: -3 } as const
 
 /** A larger batch costs less to verify and to send on its own than to copy. */
 export const smallBatchBytesMax = 4096
 /** An extent covers the framing between two batches, but not another batch. */
 const extentGapBytesMax = 64
+/** With the bytes between its batches, it stays within `jointBytesMax`. */
+const runExtentBytesMax = jointBytesMax / 2
 /** Not a power of two, so that the columns do not compete for the same cache sets. */
 const firstRows = 33
 const growth = 8
@@ -55,11 +62,13 @@ export class PlannedBatches {
   readonly partitions: readonly PartitionState[]
   /** The aborted transactions that a batch may belong to. Most rows have none. */
   readonly aborts = new Map<number, readonly AbortedRange[]>()
-  /** What to read from the log, in log order. */
+  /** What to read from the log: in log order, and then the run extents. */
   readonly extents: Extent[] = []
   pendingExtents = 0
   /** The rows of the uncached batches. */
-  inLogOrder: Int32Array = noRows
+  inExtentOrder: Int32Array = noRows
+  /** By row, where an uncached batch starts in the content of its extent, once that is loaded. */
+  offsets: Int32Array = noRows
   /** All rows, by read and then by offset. */
   inReadOrder: Int32Array = noRows
   /** Column by column, so that a pass over a few fields stays in the CPU's cache. */
@@ -72,7 +81,7 @@ export class PlannedBatches {
 
   /** The memory that any read of the plan retains. */
   get retainedBytes(): number {
-    return this.extents.reduce((sum, { length }) => sum + length, this.fields.byteLength)
+    return this.extents.reduce((sum, extent) => sum + contentBytes(extent), this.fields.byteLength)
   }
 
   /** Adds the next batch of a read. @returns its row */
@@ -97,7 +106,11 @@ export class PlannedBatches {
     fields[column.read * capacity + row] = read
     fields[column.previousEnd * capacity + row] = previousEnd
     fields[column.source * capacity + row] =
-      source === 'uncached' ? sourceCodes.uncached : sourceCodes[source]
+      source === 'sorted'
+        ? sourceCodes.sorted
+        : source === 'uncached'
+          ? sourceCodes.uncached
+          : sourceCodes[source]
     return row
   }
 
@@ -114,9 +127,14 @@ export class PlannedBatches {
     if (isLarge) yield
     const byStart = sortByKeys(uncached, this.columnOf(column.start), batchHeaderBytes)
     if (isLarge) yield
-    this.inLogOrder = sortByKeys(byStart, this.columnOf(column.lsn))
+    const inLogOrder = sortByKeys(byStart, this.columnOf(column.lsn))
     if (isLarge) yield
-    this.buildExtents()
+    const rows = new Int32Array(2 * this.size)
+    rows.set(inLogOrder)
+    this.offsets = rows.subarray(this.size)
+    this.buildExtents(inLogOrder)
+    this.inExtentOrder = rows.subarray(0, this.buildRunExtents(rows, inLogOrder.length))
+    this.pendingExtents = this.extents.length
     if (isLarge) yield
   }
 
@@ -177,8 +195,8 @@ export class PlannedBatches {
     return uncached.subarray(0, count)
   }
 
-  private buildExtents(): void {
-    const { extents, inLogOrder } = this
+  private buildExtents(inLogOrder: Int32Array): void {
+    const { extents, offsets } = this
     const sources = this.columnOf(column.source)
     let extent: Extent | undefined
     for (let n = 0; n < inLogOrder.length; n++) {
@@ -191,12 +209,39 @@ export class PlannedBatches {
         extent.length = start + length - extent.start
         extent.to++
       } else {
-        extent = newExtent(lsn, start, length, n)
+        extent = newExtent(lsn, start, length, n, false)
         extents.push(extent)
       }
       sources[row] = extents.length - 1
+      offsets[row] = start - extent.start
     }
-    this.pendingExtents = extents.length
+  }
+
+  /** Adds the sorted batches to `rows`, from index `first` on. @returns where they end */
+  private buildRunExtents(rows: Int32Array, first: number): number {
+    const { extents, inReadOrder } = this
+    const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
+    const lengths = this.columnOf(column.length)
+    let extent: Extent | undefined
+    let [n, read] = [first, -1]
+    for (let i = 0; i < inReadOrder.length; i++) {
+      const row = inReadOrder[i] as number
+      if (sources[row] !== sourceCodes.sorted) continue
+      const length = (lengths[row] as number) | 0
+      if (extent && reads[row] === read && extent.length + length <= runExtentBytesMax) {
+        extent.length += length
+        extent.to++
+        extent.isSmall &&= length <= smallBatchBytesMax
+      } else {
+        const [lsn, start] = [this.field(row, column.lsn), this.field(row, column.start) | 0]
+        extent = newExtent(lsn, start, length, n, true)
+        extents.push(extent)
+        read = reads[row] as number
+      }
+      sources[row] = extents.length - 1
+      rows[n++] = row
+    }
+    return n
   }
 
   private grow(): void {
@@ -209,7 +254,18 @@ export class PlannedBatches {
   }
 }
 
-function newExtent(lsn: number, start: number, length: number, from: number): Extent {
+/** The size of an extent's content, which for a loaded run extent includes the bytes between its batches. */
+export function contentBytes({ content, length }: Extent): number {
+  return content instanceof Uint8Array ? content.length : length
+}
+
+function newExtent(
+  lsn: number,
+  start: number,
+  length: number,
+  from: number,
+  isRun: boolean,
+): Extent {
   const isSmall = length <= smallBatchBytesMax
   return {
     lsn,
@@ -218,6 +274,7 @@ function newExtent(lsn: number, start: number, length: number, from: number): Ex
     from,
     to: from + 1,
     isSmall,
+    isRun,
     content: 'pending',
     recovered: undefined,
   }

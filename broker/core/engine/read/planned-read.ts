@@ -130,9 +130,9 @@ export class PlannedRead {
     if (typeof source === 'string') return source
     const { content, recovered } = source
     if (!(content instanceof Uint8Array)) return content
-    const start = this.startOf(i)
-    const at = start - source.start
-    return recovered?.get(start) ?? content.subarray(at, at + this.lengthOf(i))
+    const row = this.rowOf(i)
+    const at = this.batches.offsets[row] as number
+    return recovered?.get(row) ?? content.subarray(at, at + this.lengthOf(i))
   }
 }
 

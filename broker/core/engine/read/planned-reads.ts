@@ -1,8 +1,9 @@
-// Reads many partitions together: plans the batches (read-plan.ts) and loads the uncached ones in log order. They
-// become available chunk by chunk, so that a caller with a deadline can use what has arrived.
+// Reads many partitions together: plans the batches (read-plan.ts) and loads the uncached ones in log order, or
+// from their runs. They become available chunk by chunk, so that a caller with a deadline can use what has arrived.
 
 import type { LsnSlice } from '../../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
+import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
@@ -24,6 +25,7 @@ import {
   type WantedRead,
 } from './read-plan.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
+import { isSorted, readRunExtents, runCallsOf } from './run-reads.ts'
 
 export interface PlannedReadsOptions extends PlanSources {
   readonly log: VirtualLog
@@ -45,6 +47,11 @@ export class PlannedReads {
     return planReads(this.options, wanted, options)
   }
 
+  /** Whether a batch is stored next to the others of its partition, so that reading them together gains nothing. */
+  isSorted(entry: IndexEntry): boolean {
+    return isSorted(this.options.log.runs, entry)
+  }
+
   /** See {@link selectWindow}. */
   window<R extends OffsetRange>(
     ranges: readonly R[],
@@ -55,10 +62,18 @@ export class PlannedReads {
 
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */
   load(plan: ReadPlan): readonly Promise<void>[] {
-    return chunksOf(plan.batches.extents, this.options.log.chain).map(chunk =>
-      this.loadChunk(plan.batches, chunk).catch((error: Error) => {
-        for (const extent of chunk) plan.batches.settle(extent, error)
-      }),
+    const { batches } = plan
+    const firstRun = partitionPoint(batches.extents, ({ isRun }) => !isRun)
+    const chunks = [
+      ...chunksOf(batches.extents.slice(0, firstRun), this.options.log.chain),
+      ...runCallsOf(batches.extents.slice(firstRun)),
+    ]
+    return chunks.map(chunk =>
+      (chunk[0]?.isRun ? this.loadRuns(batches, chunk) : this.loadChunk(batches, chunk)).catch(
+        (error: Error) => {
+          for (const extent of chunk) batches.settle(extent, error)
+        },
+      ),
     )
   }
 
@@ -83,14 +98,32 @@ export class PlannedReads {
     const results = await readWithRefresh(log, () => log.readSlices(slices))
     const contents = results.map(result => (result instanceof Uint8Array ? result : noBytes))
     const areSmallIntact = verifySmall(batches, chunk, contents)
+    await this.settle(batches, chunk, contents, (extent, bytes) =>
+      areSmallIntact && extent.isSmall ? noneMissing : findCorrupt(batches, extent, bytes),
+    )
+  }
+
+  private async loadRuns(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
+    const contents = await readRunExtents(this.options.log.runs, batches, chunk)
+    await this.settle(batches, chunk, contents, extent => findOmitted(batches, extent))
+  }
+
+  /** `findMissing` returns the rows whose batches must be read from elsewhere first. */
+  private async settle(
+    batches: PlannedBatches,
+    chunk: readonly Extent[],
+    contents: readonly Uint8Array[],
+    findMissing: (extent: Extent, bytes: Uint8Array) => readonly number[],
+  ): Promise<void> {
     const cachesAfter = this.options.cachesAfter?.()
     const recoveries: Promise<void>[] = []
     chunk.forEach((extent, i) => {
       const bytes = contents[i] as Uint8Array
-      const isVerified = areSmallIntact && extent.isSmall
-      const missing = isVerified ? noneMissing : missingBatches(batches, extent, bytes)
+      const missing = findMissing(extent, bytes)
       if (missing.length > 0)
-        recoveries.push(this.recover(extent, missing).then(() => batches.settle(extent, bytes)))
+        recoveries.push(
+          this.recover(batches, extent, missing).then(() => batches.settle(extent, bytes)),
+        )
       else {
         batches.settle(extent, bytes)
         if (cachesAfter !== undefined) this.cacheRecent(batches, extent, bytes, cachesAfter)
@@ -106,27 +139,29 @@ export class PlannedReads {
     after: number,
   ): void {
     for (let n = extent.from; n < extent.to; n++) {
-      const row = batches.inLogOrder[n] as number
+      const row = batches.inExtentOrder[n] as number
       if (batches.field(row, column.timestamp) <= after) return
       const entry = batches.entryOf(row)
-      const at = entry.start - extent.start
+      const at = batches.offsets[row] as number
       this.options.cache.putBatch(entry, bytes.subarray(at, at + entry.length))
     }
   }
 
-  private async recover(extent: Extent, missing: Missing): Promise<void> {
-    const found = missing.map(async ([state, entry]) => {
-      const batch = await this.options.recover(state, entry)
-      return [entry.start, batch ?? 'gap'] as const
+  private async recover(
+    batches: PlannedBatches,
+    extent: Extent,
+    rows: readonly number[],
+  ): Promise<void> {
+    const found = rows.map(async row => {
+      const batch = await this.options.recover(batches.partitionOf(row), batches.entryOf(row))
+      return [row, batch ?? 'gap'] as const
     })
     extent.recovered = new Map<number, Uint8Array | 'gap'>(await Promise.all(found))
   }
 }
 
-type Missing = readonly (readonly [PartitionState, IndexEntry])[]
-
 const noBytes = new Uint8Array()
-const noneMissing: Missing = []
+const noneMissing: readonly number[] = []
 
 /** Whether the extents with small batches are all intact. */
 function verifySmall(
@@ -139,24 +174,30 @@ function verifySmall(
     if (!extent.isSmall) return
     crc.addRange(contents[i] as Uint8Array)
     for (let n = extent.from; n < extent.to; n++) {
-      const row = batches.inLogOrder[n] as number
-      crc.addBatch(
-        batches.field(row, column.start) - extent.start,
-        batches.field(row, column.length),
-      )
+      const row = batches.inExtentOrder[n] as number
+      crc.addBatch(batches.offsets[row] as number, batches.field(row, column.length))
     }
   })
   return crc.verify()
 }
 
-/** The extent's batches that are not intact in `bytes`. */
-function missingBatches(batches: PlannedBatches, extent: Extent, bytes: Uint8Array): Missing {
-  const missing: [PartitionState, IndexEntry][] = []
+/** The rows of the extent whose batches are not intact in `bytes`. */
+function findCorrupt(batches: PlannedBatches, extent: Extent, bytes: Uint8Array): number[] {
+  const rows: number[] = []
   for (let n = extent.from; n < extent.to; n++) {
-    const row = batches.inLogOrder[n] as number
-    const at = batches.field(row, column.start) - extent.start
-    if (!isIntact(bytes, at, at + batches.field(row, column.length)))
-      missing.push([batches.partitionOf(row), batches.entryOf(row)])
+    const row = batches.inExtentOrder[n] as number
+    const at = batches.offsets[row] as number
+    if (!isIntact(bytes, at, at + batches.field(row, column.length))) rows.push(row)
   }
-  return missing
+  return rows
+}
+
+/** The rows of a run extent whose batches the log has not returned. */
+function findOmitted({ inExtentOrder, offsets }: PlannedBatches, { from, to }: Extent): number[] {
+  const rows: number[] = []
+  for (let n = from; n < to; n++) {
+    const row = inExtentOrder[n] as number
+    if ((offsets[row] as number) < 0) rows.push(row)
+  }
+  return rows
 }

@@ -9,7 +9,13 @@
 // Before the rounds, a plan takes three kinds of batches wherever they are in the log: the first one of the first
 // partition, which may have any size; the shares that partitions are owed (fair-shares.ts); and, in the order of the
 // partitions, cached batches, which cost no I/O, and one batch for each of the first few partitions.
+//
+// Sorted batches take no part in the rounds, because they are cheapest in long runs. Their partitions take turns, the
+// one that is owed most first, and each gets all that fits. They leave half of the plan until the cached batches have
+// been taken, and come before the rounds, since they are usually older.
 
+import type { Lsn } from '../../../../loglets/contract.ts'
+import type { LogRunReads } from '../../../../loglets/virtual-log/run-reads.ts'
 import { wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 import { IndexCursor } from '../../state/index/index-cursor.ts'
 import type { Steps } from '../../state/steps.ts'
@@ -76,6 +82,8 @@ export interface PlanSources {
   readonly topics: TopicRegistry
   readonly history: TransactionHistory
   readonly cache: TailCache
+  /** Without it, no batch counts as sorted. */
+  readonly runs?: Pick<LogRunReads, 'sortedEnd'>
 }
 
 /** Bounds the time and memory of a plan. */
@@ -91,6 +99,10 @@ const abortLookupBatches = 512
 /** In batches. Finding a partition's first batch counts as several. */
 const workPerStep = 512
 const seekWork = 16
+const runWorkPerStep = 2048
+/** The share of a plan that runs may take before the cached batches, and the least for which another run starts. */
+const firstRunsShare = 1 / 2
+const runShareMin = 1 / 64
 
 /** Unlike other steps, these allow the state to change in between. The caller MUST recheck the start offsets. */
 export function* planReads(
@@ -102,6 +114,7 @@ export function* planReads(
   while (plan.addScans()) yield
   if (options.shares !== undefined) yield* plan.takeShares(options.shares)
   while (plan.takeCached()) yield
+  yield* plan.takeRuns()
   while (plan.nextRound()) {
     while (plan.takeUpToCut()) yield
     if (plan.mustUndo) yield* plan.undoRound()
@@ -143,6 +156,8 @@ class PlanBuilder {
   private usedBefore = 0
   private shareRows = 0
   private firstSweptRow = 0
+  /** The scans that have reached a sorted batch, in the order of their turns. */
+  private readonly turns = new Set<number>()
 
   constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
     this.sources = sources
@@ -180,7 +195,9 @@ class PlanBuilder {
           work = 0
           yield
         }
-        if (!this.canTake(scan) || scan.read.bytes + scan.entry.length > share.bytes) break
+        if (!this.canTake(scan)) break
+        if (scan.head === 'sorted') this.turns.add(this.at)
+        if (scan.head === 'sorted' || scan.read.bytes + scan.entry.length > share.bytes) break
         if (scan.head === 'uncached' && scan.entry.length <= smallBatchBytesMax) {
           if (smallBatchesLeft === smallBatchesEnd) break
           smallBatchesLeft--
@@ -189,6 +206,7 @@ class PlanBuilder {
       }
     }
     this.shareRows = this.batches.size
+    for (this.at of this.turns) while (this.takeRun(firstRunsShare)) yield
     this.at = 0
   }
 
@@ -200,7 +218,11 @@ class PlanBuilder {
       const scan = scans[this.at] as IndexScan
       if (scan.head === 'unknown') scan.advance()
       while (this.hasMore(scan) && this.fits(scan)) {
-        if (scan.head === 'uncached') {
+        if (scan.head === 'sorted' && !this.isOversized(scan)) {
+          if (!this.options.isCachedOnly) this.turns.add(this.at)
+          break
+        }
+        if (scan.head === 'uncached' || scan.head === 'sorted') {
           if (this.options.isCachedOnly) break
           if (batches.size > 0 && (this.at >= leadingPartitions || scan.read.size > 0)) {
             this.heads[this.at] = scan.entry.lsn
@@ -212,9 +234,41 @@ class PlanBuilder {
       }
       this.isFull = batches.size > 0 && (this.bytesLeft <= 0 || batches.size >= planBatchesMax)
     }
-    this.usedBefore = this.used
-    this.firstSweptRow = batches.size
     return false
+  }
+
+  /** Takes sorted batches until the plan is full. A partition that has no more of them joins the rounds. */
+  *takeRuns(): Steps {
+    for (this.at of this.turns) {
+      while (this.takeRun(1)) yield
+      const scan = this.scans[this.at] as IndexScan
+      if (!this.hasMore(scan)) continue
+      if (scan.head === 'uncached') this.heads[this.at] = scan.entry.lsn
+      // What is left would only give each of the other partitions a read of a batch or two.
+      else if (this.used > 1 - runShareMin) this.isFull = true
+      if (this.isFull) break
+    }
+    this.usedBefore = this.used
+    this.firstSweptRow = this.batches.size
+  }
+
+  /** Takes the current scan's run until the plan is `usedMax` full. @returns whether to call this again */
+  private takeRun(usedMax: number): boolean {
+    const scan = this.scans[this.at] as IndexScan
+    const bytesLeftMin = (1 - usedMax) * this.options.maxBytes
+    const sizeMax = usedMax * planBatchesMax
+    for (let work = 0; work < runWorkPerStep; work++) {
+      if (scan.head === 'uncached' || !this.hasMore(scan) || !this.fits(scan)) return false
+      const { size } = this.batches
+      if (size > 0 && (this.bytesLeft <= bytesLeftMin || size >= sizeMax)) return false
+      this.take(scan)
+    }
+    return true
+  }
+
+  /** Whether the scan's batch exceeds a limit, and so can only be the first of a plan. */
+  private isOversized({ bytesLeft, entry }: IndexScan): boolean {
+    return sizeOf(entry.length) > Math.min(bytesLeft, this.options.maxBytes)
   }
 
   /** Advances the cut. @returns false if the plan is complete */
@@ -309,7 +363,8 @@ class PlanBuilder {
     for (this.at = 0; this.at < this.scans.length; this.at++) {
       const scan = this.scans[this.at] as IndexScan
       if (this.canTake(scan)) {
-        this.take(scan)
+        // A sorted batch that needs no exception waits for its turn.
+        if (scan.head !== 'sorted' || this.isOversized(scan)) this.take(scan)
         return
       }
       if (((this.at + 1) * seekWork) % workPerStep === 0) yield
@@ -318,7 +373,8 @@ class PlanBuilder {
 
   private canTake(scan: IndexScan): boolean {
     if (scan.head === 'unknown') scan.advance()
-    if (scan.head === 'uncached' && this.options.isCachedOnly) return false
+    const needsRead = scan.head === 'uncached' || scan.head === 'sorted'
+    if (needsRead && this.options.isCachedOnly) return false
     return this.hasMore(scan) && this.fits(scan)
   }
 
@@ -343,10 +399,15 @@ class PlanBuilder {
   /** Takes the head of the current scan. */
   private take(scan: IndexScan): void {
     const { aborted, entry, read } = scan
-    const head = scan.head as 'cached' | 'uncached' | 'gap'
+    const head = scan.head as 'cached' | 'uncached' | 'sorted' | 'gap'
     const row = this.batches.add(this.at, read.next, entry, head)
     if (aborted.length > 0) this.batches.aborts.set(row, aborted)
-    if (head !== 'uncached' || aborted.length > 0 || entry.length > smallBatchBytesMax)
+    if (
+      head === 'cached' ||
+      head === 'gap' ||
+      aborted.length > 0 ||
+      entry.length > smallBatchBytesMax
+    )
       read.isPlain = false
     read.next = entry.base + entry.span
     read.size++
@@ -366,11 +427,15 @@ class IndexScan {
   readonly cursor: IndexCursor
   bytesLeft: number
   /** The batch to take next. If there is one, `entry` and `aborted` describe it. */
-  head: 'cached' | 'uncached' | 'gap' | 'none' | 'unknown' = 'unknown'
+  head: 'cached' | 'uncached' | 'sorted' | 'gap' | 'none' | 'unknown' = 'unknown'
   entry!: IndexEntry
   aborted = noAborts
   /** `aborted` is complete for the batches below this offset. */
   private abortedTo = 0
+  /** The positions `[sortedFrom, sortedTo)` are sorted. After a batch that is not, the scan stays in the rounds. */
+  private sortedFrom = 0
+  private sortedTo = 0
+  private isSwept = false
   private readonly mayHaveAborts: boolean
   private readonly sources: PlanSources
   private readonly end: number
@@ -408,10 +473,20 @@ class IndexScan {
     }
     this.entry = entry
     if (entry.length === 0) this.head = 'gap'
-    else this.head = sources.cache.has(entry.lsn, entry.start) ? 'cached' : 'uncached'
+    else if (sources.cache.has(entry.lsn, entry.start)) this.head = 'cached'
+    else this.head = this.isSorted(entry.lsn) ? 'sorted' : 'uncached'
     if (!this.mayHaveAborts || entry.base < this.abortedTo) return
     // Look them up now: the cleaner forgets an abort once it has removed the batches.
     this.abortedTo = Math.min(end, entry.base + entry.span * abortLookupBatches)
     this.aborted = sources.history.abortedIn(read.state, entry.base, this.abortedTo)
+  }
+
+  private isSorted(lsn: number): boolean {
+    if (!this.isSwept && (lsn < this.sortedFrom || lsn >= this.sortedTo)) {
+      this.sortedFrom = lsn
+      this.sortedTo = this.sources.runs?.sortedEnd(lsn as Lsn) ?? lsn
+      this.isSwept = this.sortedTo <= lsn
+    }
+    return !this.isSwept
   }
 }

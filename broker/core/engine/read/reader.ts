@@ -31,6 +31,7 @@ import { PlannedReads } from './planned-reads.ts'
 import type { PlanSources } from './read-plan.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 import { type FoundRecord, type RecordLocation, readRecords } from './record-reads.ts'
+import { isSorted, readRunBatches } from './run-reads.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
 export type ReadItem =
@@ -132,7 +133,8 @@ export class Reader {
     this.joined = new JoinedReads(options.log, options.defer ?? queueMicrotask)
     this.planned = new PlannedReads({
       ...options,
-      recover: async (state, entry) => (await this.readCold(state, [entry])).batches.get(entry),
+      runs: options.log.runs,
+      recover: async (state, entry) => (await this.readLocated(state, [entry])).batches.get(entry),
     })
     this.times = new TimeSearch({
       ...options,
@@ -374,8 +376,29 @@ export class Reader {
     return this.options.cache.slice(entry.lsn, entry.start, entry.length)
   }
 
-  /** Reads uncached batches. A batch that is relocated concurrently is read again from its new location. */
-  private async readCold(state: PartitionState, entries: readonly IndexEntry[]): Promise<ColdRead> {
+  /** Reads uncached batches, from runs as far as there are any. */
+  private readCold(state: PartitionState, entries: readonly IndexEntry[]): Promise<ColdRead> {
+    const { cache, cachesAfter, log } = this.options
+    if (!isSorted(log.runs, entries[0] as IndexEntry)) return this.readLocated(state, entries)
+    return readRunBatches(log.runs, state, entries).then(async batches => {
+      const omitted = entries.filter((_, i) => batches[i] === undefined)
+      const found = await this.readLocated(state, omitted)
+      const after = cachesAfter?.() ?? Infinity
+      entries.forEach((entry, i) => {
+        const batch = batches[i]
+        if (batch === undefined) return
+        found.batches.set(entry, batch)
+        if (entry.timestamp > after) cache.putBatch(entry, batch)
+      })
+      return found
+    })
+  }
+
+  /** Reads uncached batches by their locations. One that is relocated concurrently is read again from its new one. */
+  private async readLocated(
+    state: PartitionState,
+    entries: readonly IndexEntry[],
+  ): Promise<ColdRead> {
     const { cache, cachesAfter, onCorruption, onTrimmed, sync } = this.options
     const found: ColdRead = { batches: new Map(), gone: new Map() }
     let pending = entries.map(entry => ({ requested: entry, current: entry }))

@@ -1,9 +1,9 @@
-// Splits an entry by partition, for blocks that store each partition's batches together (loglets/block/format.ts).
+// Splits an entry by partition, for the blocks and files that store each partition's batches together.
 // The split decides only what a read costs: any split reads back as the same entry.
 
-import { noKey, type Piece } from '../../../../loglets/block/group-entries.ts'
 import type { Entry } from '../../../../loglets/contract.ts'
 import { copyHead } from '../../../../loglets/entry-head.ts'
+import { noKey, type Piece } from '../../../../loglets/pieces.ts'
 import { frameKind, prefixBytes } from '../../../../loglets/striped/frame.ts'
 import type { LocatedCommand } from '../commands.ts'
 import { EntryFormatError } from './command-format.ts'
@@ -67,7 +67,8 @@ function addBatches(
     { length }: { length: number },
   ): void => {
     const start = offset + (batchStarts[i] as number)
-    if (length > 0) batches.push({ key: keyOf(topicId, partition), start, end: start + length })
+    if (length > 0)
+      batches.push({ key: partitionKey(topicId, partition), start, end: start + length })
   }
   if (command.type === 'produce') add(0, command.topicId, command.partition, command.batch)
   else if (command.type === 'restoreBatches')
@@ -79,6 +80,6 @@ function addBatches(
 }
 
 /** Adjacent partitions get adjacent keys. Partitions whose keys collide are only read together. */
-function keyOf(topicId: number, partition: number): number {
+export function partitionKey(topicId: number, partition: number): number {
   return ((topicId << 16) + partition + 1) >>> 0
 }

@@ -26,7 +26,7 @@ export class PrefetchBuffer {
   bytes = 0
   /** The offset after the last batch. */
   end = 0
-  /** True if the last batch is cached or large. The following ones probably are too, and then need no scan. */
+  /** True if the last batch is cached, sorted or large. The following ones probably are too, and then need no scan. */
   endsScan = false
   private readonly state: PartitionState
   private readonly changes: number
@@ -72,7 +72,9 @@ export class PrefetchBuffer {
     this.runs.push({ entries, from: 0, to: size, block: block.buffer, starts })
     this.count += size
     this.end = entries.endOf(size - 1)
-    this.endsScan = read.isCached(size - 1) || entries.lengthOf(size - 1) >= largeBatchBytes
+    const last = read.sourceOf(size - 1)
+    const isSorted = typeof last === 'object' && last.isRun
+    this.endsScan = last === 'cached' || isSorted || entries.lengthOf(size - 1) >= largeBatchBytes
   }
 
   /** Like {@link IndexCursor.from}. */

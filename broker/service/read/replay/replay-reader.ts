@@ -1,9 +1,9 @@
 // Reads one partition of a {@link Replay}. Small uncached batches come from the replay's scans. Everything else is read
-// directly: cached batches, large ones, and whatever a scan does not deliver in time.
+// directly: cached batches, large or sorted ones, and whatever a scan does not deliver in time.
 //
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
-import type { StateView } from '../../../core/api.ts'
+import type { BrokerCore } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
 import type { WantedRead } from '../../../core/engine/read/read-plan.ts'
 import type { ReadResult } from '../../../core/engine/read/reader.ts'
@@ -18,7 +18,7 @@ const firstWindowReads = 4
 
 /** What a reader needs from its replay. */
 export interface Scanner {
-  readonly broker: Pick<StateView, 'read' | 'uncachedAt'>
+  readonly broker: Pick<BrokerCore, 'plannedReads' | 'read' | 'uncachedAt'>
   /** False if reads are direct, because there is nothing to merge them with. */
   readonly isMerging: boolean
   /** Includes the reader in scans. Resolves when it should read. */
@@ -144,11 +144,13 @@ export class ReplayReader implements PartitionReader {
     this.scanner.onBuffered(-buffer.memoryBytes)
   }
 
-  /** True if the next batch is small and uncached. That is assumed after such a batch, to save an index lookup. */
+  /** True if the next batch is small, uncached and not sorted. That is assumed after such a batch, to save an index lookup. */
   private needsScan(): boolean {
     const { buffer, next, scanner, state } = this
     if (buffer?.end === next && !buffer.endsScan) return true
-    return (scanner.broker.uncachedAt(state, next)?.length ?? largeBatchBytes) < largeBatchBytes
+    const entry = scanner.broker.uncachedAt(state, next)
+    if (entry === undefined || entry.length >= largeBatchBytes) return false
+    return !scanner.broker.plannedReads.isSorted(entry)
   }
 
   /** The buffer, if it has batches to deliver. */

@@ -12,9 +12,9 @@ import {
   parseEntry,
 } from '../../../../broker/core/state/entry/entry.ts'
 import { splitByPartition } from '../../../../broker/core/state/entry/entry-pieces.ts'
-import { noKey } from '../../../../loglets/block/group-entries.ts'
 import { entryBytesMax } from '../../../../loglets/contract.ts'
 import { headOf } from '../../../../loglets/entry-head.ts'
+import { noKey } from '../../../../loglets/pieces.ts'
 import { dataFrame } from '../../../../loglets/striped/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'

@@ -4,7 +4,7 @@
 import { BlockLogletProvider } from '../../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../../loglets/block/block-store.ts'
 import { parseFlushInterval } from '../../../../loglets/block/flush-interval.ts'
-import type { SplitEntry } from '../../../../loglets/block/group-entries.ts'
+import type { SplitEntry } from '../../../../loglets/pieces.ts'
 import { SimBlockStore } from '../../../simulation/sim-block-store.ts'
 import { SimNet } from '../../../simulation/sim-net.ts'
 import { Process, World } from '../../../simulation/world.ts'

@@ -1,6 +1,6 @@
-import type { Piece } from '../../../../loglets/block/group-entries.ts'
 import type { Entry } from '../../../../loglets/contract.ts'
 import { entryBytes } from '../../../../loglets/entry-size.ts'
+import type { Piece } from '../../../../loglets/pieces.ts'
 
 /** Splits any entry into up to eight pieces, with keys that depend on its size, and leaves a rest without a key. */
 export function splitAnywhere(entry: Entry): readonly Piece[] {

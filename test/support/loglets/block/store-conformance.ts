@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { BlockLogletProvider, type OpenStore } from '../../../../loglets/block/block-provider.ts'
 import { StoreError } from '../../../../loglets/block/block-store.ts'
-import type { SplitEntry } from '../../../../loglets/block/group-entries.ts'
 import type { Sequencing } from '../../../../loglets/block/sequencing.ts'
 import {
   type ConformanceApi,
@@ -12,6 +11,7 @@ import {
   runLogletConformance,
 } from '../../../../loglets/conformance/index.ts'
 import type { Loglet } from '../../../../loglets/contract.ts'
+import type { SplitEntry } from '../../../../loglets/pieces.ts'
 import { nodeClock, nodeRandom } from '../../../../loglets/ports/node-clock.ts'
 
 /**

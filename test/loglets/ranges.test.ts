@@ -2,14 +2,7 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import {
-  intersect,
-  isRanges,
-  type Ranges,
-  span,
-  subtract,
-  union,
-} from '../../../loglets/native/ranges.ts'
+import { intersect, isRanges, type Ranges, span, subtract, union } from '../../loglets/ranges.ts'
 
 const all = Array.from({ length: 16 }, (_, i) => i)
 const toRanges = (positions: readonly number[]): Ranges =>

@@ -1,5 +1,7 @@
 // Sets of positions as sorted lists of disjoint ranges. Pure and immutable.
 
+import { partitionPoint } from '../wire/binary-search.ts'
+
 /** `[from, to)`, never empty. */
 export type Range = readonly [from: number, to: number]
 /** Sorted; no two ranges overlap or touch. */
@@ -48,6 +50,12 @@ export function covers(ranges: Ranges, subset: Ranges): boolean {
 
 export function includes(ranges: Ranges, at: number): boolean {
   return ranges.some(([from, to]) => from <= at && at < to)
+}
+
+/** The end of the range that includes the position; the position itself if none does. */
+export function endOfRange(ranges: Ranges, at: number): number {
+  const [from, to] = ranges[partitionPoint(ranges, ([, end]) => end <= at)] ?? [at, at]
+  return from <= at ? to : at
 }
 
 export function countPositions(ranges: Ranges): number {

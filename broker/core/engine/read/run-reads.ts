@@ -1,0 +1,110 @@
+// Reads the batches of a partition from runs, where the log stores them together (docs/design/sorted-files.md). The
+// index still decides which batches exist. The loglet verifies their bytes, and the caller reads what it omits by its
+// location.
+
+import type { Lsn, Runs, SliceTable } from '../../../../loglets/contract.ts'
+import { compactRuns, sliceField, sliceFields } from '../../../../loglets/runs.ts'
+import type { LogRunReads } from '../../../../loglets/virtual-log/run-reads.ts'
+import { partitionKey } from '../../state/entry/entry-pieces.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+import type { Location } from './batch-reads.ts'
+import { column, type Extent, type PlannedBatches } from './planned-batches.ts'
+
+/** One `readRuns` call ends with the extent that reaches this size. */
+const callBytes = 1 << 20
+
+/** Each batch, or undefined if no run has it. */
+export async function readRunBatches(
+  runs: LogRunReads,
+  { topicId, partition }: PartitionState,
+  batches: readonly Location[],
+): Promise<readonly (Uint8Array | undefined)[]> {
+  const key = partitionKey(topicId, partition)
+  const slices = new Float64Array(batches.length * sliceFields)
+  batches.forEach(({ lsn, start, length }, i) => setSlice(slices, i, key, lsn, start, length))
+  const { bytes, offsets } = await runs.readRuns(slices)
+  const { buffer, byteOffset } = bytes
+  return batches.map(({ length }, i) => {
+    const at = offsets[i] as number
+    return at < 0 ? undefined : new Uint8Array(buffer, byteOffset + at, length)
+  })
+}
+
+export function isSorted(runs: LogRunReads, { lsn }: Pick<Location, 'lsn'>): boolean {
+  return runs.sortedEnd(lsn as Lsn) > lsn
+}
+
+/** Splits the run extents of a plan into those for one {@link readRunExtents}. */
+export function runCallsOf(extents: readonly Extent[]): readonly (readonly Extent[])[] {
+  const calls: Extent[][] = []
+  let bytes = Infinity
+  for (const extent of extents) {
+    if (bytes >= callBytes) {
+      calls.push([])
+      bytes = 0
+    }
+    calls.at(-1)?.push(extent)
+    bytes += extent.length
+  }
+  return calls
+}
+
+/**
+ * Reads consecutive run extents, and sets the {@link PlannedBatches.offsets} of their rows: -1 if no run has the batch.
+ * @returns the content of each extent
+ */
+export async function readRunExtents(
+  runs: LogRunReads,
+  batches: PlannedBatches,
+  extents: readonly Extent[],
+): Promise<readonly Uint8Array[]> {
+  const first = (extents[0] as Extent).from
+  const rows = batches.inExtentOrder.subarray(first, (extents.at(-1) as Extent).to)
+  const slices = new Float64Array(rows.length * sliceFields)
+  const [lsns, starts] = [batches.columnOf(column.lsn), batches.columnOf(column.start)]
+  const lengths = batches.columnOf(column.length)
+  for (const { from, to } of extents) {
+    const { topicId, partition } = batches.partitionOf(rows[from - first] as number)
+    const key = partitionKey(topicId, partition)
+    for (let i = from - first; i < to - first; i++) {
+      const row = rows[i] as number
+      setSlice(slices, i, key, lsns[row] as number, starts[row] as number, lengths[row] as number)
+    }
+  }
+  const found = await runs.readRuns(slices)
+  return extents.map(extent => {
+    const [from, to] = [extent.from - first, extent.to - first]
+    const { bytes, offsets } = cutRuns(slices, found, from, to)
+    for (let i = from; i < to; i++) batches.offsets[rows[i] as number] = offsets[i - from] as number
+    return bytes
+  })
+}
+
+/** The slices `[from, to)`, in bytes of at most twice their size. */
+function cutRuns(slices: SliceTable, runs: Runs, from: number, to: number): Runs {
+  const offsets = runs.offsets.subarray(from, to)
+  const own = slices.subarray(from * sliceFields, to * sliceFields)
+  let [start, end] = [runs.bytes.length, 0]
+  for (let i = 0; i < offsets.length; i++) {
+    const at = offsets[i] as number
+    if (at < 0) continue
+    start = Math.min(start, at)
+    end = Math.max(end, at + (own[i * sliceFields + sliceField.length] as number))
+  }
+  for (let i = 0; i < offsets.length; i++) offsets[i] = Math.max(-1, (offsets[i] as number) - start)
+  return compactRuns(own, { bytes: runs.bytes.subarray(start, end), offsets })
+}
+
+function setSlice(
+  slices: SliceTable,
+  i: number,
+  key: number,
+  lsn: number,
+  start: number,
+  length: number,
+): void {
+  slices[i * sliceFields + sliceField.key] = key
+  slices[i * sliceFields + sliceField.position] = lsn
+  slices[i * sliceFields + sliceField.start] = start
+  slices[i * sliceFields + sliceField.length] = length
+}

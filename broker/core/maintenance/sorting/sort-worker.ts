@@ -1,0 +1,53 @@
+// The worker thread that sorts log files by partition (sort-thread.ts). An error ends it.
+
+import { once } from 'node:events'
+import { constants, setPriority } from 'node:os'
+import { type MessagePort, parentPort } from 'node:worker_threads'
+import { type SortJob, sortFile } from '../../../../loglets/file/sorted/sort-file.ts'
+import type { DiskFile } from '../../../../loglets/ports/ports.ts'
+import { splitByPartition } from '../../state/entry/entry-pieces.ts'
+import type { FileCall, WorkerMessage } from './sort-thread.ts'
+
+const port = parentPort as MessagePort
+
+// Only Linux has a priority for each thread. Elsewhere this would lower that of the whole process.
+if (process.platform === 'linux') {
+  try {
+    setPriority(constants.priority.PRIORITY_LOW)
+  } catch (error) {
+    process.emitWarning(`log files are sorted at normal priority: ${String(error)}`)
+  }
+}
+
+for (let job = await receive<SortJob>(); ; ) {
+  const outcome = await sortFile(remoteFile('source'), remoteFile('target'), job, splitByPartition)
+  job = await send({ outcome })
+}
+
+async function receive<T>(): Promise<T> {
+  const [message] = (await once(port, 'message')) as [T]
+  return message
+}
+
+function send<T>(message: WorkerMessage): Promise<T> {
+  const buffers = 'buffers' in message ? message.buffers : []
+  port.postMessage(
+    message,
+    buffers.map(({ buffer }) => buffer as ArrayBuffer),
+  )
+  return receive()
+}
+
+function remoteFile(file: 'source' | 'target'): DiskFile {
+  const call = <T>(request: FileCall): Promise<T> => send({ ...request, file })
+  const unsupported = (): Promise<void> => Promise.reject(new Error('the caller owns the file'))
+  return {
+    size: () => call({ call: 'size' }),
+    read: (at, length) => call({ call: 'read', ranges: [{ at, length }] }),
+    readRanges: ranges => call({ call: 'read', ranges }),
+    write: (buffers, at) => call({ call: 'write', buffers, at }),
+    datasync: () => call({ call: 'datasync' }),
+    truncate: unsupported,
+    close: unsupported,
+  }
+}

@@ -1,0 +1,118 @@
+// Helpers for `readRuns` (contract.ts). A call has thousands of slices, and an object for each would cost more than
+// reading it, so they are the rows of one typed array in each layer.
+
+import type { Runs, SliceTable } from './contract.ts'
+
+/** The fields of a row of a {@link SliceTable}. */
+export const sliceField = { key: 0, position: 1, start: 2, length: 3 } as const
+export const sliceFields = 4
+
+/** Positions `[from, to)` that one reader serves. */
+export interface Route {
+  readonly from: number
+  readonly to: number
+  /** Absent if the positions have no runs. */
+  readonly read?: ((slices: SliceTable) => Promise<Runs>) | undefined
+}
+
+const noBytes = new Uint8Array()
+
+export function countSlices(slices: SliceTable): number {
+  return slices.length / sliceFields
+}
+
+/** The result in which no slice was found. */
+export function noRuns(slices: SliceTable): Runs {
+  return { bytes: noBytes, offsets: new Int32Array(countSlices(slices)).fill(-1) }
+}
+
+/** Reads each slice from the route of its position. `routeAt` MUST return a range that includes the position. */
+export function routeRuns(slices: SliceTable, routeAt: (position: number) => Route): Promise<Runs> {
+  const routes: Route[] = []
+  const targets = new Int32Array(countSlices(slices))
+  let [from, to, target] = [0, 0, 0]
+  for (let i = 0; i < targets.length; i++) {
+    const at = slices[i * sliceFields + sliceField.position] as number
+    if (at < from || at >= to) {
+      target = routes.findIndex(route => route.from <= at && at < route.to)
+      if (target < 0) target = routes.push(routeAt(at)) - 1
+      ;({ from, to } = routes[target] as Route)
+    }
+    targets[i] = target
+  }
+  return splitRuns(slices, targets, routes.length, (n, part) => routes[n]?.read?.(part))
+}
+
+/** Reads slice `i` from source `targets[i]` of `count`, with one call for each source, and joins the results. */
+export async function splitRuns(
+  slices: SliceTable,
+  targets: Int32Array,
+  count: number,
+  read: (target: number, slices: SliceTable) => Promise<Runs> | undefined,
+): Promise<Runs> {
+  if (count === 1) return read(0, slices) ?? noRuns(slices)
+  const sizes = new Int32Array(count)
+  /** The row of each slice in its part. */
+  const rows = targets.map(target => (sizes[target] as number)++)
+  const parts = Array.from(sizes, size => new Float64Array(size * sliceFields))
+  for (let i = 0; i < rows.length; i++) {
+    const part = parts[targets[i] as number] as SliceTable
+    const at = (rows[i] as number) * sliceFields
+    for (let field = 0; field < sliceFields; field++)
+      part[at + field] = slices[i * sliceFields + field] as number
+  }
+  const found = await Promise.all(
+    parts.map(async (part, target) => (part.length > 0 && read(target, part)) || noRuns(part)),
+  )
+  const { bytes, offsets } = joinRuns(found)
+  let next = 0
+  const firsts = sizes.map(size => (next += size) - size)
+  for (let i = 0; i < rows.length; i++)
+    rows[i] = offsets[(firsts[targets[i] as number] as number) + (rows[i] as number)] as number
+  return { bytes, offsets: rows }
+}
+
+/** The result for the concatenation of several tables. */
+export function joinRuns(parts: readonly Runs[]): Runs {
+  if (parts.length === 1) return parts[0] as Runs
+  const bytes = Buffer.allocUnsafeSlow(parts.reduce((sum, part) => sum + part.bytes.length, 0))
+  const offsets = new Int32Array(parts.reduce((sum, part) => sum + part.offsets.length, 0))
+  let [at, row] = [0, 0]
+  for (const part of parts) {
+    bytes.set(part.bytes, at)
+    for (const offset of part.offsets) offsets[row++] = offset < 0 ? -1 : at + offset
+    at += part.bytes.length
+  }
+  return { bytes, offsets }
+}
+
+/** Copies the slices if they are less than half of the bytes, so that they do not keep a large buffer alive. */
+export function compactRuns(slices: SliceTable, runs: Runs): Runs {
+  const lengthOf = (i: number): number => slices[i * sliceFields + sliceField.length] as number
+  const { offsets } = runs
+  let used = 0
+  for (let i = 0; i < offsets.length; i++) if ((offsets[i] as number) >= 0) used += lengthOf(i)
+  if (2 * used >= runs.bytes.length) return runs
+  const bytes = Buffer.allocUnsafeSlow(used)
+  let at = 0
+  const moved = offsets.map((offset, i) => {
+    if (offset < 0) return offset
+    bytes.set(runs.bytes.subarray(offset, offset + lengthOf(i)), at)
+    return (at += lengthOf(i)) - lengthOf(i)
+  })
+  return { bytes, offsets: moved }
+}
+
+/** A copy of the table for an inner loglet, whose positions are `(position - first) / stride`, rounded down. */
+export function toInnerSlices(
+  slices: SliceTable,
+  { first = 0, stride = 1, prefixBytes = 0 },
+): SliceTable {
+  const inner = slices.slice()
+  for (let at = 0; at < inner.length; at += sliceFields) {
+    const outer = slices[at + sliceField.position] as number
+    inner[at + sliceField.position] = Math.floor((outer - first) / stride)
+    inner[at + sliceField.start] = (slices[at + sliceField.start] as number) + prefixBytes
+  }
+  return inner
+}

@@ -1,0 +1,36 @@
+// The contract's `RunReads` across the segments of the log, with LSNs as positions.
+
+import { LogletError, type Lsn, lsn, type Runs, type SliceTable } from '../contract.ts'
+import { noRuns, routeRuns } from '../runs.ts'
+import type { ChainView } from './chain-view.ts'
+
+export class LogRunReads {
+  private readonly view: Pick<ChainView, 'readerAt'>
+  private readonly trimPoint: () => Lsn
+
+  constructor(view: Pick<ChainView, 'readerAt'>, trimPoint: () => Lsn) {
+    this.view = view
+    this.trimPoint = trimPoint
+  }
+
+  /** The result is within the segment of `at`. */
+  sortedEnd(at: Lsn): Lsn {
+    return at < this.trimPoint() ? at : (this.view.readerAt(at)?.sortedEnd(at) ?? at)
+  }
+
+  /** It omits the slices of a loglet that fails, since only `readSlices` follows a segment that has moved. */
+  readRuns(slices: SliceTable): Promise<Runs> {
+    const trimPoint = this.trimPoint()
+    return routeRuns(slices, at => {
+      const reader = at < trimPoint ? undefined : this.view.readerAt(lsn(at))
+      if (reader === undefined) return { from: 0, to: Math.max(trimPoint, at + 1) }
+      const { start, end = Infinity } = reader.segment
+      const read = (part: SliceTable): Promise<Runs> =>
+        reader.readRuns(part).catch((error: unknown) => {
+          if (error instanceof LogletError) return noRuns(part)
+          throw error
+        })
+      return { from: Math.max(start, trimPoint), to: end, read }
+    })
+  }
+}
