@@ -78,6 +78,17 @@ export function argumentsOf(
   }
 }
 
+/** @throws ArgumentError if a list parameter has an unknown item */
+export function checkNames(
+  parameter: string,
+  given: readonly string[],
+  known: readonly string[],
+): void {
+  const unknown = given.find(name => !known.includes(name))
+  if (unknown !== undefined)
+    throw new ArgumentError(`--set ${parameter}: ${unknown} is unknown. Use ${known.join(', ')}`)
+}
+
 /** Applies `NAME=VALUE` to the scenarios that have this parameter. Lists are separated by commas. */
 function withParam(chosen: readonly Scenario[], mode: Mode, assignment: string): Scenario[] {
   const [name = '', text = ''] = assignment.split('=')

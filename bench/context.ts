@@ -70,6 +70,25 @@ export function flushPageCache(): void {
   execFileSync('sync')
 }
 
+/** Skips small files, and Kafka's memory-mapped indexes. Needs GNU dd, but not root. */
+export function evictFromPageCache(directory: string): void {
+  flushPageCache()
+  const files = [
+    '-type',
+    'f',
+    '-size',
+    '+64k',
+    '!',
+    '-name',
+    '*.index',
+    '!',
+    '-name',
+    '*.timeindex',
+  ]
+  const evict = ['dd', 'if={}', 'iflag=nocache', 'count=0', 'status=none']
+  execFileSync('find', [directory, '-ignore_readdir_race', ...files, '-exec', ...evict, ';'])
+}
+
 /** @returns a function that flushes the page cache, and gives the whole machine's CPU time in ms since this call */
 export function trackMachine(): () => number {
   const before = machineCpuMs()

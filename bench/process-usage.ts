@@ -1,6 +1,6 @@
 // Resource usage of another process, from /proc (see proc(5)).
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 
 /** USER_HZ on the Linux platforms that Node supports. */
 const ticksPerSecond = 100
@@ -16,6 +16,8 @@ export interface Usage {
   /** Bytes of read and write system calls on files and sockets. `sendfile` counts as both, `mmap` as neither. */
   readonly readBytes: number
   readonly writtenBytes: number
+  /** Bytes that it caused to be read from a block device. */
+  readonly deviceReadBytes: number
 }
 
 /** CPU time of all threads so far, in steps of 10 ms: fields 14 and 15 of `stat`. */
@@ -29,6 +31,14 @@ export function cpuMsOf(pid: number): number {
 export function machineCpuMs(): number {
   const fields = readFileSync('/proc/stat', 'utf8').split(/\s+/, 8)
   return ([1, 2, 3, 6, 7].reduce((sum, i) => sum + Number(fields[i]), 0) * 1000) / ticksPerSecond
+}
+
+/** The read requests that the block device below `path` has completed, for all processes; NaN if it has none. */
+export function countDeviceReads(path: string): number {
+  const { dev } = statSync(path)
+  const [major, minor] = [(dev >>> 8) & 0xfff, (dev & 0xff) | ((dev >>> 12) & 0xfff00)]
+  const file = `/sys/dev/block/${major}:${minor}/stat`
+  return existsSync(file) ? Number.parseInt(readFileSync(file, 'utf8'), 10) : Number.NaN
 }
 
 /** Resident memory that is not backed by a file, so without LMDB's mapping. */
@@ -66,7 +76,12 @@ export function trackUsage(pid: number): () => Usage {
     }
     const ioAfter = io()
     const growthOf = (name: string): number => fieldOf(ioAfter, name) - fieldOf(ioBefore, name)
-    return { ...time, readBytes: growthOf('rchar'), writtenBytes: growthOf('wchar') }
+    return {
+      ...time,
+      readBytes: growthOf('rchar'),
+      writtenBytes: growthOf('wchar'),
+      deviceReadBytes: growthOf('read_bytes'),
+    }
   }
 }
 

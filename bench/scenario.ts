@@ -9,6 +9,7 @@ export type Mode = 'tiny' | 'short' | 'full'
 export const groups = [
   'sdk',
   'java',
+  'old-records',
   'switch',
   'peers',
   'jobs',

@@ -21,6 +21,7 @@ import { mirrorCost } from './mirror/cost.ts'
 import { promotion } from './mirror/promotion.ts'
 import { mixedClients } from './mixed/scenario.ts'
 import { nodeCosts } from './nodes/scenario.ts'
+import { oldRecords } from './old-records/scenario.ts'
 import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
 import { reconfiguration } from './paper/reconfiguration.ts'
@@ -57,6 +58,7 @@ export const scenarios: readonly Scenario[] = [
   workloads,
   producerSettings,
   replicated,
+  ...oldRecords,
   switchScenario,
   saturatedScenario,
   switchDisks,

@@ -2,7 +2,7 @@
 // how long they hold Logloom's main thread.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ArgumentError } from '../arguments.ts'
+import { checkNames } from '../arguments.ts'
 import { startMinio } from '../backends/minio.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
@@ -102,12 +102,6 @@ async function run(params: BackgroundParams, context: BenchContext): Promise<Bac
     rows.push(...meters.map(meter => meter.row()))
   }
   return { kafkaVersion: kafkaVersionOf(home), rows }
-}
-
-function checkNames(parameter: string, given: readonly string[], known: readonly string[]): void {
-  const unknown = given.find(name => !known.includes(name))
-  if (unknown !== undefined)
-    throw new ArgumentError(`--set ${parameter}: ${unknown} is unknown. Use ${known.join(', ')}`)
 }
 
 /** Collects the rounds of an activity on one side. */

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Counter } from './counter.ts'
-import type { Driver, Sender } from './drivers/driver.ts'
+import type { Driver, Replay, Sender } from './drivers/driver.ts'
 import type { Limit, Load, LoadResult, Subscribers } from './load.ts'
 import { Meter } from './meter.ts'
 import { checkEvent } from './records.ts'
@@ -73,6 +73,11 @@ export class Commands {
     await this.#operation('read')(topic, records, as)
     meter.ack(records)
     return meter.take()
+  }
+
+  /** See {@link Driver.replay}. */
+  replay(replay: Replay): Promise<number> {
+    return this.#operation('replay')(replay)
   }
 
   /** See {@link Driver.work}. The jobs are events. */

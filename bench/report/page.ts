@@ -1,5 +1,6 @@
 // Generates docs/benchmarks.md, a page for each area and their plots. The same results always give the same files.
 
+import { oldRecordsIntro } from '../old-records/section.ts'
 import type { Run, StoredResult } from '../results.ts'
 import { type Group, groups, type Scenario, type Section } from '../scenario.ts'
 import { type SummaryRow, summaryTable } from './summary.ts'
@@ -16,6 +17,7 @@ export interface Report {
 const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: string }>> = {
   sdk: { title: 'The SDK compared with Kafka and NATS' },
   java: { title: "Kafka's Java client on Logloom and on Kafka" },
+  'old-records': { title: 'Reading old records', intro: oldRecordsIntro },
   switch: { title: 'Switching the log under load' },
   peers: { title: 'Other brokers' },
   jobs: { title: 'Jobs' },

@@ -10,7 +10,7 @@ export interface SummaryRow extends Comparison {
 }
 
 export function summaryTable(all: readonly SummaryRow[]): string {
-  const rows = all.filter(({ cases }) => cases.length > 0)
+  const rows = mergeByLabel(all.filter(({ cases }) => cases.length > 0))
   if (rows.length === 0) return ''
   const links = new Set(rows.map(({ scenario, target }) => `[${scenario}]: ${target}`))
   return blocks(
@@ -20,6 +20,16 @@ export function summaryTable(all: readonly SummaryRow[]): string {
     ),
     [...links].join('\n'),
   )
+}
+
+/** The variants of a scenario share a row, which links to the first of them. */
+function mergeByLabel(rows: readonly SummaryRow[]): readonly SummaryRow[] {
+  const merged = new Map<string, SummaryRow>()
+  for (const row of rows) {
+    const first = merged.get(row.label)
+    merged.set(row.label, first ? { ...first, cases: [...first.cases, ...row.cases] } : row)
+  }
+  return [...merged.values()]
 }
 
 function extremesOf({ cases, isLowerBetter, unit = '×' }: Comparison): readonly string[] {

@@ -1,7 +1,6 @@
 // What it costs to read one partition of many, whose small batches are interleaved in the log: from a cold disk and
 // from S3.
 
-import { execFileSync } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +9,7 @@ import { connect } from '../../client/index.ts'
 import { type Minio, startMinio } from '../backends/minio.ts'
 import { type Server, startBroker } from '../brokers.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
-import { alternate, type BenchContext, flushPageCache } from '../context.ts'
+import { alternate, type BenchContext, evictFromPageCache } from '../context.ts'
 import { trackUsage } from '../process-usage.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
@@ -201,13 +200,6 @@ function deviceReadsOf(pid: number): Cost {
   const io = readFileSync(`/proc/${pid}/io`, 'utf8')
   const field = (name: string): number => Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(io)?.[1])
   return { readBytes: field('read_bytes'), requests: field('syscr') }
-}
-
-/** Needs GNU dd, but not root. */
-function evictFromPageCache(directory: string): void {
-  flushPageCache()
-  const evict = ['dd', 'if={}', 'iflag=nocache', 'count=0', 'status=none']
-  execFileSync('find', [directory, '-type', 'f', '-size', '+64k', '-exec', ...evict, ';'])
 }
 
 const amplificationOf = ({ samples }: Row): number =>

@@ -16,8 +16,14 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -37,6 +43,7 @@ public class WorkloadClient {
   private static final int SAMPLE_INTERVAL = 7;
   /** Values are slices of this text. */
   private static final byte[] EVENTS = events();
+  private static final ExecutorService THREADS = Executors.newCachedThreadPool();
 
   private static final Callback EXIT_ON_ERROR = (metadata, error) -> {
     if (error == null) return;
@@ -58,6 +65,11 @@ public class WorkloadClient {
   }
 
   public static void main(String[] args) throws Exception {
+    // The pool's threads would keep the process alive after a failure.
+    Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      EXIT_ON_ERROR.onCompletion(null, new Exception(error));
+    });
     var clients = new HashMap<String, WorkloadClient>();
     var json = new ObjectMapper();
     var input = new BufferedReader(new InputStreamReader(System.in));
@@ -87,6 +99,10 @@ public class WorkloadClient {
       case "interleave" -> interleave(topic, records);
       case "roundTrips" -> roundTrips(topic, records);
       case "read" -> read(topic, records);
+      case "fill" -> fill(topic, records);
+      case "replay" -> {
+        return Map.of("records", replay(topic));
+      }
       case "close" -> close();
       case "traffic" -> {
         return Map.of("sent", traffic("outgoing-byte-total"), "received", traffic("incoming-byte-total"));
@@ -163,6 +179,47 @@ public class WorkloadClient {
   /** Leaves its consumers open, because closing one waits for its last fetch to time out. */
   private void read(String topic, int records) {
     for (int pass = 0; pass < integer("passes"); pass++) consume(openConsumer(topic), records);
+  }
+
+  /** Each producer writes steps of keyed records, with one record of another topic in each step. */
+  private void fill(String topic, int records) throws Exception {
+    int step = integer("step");
+    int bytes = integer("bytes");
+    var left = new AtomicInteger(records);
+    var writers = IntStream.range(0, integer("producers")).mapToObj(this::producer).toList();
+    forEachInParallel(writers, producer -> {
+      while (left.getAndAdd(-step) > 0) {
+        for (int i = 0; i < step; i++) producer.send(record(topic, true, bytes), EXIT_ON_ERROR);
+        producer.send(record(command.get("otherTopic").asText(), true, bytes), EXIT_ON_ERROR);
+        producer.flush();
+      }
+    });
+  }
+
+  /** Each member is a new consumer that reads its partitions from their start to their end, and stays open. */
+  private long replay(String topic) throws Exception {
+    var members = new ArrayList<JsonNode>();
+    command.get("members").forEach(members::add);
+    var total = new AtomicLong();
+    forEachInParallel(members, member -> {
+      var partitions = new ArrayList<TopicPartition>();
+      member.forEach(partition -> partitions.add(new TopicPartition(topic, partition.asInt())));
+      var consumer = newConsumer();
+      synchronized (consumers) {
+        consumers.add(consumer);
+      }
+      consumer.assign(partitions);
+      long records = consumer.endOffsets(partitions).values().stream().mapToLong(end -> end).sum();
+      for (var partition : partitions) consumer.seek(partition, 0);
+      consume(consumer, Math.toIntExact(records));
+      total.addAndGet(records);
+    });
+    return total.get();
+  }
+
+  private static <T> void forEachInParallel(List<T> items, Consumer<T> action) throws Exception {
+    var tasks = items.stream().map(item -> THREADS.submit(() -> action.accept(item))).toList();
+    for (var task : tasks) task.get();
   }
 
   /** Produces as fast as possible, in steps if `step` is set. Uses a new producer, whose metrics cover only this. */
@@ -251,9 +308,9 @@ public class WorkloadClient {
         "p99", latencies.get((int) (latencies.size() * 0.99)));
   }
 
-  private void close() {
+  private void close() throws Exception {
     producers.forEach(KafkaProducer::close);
-    consumers.forEach(KafkaConsumer::close);
+    forEachInParallel(consumers, KafkaConsumer::close);
     producers.clear();
     consumers.clear();
   }

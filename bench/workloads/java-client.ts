@@ -34,6 +34,14 @@ export interface JavaCommands {
   readonly roundTrips: Records & { readonly skipLinger: boolean }
   /** Each pass uses a new consumer. */
   readonly read: { readonly topic: string; readonly records: number; readonly passes: number }
+  /** Each producer waits for its acks after `step` keyed records and one record of `otherTopic`. */
+  readonly fill: Records & {
+    readonly step: number
+    readonly producers: number
+    readonly otherTopic: string
+  }
+  /** New consumers read at the same time, each a list of partitions from the start to the end. */
+  readonly replay: { readonly topic: string; readonly members: readonly (readonly number[])[] }
   readonly saturate: Omit<Records, 'records'> & {
     readonly seconds: number
     readonly step?: number
@@ -76,6 +84,7 @@ export interface Saturation {
 
 interface Responses {
   readonly traffic: Traffic
+  readonly replay: { readonly records: number }
   readonly saturate: Saturation
   /** At a fixed rate, latency counts from when a record was due. */
   readonly load: Pick<Saturation, 'records' | 'recordsPerSecond' | 'p50' | 'p99'>

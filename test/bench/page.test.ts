@@ -261,6 +261,7 @@ describe('scenarios', () => {
       'kafka-loglet',
       'mirror',
       'mirror-promotion',
+      'old-records',
       'one-partition',
       'paper-move',
       'scale-keyed-subscribers',

@@ -36,7 +36,7 @@ async function bench(
       // In runs this short, the optimizing compiler only costs CPU time.
       JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
-      ...(['kafka-loglet', 'sdk', 'scale-background'].some(name => args.includes(name))
+      ...(args.some(name => /^(?:kafka-loglet|sdk|scale-background|old-records.*)$/.test(name))
         ? kafkaHome
         : {}),
     },
@@ -57,11 +57,13 @@ describe('npm run bench', () => {
   const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka', 'import']
   const isMissing = (name: string): boolean =>
     (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
-    (name === 'kafka-loglet' && 'skip' in kafka) ||
+    ((name === 'kafka-loglet' || name.startsWith('old-records')) && 'skip' in kafka) ||
     (name === 'scale-background' && ('skip' in kafka || 'skip' in minio)) ||
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     ((name.startsWith('storage') || name === 'one-partition') && 'skip' in minio)
-  const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
+  // With `--tiny`, these are the same as `old-records`.
+  const duplicates = ['old-records-1000', 'old-records-large']
+  const standalone = scenarios.filter(({ name }) => ![...needKafka, ...duplicates].includes(name))
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = standalone.toSorted(
     (a, b) => Number(a.name === a.group) - Number(b.name === b.group),

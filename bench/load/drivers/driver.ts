@@ -15,6 +15,8 @@ export interface Driver {
   drop?(topic: string): Promise<void>
   /** Iterates over the first records of a topic, as an application would. `json` parses and checks events. */
   read?(topic: string, records: number, as: 'bytes' | 'json'): Promise<void>
+  /** Reads the bytes of a topic from its start to its end, on new connections. @returns the number of records */
+  replay?(replay: Replay): Promise<number>
   /**
    * Reads a topic from its start in a new consumer group, and passes each parsed value to an async handler.
    * @returns a function that leaves the group
@@ -27,6 +29,14 @@ export interface Driver {
     concurrency: number,
     handle: (value: unknown) => Promise<void> | undefined,
   ): Promise<void>
+}
+
+export interface Replay {
+  readonly topic: string
+  /** By default, all partitions. */
+  readonly partition?: number
+  /** A new consumer group reads the topic, until it has received its `records`. */
+  readonly group?: { readonly members: number; readonly records: number }
 }
 
 /** Creates and sends the records of one load. */

@@ -7,7 +7,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Client, Producer } from '../../../client/index.ts'
 import type { Load, ProducerSettings, Target } from '../load.ts'
 import { checkEvent, recordSource } from '../records.ts'
-import type { Driver, Sender } from './driver.ts'
+import type { Driver, Replay, Sender } from './driver.ts'
 
 interface WatchedProducer {
   readonly producer: Producer
@@ -43,6 +43,15 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
       }
       throw new Error(`received ${read} of ${records} records`)
     },
+    replay: async replay => {
+      const length = replay.group?.members ?? 1
+      const clients = await Promise.all(Array.from({ length }, () => connect(url)))
+      const records = await (replay.group === undefined
+        ? readToEnd(clients[0] as Client, replay)
+        : readInGroup(clients, replay.topic, replay.group.records))
+      await Promise.all(clients.map(each => each.close()))
+      return records
+    },
     join: async (topics, handle) => {
       const groupId = randomUUID()
       const consumer = client.consumer({ groupId, topics, as: 'json', autoOffsetReset: 'earliest' })
@@ -53,6 +62,42 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
       }
     },
   }
+}
+
+async function readToEnd(client: Client, { topic, partition }: Replay): Promise<number> {
+  const options = { from: 'beginning', until: 'end', as: 'bytes' } as const
+  let records = 0
+  for await (const _ of client.read(topic, {
+    ...options,
+    ...(partition !== undefined && { partition }),
+  }))
+    records++
+  return records
+}
+
+async function readInGroup(
+  clients: readonly Client[],
+  topics: string,
+  records: number,
+): Promise<number> {
+  const options = {
+    groupId: randomUUID(),
+    topics,
+    autoOffsetReset: 'earliest',
+    as: 'bytes',
+  } as const
+  const consumers = clients.map(client => client.consumer(options))
+  let received = 0
+  await Promise.race(
+    consumers.map(async consumer => {
+      for await (const batch of consumer.batches()) {
+        received += batch.records.length
+        if (received >= records) return
+      }
+    }),
+  )
+  await Promise.all(consumers.map(consumer => consumer.close()))
+  return received
 }
 
 /** Prefers the bundle, which Node applications get. Older builds have none. */
