@@ -20,6 +20,7 @@ import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { chainLimitErrors } from './lowered-limits.ts'
 import { SimDisk } from './sim-disk.ts'
+import { sortedBy } from './sim-sorter.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
 import { type Codes, type LogLines, Strict } from './strict.ts'
 import { Process, World } from './world.ts'
@@ -222,6 +223,7 @@ export class BrokerRun {
             clock: process,
             boot: `boot ${this.boot}`,
             onFatal: fatal,
+            ...sortedBy(this.world, process, disk),
           }),
           this.chaos,
           rng,

@@ -17,6 +17,8 @@ export const realTimeKnobs: readonly string[] = [
   'mirror.notifyTimeoutMs',
   'mirror.reportAfterMs',
   'mirror.waitMs',
+  'sort.idleMs',
+  'sort.pollMs',
 ]
 
 export const limitTable: Readonly<Record<string, LoweredLimit>> = {
@@ -55,6 +57,11 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'replica.sentEntryBytes': { values: [0, 1000], reachedIn: 'cluster' },
   'replica.unindexedBytes': { values: [100, 5000], reachedIn: 'operator' },
   'rows.leafEntries': { values: [2, 4], reachedIn: 'tables' },
+  'sort.readsPerRun': {
+    values: [1],
+    reachedIn: 'records',
+    only: ['log', 'broker', 'brokers', 'cluster', 'kafka', 'operator', 'records', 'snapshots'],
+  },
   'streams.count': { values: [3, 4], reachedIn: 'streams', only: ['streams'] },
   'streams.ids': { values: [4, 8], reachedIn: 'streams', only: ['streams'] },
   'transactions.compacted': { values: [0, 2], reachedIn: 'kafka' },

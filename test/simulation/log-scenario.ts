@@ -17,6 +17,7 @@ import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import { chainLimitErrors } from './lowered-limits.ts'
 import { SimDisk } from './sim-disk.ts'
+import { sortedBy } from './sim-sorter.ts'
 import { type Codes, Strict } from './strict.ts'
 import { Process, World } from './world.ts'
 
@@ -159,6 +160,7 @@ export class LogRun {
         new FileLogletProvider({
           disk,
           root: 'loglets',
+          ...sortedBy(this.world, process, disk),
           clock: process,
           onFatal: error => {
             if (process.alive) this.world.fail(error)

@@ -21,6 +21,7 @@ import { crashDisk } from './crash.ts'
 import { chainChangeErrors } from './expected-errors.ts'
 import { DiskError, SimDisk } from './sim-disk.ts'
 import { type NetFaults, SimNet } from './sim-net.ts'
+import { sortedBy } from './sim-sorter.ts'
 import { Strict } from './strict.ts'
 import { Process, type World } from './world.ts'
 
@@ -357,6 +358,7 @@ export class SimCluster {
       clock: process,
       boot,
       onFatal: fail,
+      ...sortedBy(world, process, disk),
     })
     const incarnation = `${node.id}-${node.incarnation}`
     const server = { net, disk, clock: process, store: storeOf(node), root: 'loglets', files }

@@ -58,7 +58,7 @@ interface Candidate {
 const pollMs = new Knob('sort.pollMs', 1000)
 const retryBackoff = { baseMs: 10_000, maxMs: 3_600_000 }
 /** A file is not sorted if trims, at their recent rate, will delete it within this time. */
-const expiryMs = new Knob('sort.expiryMs', 300_000)
+const expiryMs = 300_000
 /** An open file with this share of its full size is closed, once it has hardly grown for `idleMs`. */
 const idleShareMin = 1 / 16
 const idleGrowthMax = 1 / 256
@@ -105,7 +105,7 @@ export class FileSorter {
       for (const files of dir.sortable) {
         const [watch, now] = [this.watchOf(files), clock.now()]
         const [, newer] = watch.trims
-        if (now - newer.at >= expiryMs.value)
+        if (now - newer.at >= expiryMs)
           watch.trims = [newer, { position: files.options.trimPoint(), at: now }]
         const open = closableFile(files)
         const bytes = open?.bytes ?? 0
@@ -199,8 +199,8 @@ export class FileSorter {
   private backlogOf(files: SortableFiles): readonly ClosedFile[] {
     const [older] = this.watchOf(files).trims
     const trimPoint = files.options.trimPoint()
-    const elapsedMs = Math.max(expiryMs.value, this.options.clock.now() - older.at)
-    const expiring = trimPoint + ((trimPoint - older.position) * expiryMs.value) / elapsedMs
+    const elapsedMs = Math.max(expiryMs, this.options.clock.now() - older.at)
+    const expiring = trimPoint + ((trimPoint - older.position) * expiryMs) / elapsedMs
     return files.backlog.filter(({ to }) => to > expiring)
   }
 

@@ -1,6 +1,7 @@
 // Writes the sorted copy of one full segment file, and verifies it. This is all the CPU work of sorting, and it needs
 // only the two files, so the host can run it in another thread.
 
+import { Knob } from '../../knob.ts'
 import { noKey, type SplitEntry } from '../../pieces.ts'
 import type { DiskFile } from '../../ports/ports.ts'
 import { fileHeaderBytes, recordType, saltOf } from '../format.ts'
@@ -28,6 +29,8 @@ export type SortOutcome = 'sorted' | 'already-sorted' | 'no-gain' | 'corrupt'
 
 /** Sorting must save the readers of single keys one read for this many bytes. */
 const savedReadBytesMax = 32 << 10
+/** It must also replace at least this many reads with one. */
+const readsPerRun = new Knob('sort.readsPerRun', 2)
 const samples = 8
 const sampleBytes = 64 << 10
 const verifyBytes = 4 << 20
@@ -52,7 +55,8 @@ export async function sortFile(
   let [next, count] = [from, 0]
   /** The first window decides, because a sample does not show how many keys there are. */
   const lacksGain = (): boolean =>
-    count === window.entries.length && !isWorthSorting(window, new Set(window.keys).size)
+    count === window.entries.length &&
+    !isWorthSorting(window, new Set(window.keys).add(noKey).size - 1)
   for await (const item of scanRecords(source, fileHeaderBytes, size, salt)) {
     if (item.kind === 'bad' || !item.isIntact || item.header.position < next) return 'corrupt'
     const { type, position } = item.header
@@ -106,7 +110,7 @@ function isWorthSorting({ bytes, keys }: Window, runs: number): boolean {
     reads++
     last = key
   }
-  return reads > 2 * runs && (reads - runs) * savedReadBytesMax >= bytes
+  return (reads - runs) * savedReadBytesMax >= bytes && readsPerRun.isReachedBy(reads / runs)
 }
 
 /** Reads the copy as any reader would, which reassembles each entry and checks the CRC that it had in the source. */

@@ -1,6 +1,7 @@
 // Log servers and sequencers of a few nodes in one process, on simulated disks.
 
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
+import type { SortableFiles } from '../../../loglets/file/sorted/sortable-files.ts'
 import { type LocalServer, LogServer } from '../../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../../loglets/native/native-provider.ts'
 import { Sequencers } from '../../../loglets/native/sequencers.ts'
@@ -9,12 +10,15 @@ import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
+import { sortOnlyGuard } from '../../support/loglets/sort-only-guard.ts'
 import { LocalNet } from './local-net.ts'
 
 export interface TestNode {
   readonly node: NodeId
   readonly net: Net
   readonly disk: SimDisk
+  /** The files of the replicas of its first log server. */
+  readonly sortable: Set<SortableFiles>
   server: LogServer
   sequencers: Sequencers
   readonly provider: NativeLogletProvider
@@ -86,11 +90,13 @@ export class TestCluster {
       isUp: other => this.net.isConnected(node, other),
       serversTotal: () => this.nodes.length,
     })
+    const sortable = new Set<SortableFiles>()
     const made: TestNode = {
+      sortable,
       node,
       net,
       disk,
-      server: serverOf(net, disk, { onSeal: id => sequencers.find(id)?.onSealed() }),
+      server: serverOf(net, disk, { sortable, onSeal: id => sequencers.find(id)?.onSealed() }),
       sequencers,
       provider,
       registry: new LogletRegistry([provider]),
@@ -104,9 +110,15 @@ let servers = 0
 function serverOf(
   net: Net,
   disk: SimDisk,
-  { boot = 'first boot', isRestored = false, onSeal = (_id: string): void => {} } = {},
+  {
+    boot = 'first boot',
+    sortable = new Set<SortableFiles>(),
+    isRestored = false,
+    onSeal = (_id: string): void => {},
+  } = {},
 ): LogServer {
-  const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot })
+  const guard = sortOnlyGuard(sortable)
+  const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot, guard })
   const standingOf = (): Standing => (isRestored ? 'restored' : 'intact')
   const storage = { disk, store: 'disk', root: 'loglets', files, standingOf, onSeal }
   return new LogServer({ net, clock: nodeClock, incarnation: `server-${servers++}`, ...storage })

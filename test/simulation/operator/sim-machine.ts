@@ -27,6 +27,7 @@ import { crashDisk } from '../crash.ts'
 import { ServiceNode } from '../service/service-node.ts'
 import { SimDevice } from '../sim-device.ts'
 import type { SimDisk } from '../sim-disk.ts'
+import { startSorter } from '../sim-sorter.ts'
 import { SimStore } from '../sim-store.ts'
 import type { Strict } from '../strict.ts'
 import { Process, type World } from '../world.ts'
@@ -203,6 +204,7 @@ export class SimMachine {
     const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
     await logDirs.refresh()
     refreshRegularly(logDirs, process).catch(onFatal)
+    startSorter(world, process, logDirs)
     const raiseLevel = (level: number): void => {
       if (level > releaseLevel) onFatal(newerLevelError(level, releaseLevel))
       else directory.level = Math.max(directory.level, level)

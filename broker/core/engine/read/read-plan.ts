@@ -11,8 +11,8 @@
 // partitions, cached batches, which cost no I/O, and one batch for each of the first few partitions.
 //
 // Sorted batches take no part in the rounds, because they are cheapest in long runs. Their partitions take turns, the
-// one that is owed most first, and each gets all that fits. They leave half of the plan until the cached batches have
-// been taken, and come before the rounds, since they are usually older.
+// one that is owed most first, and then the oldest. They leave half of the plan until the cached batches have been
+// taken, and come before the rounds, since they are usually older.
 
 import type { Lsn } from '../../../../loglets/contract.ts'
 import type { LogRunReads } from '../../../../loglets/virtual-log/run-reads.ts'
@@ -100,6 +100,8 @@ const abortLookupBatches = 512
 const workPerStep = 512
 const seekWork = 16
 const runWorkPerStep = 2048
+/** A partition gets more only once all have had their turn, so that they advance through the log together. */
+const turnBytes = 1152 << 10
 /** The share of a plan that runs may take before the cached batches, and the least for which another run starts. */
 const firstRunsShare = 1 / 2
 const runShareMin = 1 / 64
@@ -156,8 +158,9 @@ class PlanBuilder {
   private usedBefore = 0
   private shareRows = 0
   private firstSweptRow = 0
-  /** The scans that have reached a sorted batch, in the order of their turns. */
-  private readonly turns = new Set<number>()
+  /** The scans that have reached a sorted batch: in the shares, and after them. */
+  private readonly owedTurns: number[] = []
+  private readonly laterTurns: number[] = []
 
   constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
     this.sources = sources
@@ -196,7 +199,7 @@ class PlanBuilder {
           yield
         }
         if (!this.canTake(scan)) break
-        if (scan.head === 'sorted') this.turns.add(this.at)
+        if (scan.head === 'sorted') this.owedTurns.push(this.at)
         if (scan.head === 'sorted' || scan.read.bytes + scan.entry.length > share.bytes) break
         if (scan.head === 'uncached' && scan.entry.length <= smallBatchBytesMax) {
           if (smallBatchesLeft === smallBatchesEnd) break
@@ -206,7 +209,7 @@ class PlanBuilder {
       }
     }
     this.shareRows = this.batches.size
-    for (this.at of this.turns) while (this.takeRun(firstRunsShare)) yield
+    for (this.at of this.owedTurns) while (this.takeRun(firstRunsShare, turnBytes)) yield
     this.at = 0
   }
 
@@ -219,7 +222,7 @@ class PlanBuilder {
       if (scan.head === 'unknown') scan.advance()
       while (this.hasMore(scan) && this.fits(scan)) {
         if (scan.head === 'sorted' && !this.isOversized(scan)) {
-          if (!this.options.isCachedOnly) this.turns.add(this.at)
+          if (!this.options.isCachedOnly) this.laterTurns.push(this.at)
           break
         }
         if (scan.head === 'uncached' || scan.head === 'sorted') {
@@ -239,21 +242,29 @@ class PlanBuilder {
 
   /** Takes sorted batches until the plan is full. A partition that has no more of them joins the rounds. */
   *takeRuns(): Steps {
-    for (this.at of this.turns) {
-      while (this.takeRun(1)) yield
-      const scan = this.scans[this.at] as IndexScan
-      if (!this.hasMore(scan)) continue
-      if (scan.head === 'uncached') this.heads[this.at] = scan.entry.lsn
-      // What is left would only give each of the other partitions a read of a batch or two.
-      else if (this.used > 1 - runShareMin) this.isFull = true
-      if (this.isFull) break
+    const lsnAt = (index: number): number => (this.scans[index] as IndexScan).entry.lsn
+    const oldestFirst = this.laterTurns.sort((a, b) => lsnAt(a) - lsnAt(b))
+    const turns = new Set([...this.owedTurns, ...oldestFirst])
+    for (const bytesMax of [turnBytes, Number.POSITIVE_INFINITY]) {
+      for (this.at of turns) {
+        if (this.isFull) break
+        while (this.takeRun(1, bytesMax)) yield
+        const scan = this.scans[this.at] as IndexScan
+        if (!this.hasMore(scan)) continue
+        if (scan.head === 'uncached') this.heads[this.at] = scan.entry.lsn
+        // What is left would only give each of the other partitions a read of a batch or two.
+        else this.isFull = this.used > 1 - runShareMin
+      }
     }
     this.usedBefore = this.used
     this.firstSweptRow = this.batches.size
   }
 
-  /** Takes the current scan's run until the plan is `usedMax` full. @returns whether to call this again */
-  private takeRun(usedMax: number): boolean {
+  /**
+   * Takes the current scan's run until the plan is `usedMax` full, or the read has `bytesMax`.
+   * @returns whether to call this again
+   */
+  private takeRun(usedMax: number, bytesMax: number): boolean {
     const scan = this.scans[this.at] as IndexScan
     const bytesLeftMin = (1 - usedMax) * this.options.maxBytes
     const sizeMax = usedMax * planBatchesMax
@@ -261,6 +272,7 @@ class PlanBuilder {
       if (scan.head === 'uncached' || !this.hasMore(scan) || !this.fits(scan)) return false
       const { size } = this.batches
       if (size > 0 && (this.bytesLeft <= bytesLeftMin || size >= sizeMax)) return false
+      if (scan.read.bytes >= bytesMax) return false
       this.take(scan)
     }
     return true

@@ -1,7 +1,7 @@
 // The worker thread that sorts log files by partition (sort-thread.ts). An error ends it.
 
 import { once } from 'node:events'
-import { constants, setPriority } from 'node:os'
+import { constants, getPriority, setPriority } from 'node:os'
 import { type MessagePort, parentPort } from 'node:worker_threads'
 import { type SortJob, sortFile } from '../../../../loglets/file/sorted/sort-file.ts'
 import type { DiskFile } from '../../../../loglets/ports/ports.ts'
@@ -13,7 +13,8 @@ const port = parentPort as MessagePort
 // Only Linux has a priority for each thread. Elsewhere this would lower that of the whole process.
 if (process.platform === 'linux') {
   try {
-    setPriority(constants.priority.PRIORITY_LOW)
+    // At the lowest priority, a sort could hold its memory for minutes on a busy machine.
+    setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL))
   } catch (error) {
     process.emitWarning(`log files are sorted at normal priority: ${String(error)}`)
   }

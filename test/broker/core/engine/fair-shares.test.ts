@@ -2,13 +2,18 @@
 
 import { describe, expect, it } from 'vitest'
 import { FairShares, scatteredReadsMax } from '../../../../broker/core/engine/read/fair-shares.ts'
-import { planReads, type ReadPlan } from '../../../../broker/core/engine/read/read-plan.ts'
+import {
+  type PlanSources,
+  planReads,
+  type ReadPlan,
+} from '../../../../broker/core/engine/read/read-plan.ts'
 import { TailCache } from '../../../../broker/core/engine/read/tail-cache.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../../broker/core/state/topics/topic-registry.ts'
 import type { PartitionState } from '../../../../broker/core/state/topics/topics.ts'
 import { TransactionHistory } from '../../../../broker/core/state/transactions/history.ts'
 import { TransactionRegistry } from '../../../../broker/core/state/transactions/registry.ts'
+import type { Lsn } from '../../../../loglets/contract.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { Rng } from '../../../simulation/world.ts'
 
@@ -33,7 +38,7 @@ function indexOf(count: number, batches: number, partitionOf: (i: number) => num
 
 /** The plans of a replay, in which each partition starts after the fraction `consumed` of its records. */
 async function replay(
-  index: ReturnType<typeof indexOf>,
+  index: ReturnType<typeof indexOf> & PlanSources,
   consumed: (partition: number) => number,
   shares?: FairShares,
 ): Promise<readonly ReadPlan[]> {
@@ -98,4 +103,34 @@ it('small batches that are neighbors in the log get their share in bytes', async
   const { reads } = (await replay(index, () => 0, new FairShares()))[4] as ReadPlan
   const later = reads.slice(12).reduce((sum, { bytes }) => sum + bytes, 0)
   expect(later).toBeGreaterThan(maxBytes / 3)
+})
+
+describe('a replay of sorted batches', () => {
+  const sortedBelow = (end: number) => ({ sortedEnd: (at: Lsn) => Math.max(at, end) as Lsn })
+  const servedIn = ({ reads }: ReadPlan): number[] =>
+    reads.flatMap(({ size, state }) => (size > 0 ? state.partition : []))
+
+  it.each([
+    ['with', () => new FairShares()],
+    ['without', () => undefined],
+  ])('reads long runs, and the partitions take turns, %s shares', async (_, shares) => {
+    const index = { ...indexOf(16, 160_000, i => i % 16), runs: sortedBelow(Infinity) }
+    const plans = await replay(index, () => 0, shares())
+    const first = plans.slice(0, 5).map(servedIn)
+    expect(first.map(({ length }) => length)).toEqual([4, 4, 4, 4, 4])
+    expect(new Set(first.flat()).size).toBe(16)
+  })
+
+  it('leaves unsorted and cached backlogs their shares, and gets its own', async () => {
+    // Partitions 0 to 7 are sorted, 8 and 9 are not, and 10 is cached.
+    const partitionOf = (i: number): number =>
+      i < 120_000 ? i % 8 : i < 160_000 ? 8 + (i % 2) : 10
+    const base = indexOf(11, 240_000, partitionOf)
+    const cache = new TailCache(1 << 20)
+    for (let lsn = 1600; lsn < 2400; lsn++) cache.put(lsn, [], 0)
+    const index = { ...base, cache, runs: sortedBelow(1200) }
+    const plans = (await replay(index, () => 0, new FairShares())).slice(0, 6)
+    for (const plan of plans) expect(servedIn(plan)).toEqual(expect.arrayContaining([8, 9, 10]))
+    expect(new Set(plans.flatMap(servedIn)).size).toBe(11)
+  })
 })

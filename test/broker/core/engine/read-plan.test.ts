@@ -10,6 +10,8 @@ import { TopicRegistry } from '../../../../broker/core/state/topics/topic-regist
 import type { PartitionState } from '../../../../broker/core/state/topics/topics.ts'
 import { TransactionHistory } from '../../../../broker/core/state/transactions/history.ts'
 import { TransactionRegistry } from '../../../../broker/core/state/transactions/registry.ts'
+import type { Lsn } from '../../../../loglets/contract.ts'
+import { endOfRange, includes, type Ranges, span, union } from '../../../../loglets/ranges.ts'
 
 const partitionCount = 24
 
@@ -17,7 +19,7 @@ const partitionCount = 24
 function logOf(
   batches: readonly (readonly [partition: number, length: number])[],
   cachedFrom: number,
-  { count = partitionCount, onPause = (): void => {} } = {},
+  { count = partitionCount, onPause = (): void => {}, sorted = [] as Ranges } = {},
 ) {
   const store = new MemoryStore()
   const topics = new TopicRegistry(store)
@@ -37,7 +39,8 @@ function logOf(
       maxBytes: partitionBytes,
     }))
     const options = { maxBytes, uncommitted: false, isCachedOnly: false }
-    const steps = planReads({ topics, history, cache }, wanted, options)
+    const runs = { sortedEnd: (at: Lsn) => endOfRange(sorted, at) as Lsn }
+    const steps = planReads({ topics, history, cache, runs }, wanted, options)
     for (;;) {
       const step = steps.next()
       onPause()
@@ -54,8 +57,10 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
     fc.nat(250),
     limit,
     limit,
-    (batches, cachedFrom, maxBytes, partitionBytes) => {
-      const plan = logOf(batches, cachedFrom)
+    fc.array(fc.tuple(fc.nat(200), fc.nat(100)), { maxLength: 3 }),
+    (batches, cachedFrom, maxBytes, partitionBytes, files) => {
+      const sorted = union(files.map(([from, length]) => span(from, from + length)))
+      const plan = logOf(batches, cachedFrom, { sorted })
       const seen: number[] = []
       for (let offsets: number[] = []; seen.length < batches.length; ) {
         const { reads, batches: taken } = plan(offsets, maxBytes, partitionBytes)
@@ -70,14 +75,21 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
         expect(all.length === 1 || sizes.reduce((a, b) => a + b) <= maxBytes).toBe(true)
         expect(sizes.slice(1).filter(size => size > partitionBytes)).toEqual([])
         const lsns = all.map(({ lsn }) => lsn).sort((a, b) => a - b)
-        expect(taken.extents.map(({ lsn }) => lsn)).toEqual(lsns.filter(lsn => lsn < cachedFrom))
+        const lsnsOf = (isRun: boolean): number[] =>
+          taken.extents
+            .filter(extent => extent.isRun === isRun)
+            .flatMap(({ from, to }) => [...taken.inExtentOrder.subarray(from, to)])
+            .map(row => taken.entryOf(row).lsn)
+        const inRuns = new Set(lsnsOf(true))
+        expect([...inRuns].filter(lsn => lsn >= cachedFrom || !includes(sorted, lsn))).toEqual([])
+        expect(lsnsOf(false)).toEqual(lsns.filter(lsn => lsn < cachedFrom && !inRuns.has(lsn)))
         seen.push(...lsns)
         offsets = reads.map(({ next }) => next)
       }
       expect(seen.sort((a, b) => a - b)).toEqual(batches.map((_, lsn) => lsn))
     },
   )
-  fc.assert(property, { seed: 227, numRuns: 40 })
+  fc.assert(property, { seed: 227, numRuns: 80 })
 })
 
 it('a plan has a bounded number of batches, which are the oldest', () => {
