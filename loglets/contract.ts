@@ -91,6 +91,12 @@ export interface Runs {
 /** The reads of a loglet that stores the pieces with the same key together, as runs. */
 export interface RunReads {
   /**
+   * The runs are in blocks, which cost little more to fetch whole than in parts. A reader SHOULD then proceed in log
+   * order, with one call for all its keys in a block, whose end is the result of `sortedEnd`.
+   */
+  readonly isByBlock: boolean
+
+  /**
    * The end of the positions from `at` on that are believed to be in runs; `at` if that one is not. It is only a hint,
    * and does no I/O.
    */

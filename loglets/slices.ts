@@ -58,7 +58,7 @@ export function joinResults(runs: readonly (readonly SliceResult[])[]): readonly
 }
 
 /** Reads consecutive runs, at most `concurrency` at a time, and joins their results. */
-export async function readRuns<T>(
+export async function readInParts<T>(
   runs: readonly T[],
   concurrency: number,
   read: (run: T) => Promise<readonly SliceResult[]>,

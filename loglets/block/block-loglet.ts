@@ -18,8 +18,11 @@ import {
   LogletUnavailableError,
   type Position,
   position,
+  type RunReads,
+  type Runs,
   type Slice,
   type SliceResult,
+  type SliceTable,
   type TailState,
 } from '../contract.ts'
 import { copyHead } from '../entry-head.ts'
@@ -27,6 +30,7 @@ import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { SplitEntry } from '../pieces.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { routeRuns } from '../runs.ts'
 import { copySlices, positionOfSlice, readSorted } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { AppendRouter } from './append-router.ts'
@@ -36,6 +40,7 @@ import { Blocks } from './blocks.ts'
 import { FeedClient, type ReadSlices } from './feed-client.ts'
 import { FeedServer } from './feed-server.ts'
 import { GroupedReader } from './grouped-reader.ts'
+import type { Block } from './index-page.ts'
 import { Markers } from './markers.ts'
 import type { PartCache } from './part-cache.ts'
 import { readNext, readSlices } from './read.ts'
@@ -82,6 +87,14 @@ export class BlockLoglet implements Loglet {
   readonly blockBytes: number
   readonly markers: Markers
   readonly feedServer: FeedServer
+  readonly runs: RunReads = {
+    isByBlock: true,
+    sortedEnd: at => {
+      const block = this.findGrouped(at)
+      return block === undefined ? at : position(block.first + block.count)
+    },
+    readRuns: (slices, signal) => this.run(signal, () => this.readRuns(slices)),
+  }
   private readonly options: BlockLogletOptions
   private readonly watch = new TailWatch()
   private readonly closeController = new AbortController()
@@ -357,6 +370,27 @@ export class BlockLoglet implements Loglet {
     this.closeController.abort(error)
     await Promise.allSettled([this.poller.idle(), this.blocks.idle(), this.trimmer.idle()])
     await this.options.onClosed()
+  }
+
+  /** Only if the index of the block is in memory, and the position needs a request to the store. */
+  private findGrouped(at: Position): Block | undefined {
+    const isTrimmed = at < (this.markers.trim?.before ?? 0)
+    if (isTrimmed || this.feed?.isConnected === true || this.recent.has(at)) return undefined
+    const block = this.blocks.findLoaded(at)
+    return block !== undefined && block.directoryBytes > 0 ? block : undefined
+  }
+
+  private readRuns(slices: SliceTable): Promise<Runs> {
+    return routeRuns(slices, at => {
+      const block = this.findGrouped(position(at))
+      if (block === undefined) return { from: at, to: at + 1 }
+      const from = Math.max(block.first, this.markers.trim?.before ?? 0)
+      return {
+        from,
+        to: block.first + block.count,
+        read: part => this.grouped.readRuns(block, part),
+      }
+    })
   }
 
   /** Reads sorted slices from this process's memory, else from the sequencer's, else from the store. */

@@ -118,11 +118,27 @@ export class Blocks {
   /** The block that holds `position`; undefined if it was trimmed or is at or past the tail. */
   async find(position: number): Promise<Block | undefined> {
     await this.load()
-    for (const indexPage of [this.openPage, ...this.unstoredPages.toReversed()])
-      if (position >= (indexPage.firstPositions[0] ?? indexPage.tail))
-        return indexPage.find(position)
-    const i = partitionPoint(this.pageTails, tail => tail <= position)
-    return (await this.page(i))?.find(position)
+    const page = this.pageAt(position)
+    return (typeof page === 'number' ? await this.page(page) : page)?.find(position)
+  }
+
+  /** Like {@link find}, if the block's index page is in memory. */
+  findLoaded(position: number): Block | undefined {
+    const page = this.pageAt(position)
+    return (typeof page === 'number' ? this.pageCache.get(this.firstPage + page) : page)?.find(
+      position,
+    )
+  }
+
+  /** The page for a position if it is not stored yet, or else the index of the stored one. */
+  private pageAt(position: number): IndexPage | number {
+    const hasPosition = (page: IndexPage): boolean =>
+      position >= (page.firstPositions[0] ?? page.tail)
+    if (hasPosition(this.openPage)) return this.openPage
+    return (
+      this.unstoredPages.findLast(hasPosition) ??
+      partitionPoint(this.pageTails, tail => tail <= position)
+    )
   }
 
   /** The index entry of a known block; undefined if its page was trimmed. */

@@ -125,6 +125,24 @@ export class Directory {
     return crc32(bytes) === this.runCrcs[run]
   }
 
+  /** The piece of entry `i` that contains the slice and ends with it; -1 if there is none. */
+  findPiece(i: number, start: number, length: number): number {
+    const { entryEnds, pieceEnds } = this
+    const from = endBefore(entryEnds, i) + start
+    const piece = this.pieceAt(from)
+    const isInEntry = from + length <= (entryEnds[i] as number)
+    return isInEntry && pieceEnds[piece] === from + length ? piece : -1
+  }
+
+  runOf(piece: number): number {
+    return this.pieceRuns[piece] as number
+  }
+
+  endInRun(piece: number): number {
+    const length = (this.pieceEnds[piece] as number) - endBefore(this.pieceEnds, piece)
+    return (this.pieceStarts[piece] as number) + length
+  }
+
   /** Adds the runs that hold the offsets `[from, to)` to `runs`. */
   addRuns(from: number, to: number, runs: Set<number>): void {
     for (let i = this.pieceAt(from), at = from; at < to; at = this.pieceEnds[i++] as number)

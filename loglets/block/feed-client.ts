@@ -5,7 +5,7 @@ import type { LogItem, Slice, SliceResult } from '../contract.ts'
 import { listField, NativeError, parseItems } from '../native/messages.ts'
 import { planRequests, type SliceRange, splitRanges } from '../native/slice-requests.ts'
 import { type Message, type Net, NetError, type NodeId, RemoteError } from '../ports/net.ts'
-import { joinResults, readRuns } from '../slices.ts'
+import { joinResults, readInParts } from '../slices.ts'
 import type { Blocks } from './blocks.ts'
 import { decodeHeader } from './format.ts'
 import { blockKey } from './keys.ts'
@@ -87,7 +87,7 @@ export class FeedClient {
 
   /** Reads sorted slices from the sequencer, and the ones that it does not provide with `fallback`. */
   readSlices(slices: readonly Slice[], fallback: ReadSlices): Promise<readonly SliceResult[]> {
-    return readRuns(planRequests(slices), requestsMax, async ranges => {
+    return readInParts(planRequests(slices), requestsMax, async ranges => {
       const found = await this.readRanges(ranges)
       const missing = ranges.flatMap((range, i) => (found[i] === undefined ? range.slices : []))
       const rest = missing.length === 0 ? [] : await fallback(missing)

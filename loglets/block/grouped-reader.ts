@@ -5,8 +5,10 @@
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { setRecent } from '../../wire/lru.ts'
-import type { Slice, SliceResult } from '../contract.ts'
+import type { Runs, Slice, SliceResult, SliceTable } from '../contract.ts'
+import { compactRuns, noRuns, sliceField, sliceFields } from '../runs.ts'
 import { checkSlice, copySlices } from '../slices.ts'
 import { type BlockReader, windowBytes } from './block-reader.ts'
 import type { ByteRange } from './block-store.ts'
@@ -44,7 +46,7 @@ interface RunRange extends ByteRange {
 }
 
 /** By run; sparse. */
-type Runs = readonly (Uint8Array | undefined)[]
+type RunBytes = readonly (Uint8Array | undefined)[]
 
 /** The result of a slice in a run that is missing or fails its CRC. */
 export const unverified: SliceResult = { gap: 'lost' }
@@ -88,37 +90,95 @@ export class GroupedReader {
 
   /** Slices of one block. Those that cannot be read are {@link unverified}. @throws {RangeError} */
   async readSlices(block: Block, slices: readonly Slice[]): Promise<readonly SliceResult[]> {
-    const { reader } = this.options
-    const isDense = isMostOf(
-      block,
-      slices.reduce((sum, { length }) => sum + length, 0),
+    const bytes = slices.reduce((sum, { length }) => sum + length, 0)
+    const offsets: number[] = []
+    const found = await this.readNeeded(block, bytes, (directory, needed) => {
+      for (const slice of slices) {
+        const [from, to] = directory.bounds(slice.position - block.first)
+        checkSlice(slice, to - from)
+        directory.addRuns(from + slice.start, from + slice.start + slice.length, needed)
+        offsets.push(from + slice.start)
+      }
+    })
+    let i = 0
+    return copySlices(slices, (_, target) =>
+      found?.directory.copy(offsets[i++] as number, target, found.runs) ? target : unverified,
     )
+  }
+
+  /** See the contract's `readRuns`. The slices are in one block. Each run's part is copied with one call. */
+  async readRuns(block: Block, slices: SliceTable): Promise<Runs> {
+    const { offsets } = noRuns(slices)
+    const runOf = offsets.slice()
+    const lengthAt = (i: number): number => slices[i * sliceFields + sliceField.length] as number
+    const parts = new Map<number, { from: number; to: number; shift: number }>()
+    const wantedBytes = offsets.reduce((sum, _, i) => sum + lengthAt(i), 0)
+    const found = await this.readNeeded(block, wantedBytes, (directory, needed) => {
+      for (let i = 0, at = 0; i < offsets.length; i++, at += sliceFields) {
+        const [entry, length] = [
+          (slices[at + sliceField.position] as number) - block.first,
+          lengthAt(i),
+        ]
+        const piece = directory.findPiece(entry, slices[at + sliceField.start] as number, length)
+        const run = piece < 0 ? -1 : directory.runOf(piece)
+        if (run < 0 || directory.keyOf(run) !== slices[at + sliceField.key]) continue
+        const to = directory.endInRun(piece)
+        const part = getOrInsert(parts, run, () => ({ from: to, to, shift: 0 }))
+        part.from = Math.min(part.from, to - length)
+        part.to = Math.max(part.to, to)
+        runOf[i] = run
+        offsets[i] = to - length
+      }
+      for (const run of parts.keys()) needed.add(run)
+    })
+    const bytes = Buffer.allocUnsafeSlow(
+      [...parts.values()].reduce((sum, part) => sum + lengthOf(part), 0),
+    )
+    let used = 0
+    for (const [run, part] of parts) {
+      const source = found?.runs[run]?.subarray(part.from, part.to)
+      if (source === undefined) {
+        parts.delete(run)
+        continue
+      }
+      bytes.set(source, used)
+      part.shift = used - part.from
+      used += source.length
+    }
+    runOf.forEach((run, i) => {
+      const part = parts.get(run)
+      offsets[i] = part === undefined ? -1 : (offsets[i] as number) + part.shift
+    })
+    return compactRuns(slices, { bytes: bytes.subarray(0, used), offsets })
+  }
+
+  /** Reads the runs that `select` adds, for slices of so many bytes. Undefined without an intact directory. */
+  private async readNeeded(
+    block: Block,
+    bytes: number,
+    select: (directory: Directory, needed: Set<number>) => void,
+  ): Promise<{ readonly directory: Directory; readonly runs: RunBytes } | undefined> {
+    const { reader } = this.options
+    const isDense = isMostOf(block, bytes)
     let object =
       isDense || reader.hasGrouped(block) ? await reader.readGrouped(block, isDense) : undefined
     const directory = await this.readDirectory(block, object)
-    if (directory === undefined) return slices.map(() => unverified)
+    if (directory === undefined) return undefined
     const needed = new Set<number>()
-    const offsets = slices.map(slice => {
-      const [from, to] = directory.bounds(slice.position - block.first)
-      checkSlice(slice, to - from)
-      directory.addRuns(from + slice.start, from + slice.start + slice.length, needed)
-      return from + slice.start
-    })
+    select(directory, needed)
     const wanted = [...needed].sort((a, b) => a - b)
     const isReplay = !isDense && this.addDemand(block, directory, wanted)
     const ranges =
       isReplay || object !== undefined || reader.hasGrouped(block)
         ? undefined
         : this.planRanges(block, directory, wanted)
-    let runs: Runs
-    if (ranges === undefined) {
-      if (object === undefined || isReplay) object = await reader.readGrouped(block, isReplay)
-      runs = object === undefined ? [] : this.verify(block, directory, wanted, object)
-    } else runs = await this.readRuns(block, directory, wanted, ranges)
-    let i = 0
-    return copySlices(slices, (_, target) =>
-      directory.copy(offsets[i++] as number, target, runs) ? target : unverified,
-    )
+    if (ranges !== undefined)
+      return { directory, runs: await this.readRanges(block, directory, wanted, ranges) }
+    if (object === undefined || isReplay) object = await reader.readGrouped(block, isReplay)
+    return {
+      directory,
+      runs: object === undefined ? [] : this.verify(block, directory, wanted, object),
+    }
   }
 
   /** Takes it from `object` if the whole block is at hand. */
@@ -163,12 +223,12 @@ export class GroupedReader {
     return ranges
   }
 
-  private async readRuns(
+  private async readRanges(
     block: Block,
     directory: Directory,
     wanted: readonly number[],
     ranges: readonly RunRange[],
-  ): Promise<Runs> {
+  ): Promise<RunBytes> {
     const { cache } = this.options
     this.prefetchRuns(block, directory, ranges)
     const runs: (Uint8Array | undefined)[] = []
@@ -201,7 +261,7 @@ export class GroupedReader {
     directory: Directory,
     wanted: readonly number[],
     object: Uint8Array,
-  ): Runs {
+  ): RunBytes {
     const { runsAt } = groupedLayout(block)
     const runs = this.verified.get(object) ?? []
     this.verified.set(object, runs)

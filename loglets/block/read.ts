@@ -18,7 +18,7 @@ import {
   copySlices,
   joinResults,
   positionOfSlice,
-  readRuns,
+  readInParts,
   readSorted,
   runEnd,
 } from '../slices.ts'
@@ -114,7 +114,7 @@ export function readSlices(
     const wholes = runs.map(needsMostParts)
     const tables = runs.map(({ block }, i) => (wholes[i] || isGrouped(block) ? undefined : block))
     let started = 0
-    return readRuns(runs, context.concurrency, run => {
+    return readInParts(runs, context.concurrency, run => {
       if (run.block !== undefined && wholes[started]) context.reader.preferWhole(run.block)
       // The slices may skip blocks, which sequential read-ahead would not follow.
       const next = tables.slice(started, started + prefetchesMax)
@@ -176,7 +176,7 @@ async function readBlockSlices(
     if (part === previous) runs.at(-1)?.push(slice)
     else runs.push([slice])
   }
-  return readRuns(runs, concurrency, run => readPartSlices(context, opened, run))
+  return readInParts(runs, concurrency, run => readPartSlices(context, opened, run))
 }
 
 /** If a run is corrupt, its slices are taken from the entries that still match their own CRCs. */

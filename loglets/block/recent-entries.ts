@@ -114,6 +114,11 @@ export class RecentEntries {
     return isInside ? entry?.subarray(start, start + length) : undefined
   }
 
+  /** Whether the whole entry is in memory. */
+  has(at: number): boolean {
+    return this.view(at) !== undefined
+  }
+
   private view(at: number, headOffset?: number): Uint8Array | undefined {
     const slot = at < this.trimPoint() ? undefined : this.index.get(at)
     const isUsable = slot !== undefined && (slot.headOffset ?? headOffset) === headOffset

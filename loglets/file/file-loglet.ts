@@ -78,6 +78,7 @@ export class FileLoglet implements Loglet {
   readonly kind = 'file'
   readonly sortable: SortableFiles
   readonly runs: RunReads = {
+    isByBlock: false,
     sortedEnd: at => endOfRange(this.sortable.sorted, at) as Position,
     readRuns: (slices, signal) => this.readRuns(slices, signal),
   }

@@ -1,7 +1,14 @@
 // Reads entries and slices of one partition through the cache, and tells why a record is missing.
 
 import { type GapKind, type LogItem, position, type Slice, type SliceResult } from '../contract.ts'
-import { checkSlice, copySlices, positionOfSlice, readRuns, readSorted, runEnd } from '../slices.ts'
+import {
+  checkSlice,
+  copySlices,
+  positionOfSlice,
+  readInParts,
+  readSorted,
+  runEnd,
+} from '../slices.ts'
 import type { ControlLog } from './control-log.ts'
 import { hasErrorName, KafkaError } from './errors.ts'
 import { type FetchCache, hasOffset } from './fetch-cache.ts'
@@ -59,7 +66,7 @@ export class PartitionReader {
 
   readSlices(slices: readonly Slice[], signal: AbortSignal): Promise<readonly SliceResult[]> {
     return readSorted(slices, positionOfSlice, sorted =>
-      readRuns(this.runsOf(sorted), concurrentFetchesMax, run => this.readRun(run, signal)),
+      readInParts(this.runsOf(sorted), concurrentFetchesMax, run => this.readRun(run, signal)),
     )
   }
 

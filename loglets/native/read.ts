@@ -12,7 +12,7 @@ import {
 } from '../contract.ts'
 import { headLength, headOf } from '../entry-head.ts'
 import { RemoteError } from '../ports/net.ts'
-import { positionOfSlice, readRuns, readSorted } from '../slices.ts'
+import { positionOfSlice, readInParts, readSorted } from '../slices.ts'
 import {
   isUnknownLoglet,
   listField,
@@ -82,7 +82,7 @@ export function readSlices(
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
   return readSorted(slices, positionOfSlice, sorted =>
-    readRuns(planRequests(sorted), requestsInFlightMax, async ranges =>
+    readInParts(planRequests(sorted), requestsInFlightMax, async ranges =>
       splitRanges(ranges, await requestSlices(context, runs, ranges, signal)),
     ),
   )

@@ -24,6 +24,7 @@ const requestSlicesMax = 16_384
 const reportedRangesMax = 64
 
 export class NativeRunReads implements RunReads {
+  readonly isByBlock = false
   private readonly context: LogletContext
   /** What the server of the last read has reported. */
   private report: { readonly server: LogServerId; readonly sorted: Ranges } | undefined

@@ -11,6 +11,7 @@ export function stripedRunReads(all: readonly (RunReads | undefined)[]): RunRead
   const stride = stripes.length
   if (stride < all.length) return undefined
   return {
+    isByBlock: stripes.some(({ isByBlock }) => isByBlock),
     sortedEnd(at: Position): Position {
       const ends = stripes.map((stripe, i) =>
         globalOf(i, stripe.sortedEnd(position(localBelow(i, at, stride))), stride),

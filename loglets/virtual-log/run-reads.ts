@@ -1,6 +1,13 @@
 // The contract's `RunReads` across the segments of the log, with LSNs as positions.
 
-import { LogletError, type Lsn, lsn, type Runs, type SliceTable } from '../contract.ts'
+import {
+  LogletClosedError,
+  LogletLostError,
+  type Lsn,
+  lsn,
+  type Runs,
+  type SliceTable,
+} from '../contract.ts'
 import { noRuns, routeRuns } from '../runs.ts'
 import type { ChainView } from './chain-view.ts'
 
@@ -18,7 +25,11 @@ export class LogRunReads {
     return at < this.trimPoint() ? at : (this.view.readerAt(at)?.sortedEnd(at) ?? at)
   }
 
-  /** It omits the slices of a loglet that fails, since only `readSlices` follows a segment that has moved. */
+  isByBlock(at: Lsn): boolean {
+    return this.view.readerAt(at)?.loglet?.runs?.isByBlock === true
+  }
+
+  /** It omits the slices of a loglet that is gone, since only `readSlices` follows a segment that has moved. */
   readRuns(slices: SliceTable): Promise<Runs> {
     const trimPoint = this.trimPoint()
     return routeRuns(slices, at => {
@@ -27,7 +38,8 @@ export class LogRunReads {
       const { start, end = Infinity } = reader.segment
       const read = (part: SliceTable): Promise<Runs> =>
         reader.readRuns(part).catch((error: unknown) => {
-          if (error instanceof LogletError) return noRuns(part)
+          if (error instanceof LogletClosedError || error instanceof LogletLostError)
+            return noRuns(part)
           throw error
         })
       return { from: Math.max(start, trimPoint), to: end, read }

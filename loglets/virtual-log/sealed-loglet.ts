@@ -8,12 +8,14 @@ import {
   LogletLostError,
   LogletSealedError,
   type Position,
+  type RunReads,
   type Slice,
   type SliceResult,
   type TailState,
 } from '../contract.ts'
 import { Knob } from '../knob.ts'
 import { readEntries } from '../read-entries.ts'
+import { noRuns } from '../runs.ts'
 
 /** Most sealed remote loglets that are open at the same time. */
 const sealedOpenMax = new Knob('log.openSealedLoglets', 256)
@@ -40,10 +42,18 @@ export class SealedLogletCache {
 
 export class SealedLoglet implements Loglet {
   readonly kind: string
+  readonly runs: RunReads = {
+    isByBlock: true,
+    sortedEnd: at => this.opened?.runs?.sortedEnd(at) ?? at,
+    readRuns: (slices, signal) =>
+      this.use(async ({ runs }) => runs?.readRuns(slices, signal) ?? noRuns(slices)),
+  }
   private readonly open: () => Promise<Loglet>
   private readonly cache: SealedLogletCache
   private readonly isReadOnly: () => boolean
   private inner: Promise<Loglet> | undefined
+  /** The value of `inner`, once it has been used. */
+  private opened: Loglet | undefined
   private users = 0
   private isClosed = false
   /** Resolves once evicted handles are closed. */
@@ -128,6 +138,7 @@ export class SealedLoglet implements Loglet {
     if (this.users > 0) return false
     const { inner } = this
     this.inner = undefined
+    this.opened = undefined
     const closed = inner?.then(loglet => loglet.close()).catch(() => {})
     this.evicting = Promise.all([this.evicting, closed]).then(() => {})
     return true
@@ -157,7 +168,8 @@ export class SealedLoglet implements Loglet {
         })
       }
       this.cache.touch(this)
-      return await work(await this.inner)
+      this.opened = await this.inner
+      return await work(this.opened)
     } catch (error) {
       if (lost !== undefined && error instanceof LogletLostError) return lost(error)
       throw error

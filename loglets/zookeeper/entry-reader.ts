@@ -13,7 +13,7 @@ import {
   type Slice,
   type SliceResult,
 } from '../contract.ts'
-import { checkSlice, copySlices, positionOfSlice, readRuns, readSorted } from '../slices.ts'
+import { checkSlice, copySlices, positionOfSlice, readInParts, readSorted } from '../slices.ts'
 import { type AppendId, appendIdOfEntry, decodeEntry, type StoredEntry } from './layout.ts'
 import type { LogletStore } from './store.ts'
 
@@ -74,7 +74,7 @@ export class EntryReader {
         if (run?.[0]?.position === slice.position) run.push(slice)
         else runs.push([slice])
       }
-      return readRuns(runs, concurrentReadsMax, async run => {
+      return readInParts(runs, concurrentReadsMax, async run => {
         const at = (run[0] as Slice).position
         const found: EntryNode | Gap =
           at < this.store.trimmed ? { gap: 'trimmed' } : await this.readEntryNode(at)

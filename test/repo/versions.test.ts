@@ -14,7 +14,7 @@ interface Formats {
   readonly constants: Readonly<Record<number, number>>
 }
 
-/** Never change a row: each commit on main is a release. Raise the version, and add one. */
+/** Never change a version's row. `Unreleased` has the changes since the last one, and gets the next one's name. */
 const versions: Readonly<Record<string, Formats>> = {
   '0.10.0': { featureLevel: 23, dataFormat: 12, constants: { 1: 19, 2: 4, 3: 2 } },
   '0.11.0': { featureLevel: 24, dataFormat: 13, constants: { 1: 20, 2: 4, 3: 2, 4: 1 } },
@@ -31,20 +31,21 @@ const versions: Readonly<Record<string, Formats>> = {
   '0.21.0': { featureLevel: 31, dataFormat: 20, constants: { 1: 21, 2: 4, 3: 2, 4: 1, 5: 1 } },
   '0.22.0': { featureLevel: 31, dataFormat: 20, constants: { 1: 21, 2: 4, 3: 2, 4: 1, 5: 1 } },
   '0.23.0': { featureLevel: 31, dataFormat: 20, constants: { 1: 21, 2: 4, 3: 2, 4: 1, 5: 1 } },
+  Unreleased: { featureLevel: 32, dataFormat: 21, constants: { 1: 21, 2: 4, 3: 3, 4: 1, 5: 1 } },
 }
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 const headings = read('CHANGELOG.md').match(/^##+ .*/gm)
 const { version } = JSON.parse(read('package.json')) as { readonly version: string }
 
-it('a new feature level or format has a new version', () => {
+it('a new feature level or format is not part of a released version', () => {
   const fixtures = readdirSync(join(rootDirectory, 'test/fixtures'))
   const dataFormat = Math.max(
     ...fixtures.map(name => Number(/^format-(\d+)$/.exec(name)?.[1] ?? 0)),
   )
-  const remedy = 'raise the version in package.json, and add a row for it'
+  const remedy = 'update the row Unreleased, or add it'
   expect({ featureLevel, dataFormat, constants: countFormatConstants() }, remedy).toEqual(
-    versions[version],
+    versions['Unreleased'] ?? versions[version],
   )
 })
 

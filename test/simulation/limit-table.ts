@@ -1,5 +1,5 @@
-// The limits that the simulation lowers, by the name of their knob. limits.long.test.ts checks that this file lists each
-// knob, and that each limit is reached.
+// The limits that the simulation lowers, by the name of their knob. limits.long.test.ts checks that this file lists
+// each knob, and that each limit is reached.
 
 export interface LoweredLimit {
   /** A seed that lowers the limit picks one of these. */

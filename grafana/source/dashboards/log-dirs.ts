@@ -1,6 +1,6 @@
 // Panels for log directories. They group by node, because one broker also reports the nodes that run no broker.
 
-import { stackedGraph, table, usageGraph } from '../presets.ts'
+import { graph, stackedGraph, table, usageGraph } from '../presets.ts'
 import { aggregate, ofCluster, rate } from '../queries.ts'
 
 const by = 'node, path'
@@ -21,6 +21,20 @@ export const directoryWrites = stackedGraph(
   'Appended and synced. Stripes on several disks add up.',
   'Bps',
   { [legend]: written },
+)
+
+export const sortBacklog = graph(
+  'Files to sort',
+  'Log files that are yet to be sorted by partition. It grows while a node has no spare disk or CPU.',
+  'bytes',
+  { [legend]: perDirectory('logloom_sort_backlog_bytes') },
+)
+
+export const sortWrites = graph(
+  'Bytes written by sorting',
+  'The sorted copies of log files, on the nodes that run a broker.',
+  'Bps',
+  { '{{instance}}': rate(ofCluster('logloom_sort_written_bytes_total'), 'instance') },
 )
 
 export const directoryUsage = usageGraph(

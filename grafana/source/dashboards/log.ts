@@ -32,7 +32,13 @@ import {
   reconfigurations,
 } from '../queries.ts'
 import { linksRow } from './links.ts'
-import { directoryTable, directoryUsage, directoryWrites } from './log-dirs.ts'
+import {
+  directoryTable,
+  directoryUsage,
+  directoryWrites,
+  sortBacklog,
+  sortWrites,
+} from './log-dirs.ts'
 import {
   lastGain,
   lastP50,
@@ -145,6 +151,8 @@ export const log = baseDashboard(
     collapsedRow('Log directories')
       .withPanel(directoryWrites.span(12))
       .withPanel(directoryUsage.span(12))
+      .withPanel(sortBacklog.span(12))
+      .withPanel(sortWrites.span(12))
       .withPanel(directoryTable),
   )
 

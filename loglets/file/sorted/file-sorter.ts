@@ -9,7 +9,7 @@ import type { LogDir } from '../log-dir.ts'
 import type { LogDirs } from '../log-dirs.ts'
 import { isNoSpace } from '../segment-create.ts'
 import { Pacer, SortPausedError } from './pacer.ts'
-import type { SortJob, SortOutcome } from './sort-file.ts'
+import type { SortOutcome, SortRequest } from './sort-file.ts'
 import type { ClosedFile, OpenFile, SortableFiles } from './sortable-files.ts'
 
 export interface FileSorterOptions {
@@ -19,10 +19,10 @@ export interface FileSorterOptions {
   readonly sortFile: (
     source: DiskFile,
     target: DiskFile,
-    job: SortJob,
+    request: SortRequest,
     signal: AbortSignal,
   ) => Promise<SortOutcome>
-  /** See {@link SortJob}. */
+  /** See {@link SortRequest}. */
   readonly windowBytes: number
   /** While it is false, the sorter only finds out which files are sorted already. */
   readonly isEnabled: () => boolean
@@ -144,7 +144,7 @@ export class FileSorter {
   private sort({ dir, files, file }: Candidate, stop: AbortSignal): Promise<void> {
     const { clock, sortFile, windowBytes } = this.options
     const { segment, to } = file
-    const job = { id: files.options.id, from: segment.first, to, windowBytes }
+    const request = { id: files.options.id, from: segment.first, to, windowBytes }
     const hasCapacity = (): boolean => this.hasCapacity(dir, 0)
     const onWritten = (bytes: number): void => {
       this.writtenBytes += bytes
@@ -152,7 +152,7 @@ export class FileSorter {
     return this.attempt(files, segment.path, async () => {
       const outcome = await files.sort(file, stop, (source, target, signal) => {
         const pacer = new Pacer({ clock, dir, hasCapacity, onWritten }, signal)
-        return sortFile(pacer.pace(source), pacer.pace(target), job, signal)
+        return sortFile(pacer.pace(source), pacer.pace(target), request, signal)
       })
       if (outcome !== undefined) this.outcomes[outcome]++
     })

@@ -11,7 +11,7 @@ import { SparseIndex } from '../sparse-index.ts'
 import { EntryReader } from './entry-reader.ts'
 import { SortedWriter, Window } from './sorted-writer.ts'
 
-export interface SortJob {
+export interface SortRequest {
   /** The id of the loglet. */
   readonly id: string
   /** The file serves the positions `[from, to)`. */
@@ -39,10 +39,10 @@ const verifyBytes = 4 << 20
 export async function sortFile(
   source: DiskFile,
   target: DiskFile,
-  job: SortJob,
+  request: SortRequest,
   split: SplitEntry,
 ): Promise<SortOutcome> {
-  const { id, from, to, windowBytes } = job
+  const { id, from, to, windowBytes } = request
   const salt = saltOf(id, from)
   const index = await loadFileIndex(source, from, salt)
   if (!(index instanceof SparseIndex)) return 'already-sorted'
@@ -77,7 +77,7 @@ export async function sortFile(
   // A replica takes a file that has shrunk for a truncated one.
   await writer.finish(to, size)
   await target.datasync()
-  await verify(target, job, count)
+  await verify(target, request, count)
   return 'sorted'
 }
 
@@ -114,7 +114,7 @@ function isWorthSorting({ bytes, keys }: Window, runs: number): boolean {
 }
 
 /** Reads the copy as any reader would, which reassembles each entry and checks the CRC that it had in the source. */
-async function verify(file: DiskFile, { id, from, to }: SortJob, count: number): Promise<void> {
+async function verify(file: DiskFile, { id, from, to }: SortRequest, count: number): Promise<void> {
   const salt = saltOf(id, from)
   const index = await loadFileIndex(file, from, salt)
   const reader = new EntryReader('blocks' in index ? index.blocks : [], from, salt, true)

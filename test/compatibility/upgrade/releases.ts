@@ -67,7 +67,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.20.0', work)
+  return withRelease('0.23.0', work)
 }
 
 function build(commit: string, folder: string): void {

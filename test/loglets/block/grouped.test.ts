@@ -16,6 +16,7 @@ import { Rng } from '../../simulation/world.ts'
 import { latencyMs, MeteredCluster } from '../../support/loglets/block/metered-cluster.ts'
 import { splitAnywhere } from '../../support/loglets/block/split-anywhere.ts'
 import { testSeed } from '../../support/seed.ts'
+import { readRuns } from '../file/sorted/keyed-log.ts'
 
 const id = '000000-abcdef'
 const params = { kind: 'blocks', options: {}, address: 'sim' }
@@ -72,7 +73,7 @@ function randomEnds(rng: Rng, count: number, max: number): readonly number[] {
 }
 
 it('reads back the entries, heads and slices that were written, however they are split', async () => {
-  const seen = { grouped: 0, ungrouped: 0, heads: 0 }
+  const seen = { grouped: 0, ungrouped: 0, heads: 0, runs: 0 }
   const check = async (seed: number): Promise<void> => {
     const rng = new Rng(seed)
     const store = new SimBlockStore({ blockBytes: rng.pick([3000, 20_000, 3 << 20]) })
@@ -116,6 +117,19 @@ it('reads back the entries, heads and slices that were written, however they are
     }
     for (const slices of times(8, () => times(rng.pick([2, 40]), newSlice)))
       expect(await readSlices(reader, slices)).toEqual(slices.map(each => sliceOf(entries, each)))
+    const keyed = [...pieces.values()]
+      .flatMap((ofEntry, at) =>
+        ofEntry.map(({ key, end }, i) => {
+          const length = 1 + rng.int(end - (ofEntry[i - 1]?.end ?? 0))
+          return { key, position: position(at), start: end - length, length }
+        }),
+      )
+      .filter(() => rng.chance(0.7))
+    const isInRun = ({ position: at }: Slice): boolean => (reader.runs?.sortedEnd(at) ?? 0) > at
+    expect(await readRuns(reader, keyed)).toEqual(
+      keyed.map(slice => (isInRun(slice) ? sliceOf(entries, slice) : undefined)),
+    )
+    seen.runs += keyed.filter(isInRun).length
     const maxBytes = rng.pick([1, 5000, 1 << 20])
     for (const [at, head] of (await readAll(reader, maxBytes, 0)).entries()) {
       const entry = entries[at] as Uint8Array

@@ -4,6 +4,24 @@ import type { PlantedBug } from './bugs.ts'
 
 export const limitBugs: readonly PlantedBug[] = [
   {
+    name: 'sorting: a run serves the piece before the right one',
+    file: 'loglets/file/sorted/run-reader.ts',
+    find: `offsets[i] = start + next - length`,
+    replace: `offsets[i] = Math.max(0, start + next - length - pieceLength - pieceHeaderBytes)`,
+    scenario: 'records',
+    lowersLimits: true,
+  },
+  {
+    name: 'sorting: a file keeps the index of its original',
+    file: 'loglets/file/segment-file.ts',
+    find: `    this.index = undefined
+    this.loaded = undefined
+    this.closedSize`,
+    replace: `    this.closedSize`,
+    scenario: 'log',
+    lowersLimits: true,
+  },
+  {
     name: 'limits: a copy lists its fillers in the chain',
     file: 'loglets/virtual-log/copy-segment.ts',
     find: `item.gap === 'filler' && markerError === undefined`,

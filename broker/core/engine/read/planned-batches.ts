@@ -21,7 +21,8 @@ export interface Extent extends Location {
   to: number
   /** Whether all its batches are small. */
   isSmall: boolean
-  readonly isRun: boolean
+  /** Undefined unless it is a run extent. The end of its block, or 0 if the loglet's runs are not by block. */
+  readonly blockEnd: number | undefined
   content: Uint8Array | Error | 'pending'
   /** By row, the batches that were missing or corrupt here and had to be read from elsewhere. */
   recovered: Map<number, Uint8Array | 'gap'> | undefined
@@ -36,7 +37,7 @@ export const column = {
   /** The index of the batch's read, and the offset at which that ended before the batch. */
   read: 9,
   previousEnd: 10,
-  /** The index of an extent, or one of the `sourceCodes`. */
+  /** The index of an extent, or one of the `sourceCodes`. That of a sorted batch is lower by its `blockEnd`. */
   source: 11,
 } as const
 type Column = (typeof column)[keyof typeof column]
@@ -90,6 +91,7 @@ export class PlannedBatches {
     previousEnd: number,
     entry: IndexEntry,
     source: keyof typeof sourceCodes,
+    blockEnd = 0,
   ): number {
     if (this.size === this.capacity) this.grow()
     const { capacity, fields } = this
@@ -107,7 +109,7 @@ export class PlannedBatches {
     fields[column.previousEnd * capacity + row] = previousEnd
     fields[column.source * capacity + row] =
       source === 'sorted'
-        ? sourceCodes.sorted
+        ? sourceCodes.sorted - blockEnd
         : source === 'uncached'
           ? sourceCodes.uncached
           : sourceCodes[source]
@@ -209,7 +211,7 @@ export class PlannedBatches {
         extent.length = start + length - extent.start
         extent.to++
       } else {
-        extent = newExtent(lsn, start, length, n, false)
+        extent = newExtent(lsn, start, length, n, undefined)
         extents.push(extent)
       }
       sources[row] = extents.length - 1
@@ -226,15 +228,20 @@ export class PlannedBatches {
     let [n, read] = [first, -1]
     for (let i = 0; i < inReadOrder.length; i++) {
       const row = inReadOrder[i] as number
-      if (sources[row] !== sourceCodes.sorted) continue
+      const blockEnd = sourceCodes.sorted - (sources[row] as number)
+      if (blockEnd < 0) continue
       const length = (lengths[row] as number) | 0
-      if (extent && reads[row] === read && extent.length + length <= runExtentBytesMax) {
+      if (
+        extent?.blockEnd === blockEnd &&
+        reads[row] === read &&
+        extent.length + length <= runExtentBytesMax
+      ) {
         extent.length += length
         extent.to++
         extent.isSmall &&= length <= smallBatchBytesMax
       } else {
         const [lsn, start] = [this.field(row, column.lsn), this.field(row, column.start) | 0]
-        extent = newExtent(lsn, start, length, n, true)
+        extent = newExtent(lsn, start, length, n, blockEnd)
         extents.push(extent)
         read = reads[row] as number
       }
@@ -264,7 +271,7 @@ function newExtent(
   start: number,
   length: number,
   from: number,
-  isRun: boolean,
+  blockEnd: number | undefined,
 ): Extent {
   const isSmall = length <= smallBatchBytesMax
   return {
@@ -274,7 +281,7 @@ function newExtent(
     from,
     to: from + 1,
     isSmall,
-    isRun,
+    blockEnd,
     content: 'pending',
     recovered: undefined,
   }

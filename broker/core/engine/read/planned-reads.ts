@@ -1,6 +1,7 @@
 // Reads many partitions together: plans the batches (read-plan.ts) and loads the uncached ones in log order, or
 // from their runs. They become available chunk by chunk, so that a caller with a deadline can use what has arrived.
 
+import type { Lsn } from '../../../../loglets/contract.ts'
 import type { LsnSlice } from '../../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { partitionPoint } from '../../../../wire/binary-search.ts'
@@ -8,7 +9,7 @@ import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
-import { chunksOf, isIntact, type Location } from './batch-reads.ts'
+import { chunksOf, isIntact, type Location, readBatches } from './batch-reads.ts'
 import {
   type BatchWindow,
   type OffsetRange,
@@ -25,7 +26,7 @@ import {
   type WantedRead,
 } from './read-plan.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
-import { isSorted, readRunExtents, runCallsOf } from './run-reads.ts'
+import { isInRun, readRunExtents, runCallsOf } from './run-reads.ts'
 
 export interface PlannedReadsOptions extends PlanSources {
   readonly log: VirtualLog
@@ -49,7 +50,8 @@ export class PlannedReads {
 
   /** Whether a batch is stored next to the others of its partition, so that reading them together gains nothing. */
   isSorted(entry: IndexEntry): boolean {
-    return isSorted(this.options.log.runs, entry)
+    const { runs } = this.options.log
+    return isInRun(runs, entry) && !runs.isByBlock(entry.lsn as Lsn)
   }
 
   /** See {@link selectWindow}. */
@@ -63,17 +65,18 @@ export class PlannedReads {
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */
   load(plan: ReadPlan): readonly Promise<void>[] {
     const { batches } = plan
-    const firstRun = partitionPoint(batches.extents, ({ isRun }) => !isRun)
+    const firstRun = partitionPoint(batches.extents, ({ blockEnd }) => blockEnd === undefined)
     const chunks = [
       ...chunksOf(batches.extents.slice(0, firstRun), this.options.log.chain),
       ...runCallsOf(batches.extents.slice(firstRun)),
     ]
     return chunks.map(chunk =>
-      (chunk[0]?.isRun ? this.loadRuns(batches, chunk) : this.loadChunk(batches, chunk)).catch(
-        (error: Error) => {
-          for (const extent of chunk) batches.settle(extent, error)
-        },
-      ),
+      (chunk[0]?.blockEnd === undefined
+        ? this.loadChunk(batches, chunk)
+        : this.loadRuns(batches, chunk)
+      ).catch((error: Error) => {
+        for (const extent of chunk) batches.settle(extent, error)
+      }),
     )
   }
 
@@ -104,7 +107,8 @@ export class PlannedReads {
   }
 
   private async loadRuns(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
-    const contents = await readRunExtents(this.options.log.runs, batches, chunk)
+    const { log } = this.options
+    const contents = await readWithRefresh(log, () => readRunExtents(log.runs, batches, chunk))
     await this.settle(batches, chunk, contents, extent => findOmitted(batches, extent))
   }
 
@@ -152,8 +156,14 @@ export class PlannedReads {
     extent: Extent,
     rows: readonly number[],
   ): Promise<void> {
-    const found = rows.map(async row => {
-      const batch = await this.options.recover(batches.partitionOf(row), batches.entryOf(row))
+    const entries = rows.map(row => batches.entryOf(row))
+    // A run may omit hundreds of intact batches. If the log is unavailable, they should not each retry.
+    const located =
+      extent.blockEnd === undefined ? [] : await readBatches(this.options.log, entries)
+    const found = rows.map(async (row, i) => {
+      const slice = located[i]
+      if (slice instanceof Uint8Array) return [row, slice] as const
+      const batch = await this.options.recover(batches.partitionOf(row), entries[i] as IndexEntry)
       return [row, batch ?? 'gap'] as const
     })
     extent.recovered = new Map<number, Uint8Array | 'gap'>(await Promise.all(found))

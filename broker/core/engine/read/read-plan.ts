@@ -12,7 +12,8 @@
 //
 // Sorted batches take no part in the rounds, because they are cheapest in long runs. Their partitions take turns, the
 // one that is owed most first, and then the oldest. They leave half of the plan until the cached batches have been
-// taken, and come before the rounds, since they are usually older.
+// taken, and come before the rounds, since they are usually older. The runs of a block in a bucket are fetched
+// together, so their batches are taken in the rounds, and only read as runs.
 
 import type { Lsn } from '../../../../loglets/contract.ts'
 import type { LogRunReads } from '../../../../loglets/virtual-log/run-reads.ts'
@@ -83,7 +84,7 @@ export interface PlanSources {
   readonly history: TransactionHistory
   readonly cache: TailCache
   /** Without it, no batch counts as sorted. */
-  readonly runs?: Pick<LogRunReads, 'sortedEnd'>
+  readonly runs?: Pick<LogRunReads, 'sortedEnd' | 'isByBlock'>
 }
 
 /** Bounds the time and memory of a plan. */
@@ -412,7 +413,14 @@ class PlanBuilder {
   private take(scan: IndexScan): void {
     const { aborted, entry, read } = scan
     const head = scan.head as 'cached' | 'uncached' | 'sorted' | 'gap'
-    const row = this.batches.add(this.at, read.next, entry, head)
+    const blockEnd = head === 'uncached' ? scan.blockEnd : 0
+    const row = this.batches.add(
+      this.at,
+      read.next,
+      entry,
+      blockEnd > 0 ? 'sorted' : head,
+      blockEnd,
+    )
     if (aborted.length > 0) this.batches.aborts.set(row, aborted)
     if (
       head === 'cached' ||
@@ -442,12 +450,16 @@ class IndexScan {
   head: 'cached' | 'uncached' | 'sorted' | 'gap' | 'none' | 'unknown' = 'unknown'
   entry!: IndexEntry
   aborted = noAborts
+  /** For an uncached batch, the end of the block whose runs have it; 0 if none is known. */
+  blockEnd = 0
   /** `aborted` is complete for the batches below this offset. */
   private abortedTo = 0
-  /** The positions `[sortedFrom, sortedTo)` are sorted. After a batch that is not, the scan stays in the rounds. */
+  /** The positions `[sortedFrom, sortedTo)` are in runs. */
   private sortedFrom = 0
   private sortedTo = 0
+  /** After an uncached batch, the scan stays in the rounds. After one without a run, it looks for no more. */
   private isSwept = false
+  private lacksRuns = false
   private readonly mayHaveAborts: boolean
   private readonly sources: PlanSources
   private readonly end: number
@@ -494,10 +506,14 @@ class IndexScan {
   }
 
   private isSorted(lsn: number): boolean {
-    if (!this.isSwept && (lsn < this.sortedFrom || lsn >= this.sortedTo)) {
+    if (!this.lacksRuns && (lsn < this.sortedFrom || lsn >= this.sortedTo)) {
+      const { runs } = this.sources
       this.sortedFrom = lsn
-      this.sortedTo = this.sources.runs?.sortedEnd(lsn as Lsn) ?? lsn
-      this.isSwept = this.sortedTo <= lsn
+      this.sortedTo = runs?.sortedEnd(lsn as Lsn) ?? lsn
+      const isByBlock = this.sortedTo > lsn && runs?.isByBlock(lsn as Lsn) === true
+      this.blockEnd = isByBlock ? this.sortedTo : 0
+      this.lacksRuns = this.sortedTo <= lsn || (this.isSwept && !isByBlock)
+      this.isSwept ||= this.lacksRuns || isByBlock
     }
     return !this.isSwept
   }

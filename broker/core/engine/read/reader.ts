@@ -31,7 +31,7 @@ import { PlannedReads } from './planned-reads.ts'
 import type { PlanSources } from './read-plan.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 import { type FoundRecord, type RecordLocation, readRecords } from './record-reads.ts'
-import { isSorted, readRunBatches } from './run-reads.ts'
+import { isInRun, readRunBatches } from './run-reads.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
 export type ReadItem =
@@ -379,19 +379,21 @@ export class Reader {
   /** Reads uncached batches, from runs as far as there are any. */
   private readCold(state: PartitionState, entries: readonly IndexEntry[]): Promise<ColdRead> {
     const { cache, cachesAfter, log } = this.options
-    if (!isSorted(log.runs, entries[0] as IndexEntry)) return this.readLocated(state, entries)
-    return readRunBatches(log.runs, state, entries).then(async batches => {
-      const omitted = entries.filter((_, i) => batches[i] === undefined)
-      const found = await this.readLocated(state, omitted)
-      const after = cachesAfter?.() ?? Infinity
-      entries.forEach((entry, i) => {
-        const batch = batches[i]
-        if (batch === undefined) return
-        found.batches.set(entry, batch)
-        if (entry.timestamp > after) cache.putBatch(entry, batch)
-      })
-      return found
-    })
+    if (!isInRun(log.runs, entries[0] as IndexEntry)) return this.readLocated(state, entries)
+    return readWithRefresh(log, () => readRunBatches(log.runs, state, entries)).then(
+      async batches => {
+        const omitted = entries.filter((_, i) => batches[i] === undefined)
+        const found = await this.readLocated(state, omitted)
+        const after = cachesAfter?.() ?? Infinity
+        entries.forEach((entry, i) => {
+          const batch = batches[i]
+          if (batch === undefined) return
+          found.batches.set(entry, batch)
+          if (entry.timestamp > after) cache.putBatch(entry, batch)
+        })
+        return found
+      },
+    )
   }
 
   /** Reads uncached batches by their locations. One that is relocated concurrently is read again from its new one. */

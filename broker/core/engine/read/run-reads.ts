@@ -30,27 +30,30 @@ export async function readRunBatches(
   })
 }
 
-export function isSorted(runs: LogRunReads, { lsn }: Pick<Location, 'lsn'>): boolean {
+export function isInRun(runs: LogRunReads, { lsn }: Pick<Location, 'lsn'>): boolean {
   return runs.sortedEnd(lsn as Lsn) > lsn
 }
 
-/** Splits the run extents of a plan into those for one {@link readRunExtents}. */
+/** Groups the run extents of a plan by their call of {@link readRunExtents}: by block, in log order, or by size. */
 export function runCallsOf(extents: readonly Extent[]): readonly (readonly Extent[])[] {
   const calls: Extent[][] = []
-  let bytes = Infinity
-  for (const extent of extents) {
-    if (bytes >= callBytes) {
-      calls.push([])
+  let call: Extent[] = []
+  let bytes = 0
+  for (const extent of extents.toSorted((a, b) => (a.blockEnd ?? 0) - (b.blockEnd ?? 0))) {
+    const { blockEnd, length } = extent
+    if (blockEnd !== call[0]?.blockEnd || (blockEnd === 0 && bytes >= callBytes)) {
+      call = []
+      calls.push(call)
       bytes = 0
     }
-    calls.at(-1)?.push(extent)
-    bytes += extent.length
+    call.push(extent)
+    bytes += length
   }
   return calls
 }
 
 /**
- * Reads consecutive run extents, and sets the {@link PlannedBatches.offsets} of their rows: -1 if no run has the batch.
+ * Reads run extents, and sets the {@link PlannedBatches.offsets} of their rows: -1 if no run has the batch.
  * @returns the content of each extent
  */
 export async function readRunExtents(
@@ -58,24 +61,26 @@ export async function readRunExtents(
   batches: PlannedBatches,
   extents: readonly Extent[],
 ): Promise<readonly Uint8Array[]> {
-  const first = (extents[0] as Extent).from
-  const rows = batches.inExtentOrder.subarray(first, (extents.at(-1) as Extent).to)
-  const slices = new Float64Array(rows.length * sliceFields)
+  const { inExtentOrder: rows } = batches
+  const count = extents.reduce((sum, { from, to }) => sum + to - from, 0)
+  const slices = new Float64Array(count * sliceFields)
   const [lsns, starts] = [batches.columnOf(column.lsn), batches.columnOf(column.start)]
   const lengths = batches.columnOf(column.length)
+  let i = 0
   for (const { from, to } of extents) {
-    const { topicId, partition } = batches.partitionOf(rows[from - first] as number)
+    const { topicId, partition } = batches.partitionOf(rows[from] as number)
     const key = partitionKey(topicId, partition)
-    for (let i = from - first; i < to - first; i++) {
-      const row = rows[i] as number
-      setSlice(slices, i, key, lsns[row] as number, starts[row] as number, lengths[row] as number)
+    for (let n = from; n < to; n++) {
+      const row = rows[n] as number
+      setSlice(slices, i++, key, lsns[row] as number, starts[row] as number, lengths[row] as number)
     }
   }
   const found = await runs.readRuns(slices)
-  return extents.map(extent => {
-    const [from, to] = [extent.from - first, extent.to - first]
-    const { bytes, offsets } = cutRuns(slices, found, from, to)
-    for (let i = from; i < to; i++) batches.offsets[rows[i] as number] = offsets[i - from] as number
+  let first = 0
+  return extents.map(({ from, to }) => {
+    const { bytes, offsets } = cutRuns(slices, found, first, first + to - from)
+    for (let n = from; n < to; n++) batches.offsets[rows[n] as number] = offsets[n - from] as number
+    first += to - from
     return bytes
   })
 }

@@ -41,11 +41,11 @@ export function createSorter(options: SorterOptions): FileSorter {
     isEnabled: () =>
       settings.sortFiles && !settings.readOnly && directory.level() >= sortedFilesLevel,
     isBusy: () => isMainThreadBusy() || options.budget?.()?.isOverSoftLimit === true,
-    sortFile: async (source, target, job, signal) => {
-      const [budget, bytes] = [options.budget?.(), memoryPerWindowByte * job.windowBytes]
+    sortFile: async (source, target, request, signal) => {
+      const [budget, bytes] = [options.budget?.(), memoryPerWindowByte * request.windowBytes]
       budget?.add('sorting', bytes)
       try {
-        return await thread.sort(source, target, job, signal)
+        return await thread.sort(source, target, request, signal)
       } finally {
         budget?.add('sorting', -bytes)
       }

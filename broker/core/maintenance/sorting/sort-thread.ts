@@ -4,16 +4,16 @@
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import type { SortJob, SortOutcome } from '../../../../loglets/file/sorted/sort-file.ts'
+import type { SortOutcome, SortRequest } from '../../../../loglets/file/sorted/sort-file.ts'
 import type { DiskFile, FileRange } from '../../../../loglets/ports/ports.ts'
 import { readRanges } from '../../../../loglets/ports/read-ranges.ts'
 import { packageRoot } from '../../host/package-version.ts'
 import { loaderFlags } from '../../host/plug-n-play.ts'
 
 export type FileCall =
-  | { readonly call: 'size' | 'datasync' }
-  | { readonly call: 'read'; readonly ranges: readonly FileRange[] }
-  | { readonly call: 'write'; readonly buffers: readonly Uint8Array[]; readonly at: number }
+  | { readonly method: 'size' | 'datasync' }
+  | { readonly method: 'read'; readonly ranges: readonly FileRange[] }
+  | { readonly method: 'write'; readonly buffers: readonly Uint8Array[]; readonly at: number }
 
 /** The worker sends one at a time, and waits for the result of a call. */
 export type WorkerMessage =
@@ -27,14 +27,14 @@ export class SortThread {
   async sort(
     source: DiskFile,
     target: DiskFile,
-    job: SortJob,
+    request: SortRequest,
     signal: AbortSignal,
   ): Promise<SortOutcome> {
     if (this.running?.exit.aborted !== false) this.running = startWorker()
     const { worker, exit } = this.running
     const ended = AbortSignal.any([signal, exit])
     try {
-      for (let next: unknown = job; ; ) {
+      for (let next: unknown = request; ; ) {
         const [value, transfer] = next instanceof Uint8Array ? toTransfer(next) : [next, []]
         worker.postMessage(value, transfer)
         const [message] = (await once(worker, 'message', { signal: ended })) as [WorkerMessage]
@@ -64,10 +64,10 @@ function startWorker(): { readonly worker: Worker; readonly exit: AbortSignal } 
   return { worker, exit: exit.signal }
 }
 
-function serve(file: DiskFile, request: FileCall): Promise<unknown> {
-  if (request.call === 'read') return readRanges(file, request.ranges)
-  if (request.call === 'write') return file.write(request.buffers, request.at)
-  return request.call === 'size' ? file.size() : file.datasync()
+function serve(file: DiskFile, call: FileCall): Promise<unknown> {
+  if (call.method === 'read') return readRanges(file, call.ranges)
+  if (call.method === 'write') return file.write(call.buffers, call.at)
+  return call.method === 'size' ? file.size() : file.datasync()
 }
 
 /** A small buffer may be part of a pool, so it is copied. */

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { constants, getPriority, setPriority } from 'node:os'
 import { type MessagePort, parentPort } from 'node:worker_threads'
-import { type SortJob, sortFile } from '../../../../loglets/file/sorted/sort-file.ts'
+import { type SortRequest, sortFile } from '../../../../loglets/file/sorted/sort-file.ts'
 import type { DiskFile } from '../../../../loglets/ports/ports.ts'
 import { splitByPartition } from '../../state/entry/entry-pieces.ts'
 import type { FileCall, WorkerMessage } from './sort-thread.ts'
@@ -20,9 +20,14 @@ if (process.platform === 'linux') {
   }
 }
 
-for (let job = await receive<SortJob>(); ; ) {
-  const outcome = await sortFile(remoteFile('source'), remoteFile('target'), job, splitByPartition)
-  job = await send({ outcome })
+for (let request = await receive<SortRequest>(); ; ) {
+  const outcome = await sortFile(
+    remoteFile('source'),
+    remoteFile('target'),
+    request,
+    splitByPartition,
+  )
+  request = await send({ outcome })
 }
 
 async function receive<T>(): Promise<T> {
@@ -40,14 +45,14 @@ function send<T>(message: WorkerMessage): Promise<T> {
 }
 
 function remoteFile(file: 'source' | 'target'): DiskFile {
-  const call = <T>(request: FileCall): Promise<T> => send({ ...request, file })
+  const call = <T>(fields: FileCall): Promise<T> => send({ ...fields, file })
   const unsupported = (): Promise<void> => Promise.reject(new Error('the caller owns the file'))
   return {
-    size: () => call({ call: 'size' }),
-    read: (at, length) => call({ call: 'read', ranges: [{ at, length }] }),
-    readRanges: ranges => call({ call: 'read', ranges }),
-    write: (buffers, at) => call({ call: 'write', buffers, at }),
-    datasync: () => call({ call: 'datasync' }),
+    size: () => call({ method: 'size' }),
+    read: (at, length) => call({ method: 'read', ranges: [{ at, length }] }),
+    readRanges: ranges => call({ method: 'read', ranges }),
+    write: (buffers, at) => call({ method: 'write', buffers, at }),
+    datasync: () => call({ method: 'datasync' }),
     truncate: unsupported,
     close: unsupported,
   }

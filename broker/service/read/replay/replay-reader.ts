@@ -144,7 +144,10 @@ export class ReplayReader implements PartitionReader {
     this.scanner.onBuffered(-buffer.memoryBytes)
   }
 
-  /** True if the next batch is small, uncached and not sorted. That is assumed after such a batch, to save an index lookup. */
+  /**
+   * True if the next batch is small, uncached and not sorted. That is assumed after such a batch, to save an index
+   * lookup.
+   */
   private needsScan(): boolean {
     const { buffer, next, scanner, state } = this
     if (buffer?.end === next && !buffer.endsScan) return true

@@ -106,7 +106,10 @@ it('small batches that are neighbors in the log get their share in bytes', async
 })
 
 describe('a replay of sorted batches', () => {
-  const sortedBelow = (end: number) => ({ sortedEnd: (at: Lsn) => Math.max(at, end) as Lsn })
+  const sortedBelow = (end: number) => ({
+    sortedEnd: (at: Lsn) => Math.max(at, end) as Lsn,
+    isByBlock: () => false,
+  })
   const servedIn = ({ reads }: ReadPlan): number[] =>
     reads.flatMap(({ size, state }) => (size > 0 ? state.partition : []))
 

@@ -19,7 +19,12 @@ const partitionCount = 24
 function logOf(
   batches: readonly (readonly [partition: number, length: number])[],
   cachedFrom: number,
-  { count = partitionCount, onPause = (): void => {}, sorted = [] as Ranges } = {},
+  {
+    count = partitionCount,
+    onPause = (): void => {},
+    sorted = [] as Ranges,
+    blocksFrom = Infinity,
+  } = {},
 ) {
   const store = new MemoryStore()
   const topics = new TopicRegistry(store)
@@ -39,7 +44,10 @@ function logOf(
       maxBytes: partitionBytes,
     }))
     const options = { maxBytes, uncommitted: false, isCachedOnly: false }
-    const runs = { sortedEnd: (at: Lsn) => endOfRange(sorted, at) as Lsn }
+    const runs = {
+      sortedEnd: (at: Lsn) => endOfRange(sorted, at) as Lsn,
+      isByBlock: (at: Lsn) => at >= blocksFrom,
+    }
     const steps = planReads({ topics, history, cache, runs }, wanted, options)
     for (;;) {
       const step = steps.next()
@@ -58,9 +66,10 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
     limit,
     limit,
     fc.array(fc.tuple(fc.nat(200), fc.nat(100)), { maxLength: 3 }),
-    (batches, cachedFrom, maxBytes, partitionBytes, files) => {
+    fc.nat(400),
+    (batches, cachedFrom, maxBytes, partitionBytes, files, blocksFrom) => {
       const sorted = union(files.map(([from, length]) => span(from, from + length)))
-      const plan = logOf(batches, cachedFrom, { sorted })
+      const plan = logOf(batches, cachedFrom, { sorted, blocksFrom })
       const seen: number[] = []
       for (let offsets: number[] = []; seen.length < batches.length; ) {
         const { reads, batches: taken } = plan(offsets, maxBytes, partitionBytes)
@@ -77,7 +86,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
         const lsns = all.map(({ lsn }) => lsn).sort((a, b) => a - b)
         const lsnsOf = (isRun: boolean): number[] =>
           taken.extents
-            .filter(extent => extent.isRun === isRun)
+            .filter(extent => (extent.blockEnd !== undefined) === isRun)
             .flatMap(({ from, to }) => [...taken.inExtentOrder.subarray(from, to)])
             .map(row => taken.entryOf(row).lsn)
         const inRuns = new Set(lsnsOf(true))

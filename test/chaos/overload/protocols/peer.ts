@@ -30,7 +30,7 @@ const identity: Identity = {
   birth: () => undefined,
 }
 /** These change nothing, so they can name a segment of the broker's log. */
-const readVerbs = /^log\.(read|slices|tail|wait|verify)$/
+const readVerbs = /^log\.(read|slices|runs|tail|wait|verify)$/
 
 export const peer: Protocol = {
   name: 'peer',
@@ -97,6 +97,7 @@ function sampleOf(verb: string, replica: Fields): Fields {
   const own: Readonly<Record<string, Fields>> = {
     'log.read': { from: 0, to: 1000, maxBytes: 4 << 20 },
     'log.slices': { slices: [[0, 0, 1]] },
+    'log.runs': { slices: Buffer.alloc(20) },
     'log.wait': { local: 0, timeoutMs: 0 },
     'log.verify': { from: 0 },
     'log.store': { incarnation: 'x', at: 0, entries: [[Buffer.from('x')]] },

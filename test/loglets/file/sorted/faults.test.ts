@@ -173,9 +173,9 @@ it('leaves no copy of trimmed entries, and fails no read, whenever they meet a s
       const loglet = await openLog(process.disk(disk, () => 1))
       const [file] = loglet.sortable.backlog
       if (file === undefined) throw new Error('no file is full')
-      const job = { id, from: 0, to: file.to, windowBytes: 1 << 20 }
+      const request = { id, from: 0, to: file.to, windowBytes: 1 << 20 }
       const sorting = loglet.sortable.sort(file, neverAborted, (source, target) =>
-        sortFile(source, target, job, splitAt(0)),
+        sortFile(source, target, request, splitAt(0)),
       )
       const trimAt = world.now + world.rng.next() * 25
       const reading = (async () => {

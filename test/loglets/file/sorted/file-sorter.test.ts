@@ -44,9 +44,9 @@ function withSorter(test: (setup: Setup) => Promise<void>, disk = new SimDisk())
       windowBytes: 1 << 20,
       isEnabled: () => host.isEnabled,
       isBusy: () => host.isBusy,
-      sortFile: (source, target, job) => {
+      sortFile: (source, target, request) => {
         host.onSort()
-        return sortFile(source, target, job, splitAt(0))
+        return sortFile(source, target, request, splitAt(0))
       },
       onError: (_, { message }) => errors.push(message),
     })

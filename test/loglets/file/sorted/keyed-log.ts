@@ -112,10 +112,10 @@ export async function sortAll(
   await files.load()
   const outcomes: (SortOutcome | undefined)[] = []
   for (const file of files.backlog) {
-    const job = { id: files.options.id, from: file.segment.first, to: file.to, windowBytes }
+    const request = { id: files.options.id, from: file.segment.first, to: file.to, windowBytes }
     outcomes.push(
       await files.sort(file, neverAborted, (source, target) =>
-        sortFile(source, target, job, splitAt(offset)),
+        sortFile(source, target, request, splitAt(offset)),
       ),
     )
   }
