@@ -124,7 +124,7 @@ export class CheckpointExchange {
   }
 
   /** The position that the state of each node has reached, even if its broker is still starting. Omits silent nodes. */
-  async reachedPositions(timeouts: AdaptiveTimeouts): Promise<ReadonlyMap<NodeId, number>> {
+  async reachedPositions(timeouts?: AdaptiveTimeouts): Promise<ReadonlyMap<NodeId, number>> {
     const { net, others } = this.options
     const found = new Map([[net.self, reachedPosition(await this.describe())]])
     for (const [node, response] of await this.listAll(others(), timeouts)) {

@@ -2,7 +2,7 @@
 // to each other. It knows nothing about sockets or how the log stores data. lifecycle.ts starts and stops it.
 
 import { setMaxListeners } from 'node:events'
-import { holesMax, isPromotionGap } from '../../loglets/chain.ts'
+import { acceptedLossEndOf, holesMax, isPromotionGap } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -200,7 +200,13 @@ export class Engine {
         if (!this.isClosing) this.proposer.onSessionLost()
       },
       onFatal,
-      onUnavailable: error => this.barrier.backOffAndRefresh(machine.applied, error),
+      onUnavailable: async error => {
+        await this.barrier.backOffAndRefresh(machine.applied, error)
+        // Before an accepted loss, only nodes that were given up may have the entries.
+        const end = acceptedLossEndOf(log.chain)
+        const peer = end > machine.applied ? await options.checkpoints?.progress?.() : undefined
+        if (peer !== undefined && peer.applied >= end) await this.beforeLost(end)
+      },
       readBytesMax: replayReadBytes,
     })
     const storageFullThrottle = new LogThrottle(clock)

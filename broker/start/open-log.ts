@@ -27,6 +27,7 @@ import { cordonOnNode } from '../cluster/cordon.ts'
 import { requireLabeledServers } from '../cluster/labeled-servers.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
 import { findCommitPoint } from '../cluster/restore/commit-point.ts'
+import { surveyLoss } from '../cluster/restore/loss-survey.ts'
 import { isOverloaded } from '../core/backends/await-backend.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { checkStore } from '../core/engine/check-store.ts'
@@ -238,15 +239,18 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
 /** The loss that an operator has accepted, if the log has it. @throws {LogletUnavailableError} */
 async function findClusterLoss(
   options: OpenLogOptions,
-  { membership: { recovery }, metaStore, net }: ClusterNode,
+  cluster: ClusterNode,
   registry: LogletRegistry,
   check: StoreCheck,
 ): Promise<Loss | undefined> {
+  const { metaStore, net } = cluster
+  const { recovery } = cluster.membership
   const { acceptLoss = '', blocker, forcedRecovery } = recovery
   if (blocker !== undefined) throw new LogletUnavailableError(blocker)
   const tailOptions = {
     ...options,
     settings: { acceptLoss },
+    survey: (chain: Chain, tail: number) => surveyLoss(cluster, chain, tail),
     findCommitPoint: (segment: Segment) => findCommitPoint(net, segment),
     // A copy must not seal the remote segment of its original.
     includesBackends: forcedRecovery === 'fence' && options.directory?.origin.isCopy !== true,

@@ -54,7 +54,7 @@ export class Inventories {
   async poll(
     servers: readonly LogServerId[],
     fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
-    signal: AbortSignal,
+    signal?: AbortSignal,
   ): Promise<Reports> {
     const found = await Promise.all(servers.map(server => this.fetch(server, fields, signal)))
     this.last = new Map(found.flatMap(each => (each === undefined ? [] : [[each.node, each]])))
@@ -64,7 +64,7 @@ export class Inventories {
   private async fetch(
     { node, store }: LogServerId,
     fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
   ): Promise<ServerInventory | undefined> {
     const before = this.last.get(node)
     const replicas = new Map(before?.replicas)
@@ -74,7 +74,7 @@ export class Inventories {
         const request = { ...fields, store, incarnation, revision }
         const page = (await this.net.call(node, repairVerbs.inventory, request, {
           timeoutMs,
-          signal,
+          ...(signal && { signal }),
         })) as InventoryPage
         if (page.isFirst) replicas.clear()
         for (const status of page.replicas.map(parseStatus)) {

@@ -37,7 +37,7 @@ export interface ApplierOptions {
   readonly beforeLost: (from: Lsn, to: Lsn) => Promise<void>
   readonly onLost: (from: number, to: number) => void
   readonly onFatal: (error: Error) => void
-  /** Called when the log cannot be read. Resolves when the read should be retried. */
+  /** Called when the log cannot be read. Resolves when the read should be retried. @throws STATE_BEHIND */
   readonly onUnavailable: (error: Error) => Promise<void>
   readonly readBytesMax: number
 }

@@ -4,11 +4,11 @@ import { expect, it } from 'vitest'
 import { nativeLeaves } from '../../../broker/cluster/repair/leaves.ts'
 import { type Chain, lastSegment } from '../../../loglets/chain.ts'
 import { temporaryErrors } from '../operator/sim-commands.ts'
-import { copyDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
+import { copyDirectory, type SimDirectory, snapshotDirectory } from '../operator/sim-directory.ts'
 import { runServices } from '../service/service-cluster.ts'
 import { World } from '../world.ts'
 import { meetingMsMax } from './acks.ts'
-import { recover, recoverAndCheck } from './advice.ts'
+import { followAdvice, recover, recoverAndCheck } from './advice.ts'
 import { addNode, switchLog } from './commands.ts'
 import { Context } from './context.ts'
 import { cutLinks } from './faults.ts'
@@ -35,6 +35,30 @@ async function addHealthyNode(site: Site): Promise<Host> {
 function findSequencer(site: Site): Host {
   const [leaf] = nativeLeaves(lastSegment(site.pick().machine.log?.chain as Chain))
   return site.hosts.find(({ name }) => name === leaf?.sequencer.node) as Host
+}
+
+/** Returns the survivor, the node to restore and the third one. */
+function pickTwoOfThree(site: Site): readonly [Host, Host, Host] {
+  const third = findSequencer(site)
+  const [restored, survivor] = site.hosts.filter(host => host !== third) as [Host, Host]
+  return [survivor, restored, third]
+}
+
+async function restoreWithLoss(site: Site, host: Host, backup: SimDirectory): Promise<void> {
+  await site.replaceDirectory(host, 'restore', await copyDirectory(backup, site.context.rng))
+  host.flags = { ...host.flags, assumeLoss: true }
+  site.acks.isLossAllowed = true
+  host.start()
+}
+
+async function expectAcceptedLoss(site: Site, hosts: readonly Host[]): Promise<void> {
+  await followAdvice(site, 'serving nodes', () => hosts.every(({ isServing }) => isServing))
+  for (const host of hosts)
+    expect(host.reports().map(({ code }) => code)).toContain('LOSS_ACCEPTED')
+}
+
+function findCut({ machine }: Host): number | undefined {
+  return machine.log?.chain.segments.find(({ discarded }) => discarded)?.discarded?.from
 }
 
 function hasDiverged(host: Host): boolean {
@@ -155,5 +179,63 @@ it('keeps a node stopped that was starting on a full disk when a rollback cut of
     disk.otherBytes = 0
     sequencer.start()
     expect(await context.waitFor(10_000, () => witness.isServing)).toBe(false)
+    await recoverAndCheck(site)
+  }))
+
+it.each([
+  { survivorIs: 'restarted', lacks: 'the open segment' },
+  { survivorIs: 'restarted', lacks: 'a sealed segment too' },
+  { survivorIs: 'running', lacks: 'the open segment' },
+  { survivorIs: 'running', lacks: 'a sealed segment too' },
+  { survivorIs: 'killed after the acceptance', lacks: 'the open segment' },
+  { survivorIs: 'restarted', lacks: 'only a sealed segment' },
+])(
+  'keeps the state of a survivor that is $survivorIs, and whose full disk lacks entries of $lacks',
+  ({ survivorIs, lacks }) =>
+    onCluster(3, async site => {
+      const { context } = site
+      const [survivor, restored, third] = pickTwoOfThree(site)
+      const backup = await snapshotDirectory(restored.machine.directory)
+      const { disk } = survivor.machine
+      disk.otherBytes = disk.freeBytes
+      await context.clock.sleep(2000)
+      if (lacks !== 'the open segment') expect(await switchLog(site)).toBe(true)
+      if (lacks !== 'only a sealed segment') await context.clock.sleep(1000)
+      await Promise.all([restored, third].map(host => host.stop('SIGKILL')))
+      const applied = survivor.machine.node?.broker.applied as number
+      if (survivorIs === 'restarted') await survivor.stop('SIGTERM')
+      disk.otherBytes = 0
+      survivor.start()
+      await restoreWithLoss(site, restored, backup)
+      if (survivorIs === 'killed after the acceptance') {
+        while (findCut(restored) === undefined) await context.clock.sleep(1)
+        await survivor.stop('SIGKILL')
+        survivor.start()
+      }
+      await expectAcceptedLoss(site, [survivor, restored])
+      expect(findCut(survivor)).toBeGreaterThanOrEqual(applied)
+      await recoverAndCheck(site)
+    }),
+)
+
+it('cuts the log at the first entry after the newest state that no reachable replica has', () =>
+  onCluster(3, async site => {
+    const { context } = site
+    const [survivor, restored, third] = pickTwoOfThree(site)
+    const backup = await snapshotDirectory(restored.machine.directory)
+    const { disk, state } = survivor.machine.directory
+    survivor.machine.disk.otherBytes = survivor.machine.disk.freeBytes
+    await context.clock.sleep(2000)
+    expect(await switchLog(site)).toBe(true)
+    const { start } = lastSegment(survivor.machine.log?.chain as Chain)
+    await context.clock.sleep(1000)
+    await Promise.all([restored, third].map(host => host.stop('SIGKILL')))
+    await survivor.stop('SIGKILL')
+    survivor.machine.disk.otherBytes = 0
+    await Promise.all([state.clear(), disk.remove('state')])
+    survivor.start()
+    await restoreWithLoss(site, restored, backup)
+    await expectAcceptedLoss(site, [survivor, restored])
+    expect(findCut(survivor)).toBeLessThan(start)
     await recoverAndCheck(site)
   }))
