@@ -98,9 +98,7 @@ export class Roster implements PeerClockSource {
     const others = [...this.known.values()].filter(
       ({ node, incarnation }) => reachable.get(node) === incarnation && this.reports.has(node),
     )
-    const { reports } = this.view
-    // An older release ignores the disks, so its placements and those of this one would undo each other.
-    const usesDisks = [...reports.values()].every(({ disk }) => disk !== undefined)
+    const { reports, usesDisks } = this.view
     return [this.options.self(), ...others].map(described => {
       const member = usesDisks ? withDisk(described, reports.get(described.node)?.disk) : described
       const penalty = nodeConditions.indexOf(this.view.condition(member.node))

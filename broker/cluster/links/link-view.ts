@@ -44,6 +44,8 @@ export class LinkView {
   reports: ReadonlyMap<NodeId, LinkReport> = new Map()
   /** Whether the reports show a majority whose nodes are all connected. This node need not belong to it. */
   hasMajority = false
+  /** False while an older release ignores the disks: its placements and those of this one would undo each other. */
+  usesDisks = true
   readonly self: NodeId
   private readonly states = new Map<NodeId, NodeState>()
   private updatedAt = 0
@@ -126,6 +128,7 @@ export class LinkView {
 
   update({ nodes, servers, reports, now }: LinkViewInput): void {
     this.reports = reports
+    this.usesDisks = [...reports.values()].every(({ disk }) => disk !== undefined)
     this.updatedAt = now
     for (const node of this.states.keys()) if (!nodes.includes(node)) this.states.delete(node)
     // An older release ignores speed and failures, so its placements and those of this one would undo each other.

@@ -121,10 +121,11 @@ export class BottleneckMonitor {
     return chooseSequencer(this.assess(), sequencer => this.place(spec, sequencer))
   }
 
+  /** Only the call without a sequencer checks the spec's scope, and `chooseSequencer` makes that one first. */
   private place(spec: string, sequencer: NodeId | undefined): Layout {
     const { log, self } = this.options
-    const usual = log.place(spec)
-    const placement = sequencer === undefined ? usual : log.registry.placeAt(spec, sequencer)
+    const placement =
+      sequencer === undefined ? log.place(spec) : log.registry.placeAt(spec, sequencer)
     return describeLayout(
       { spec, ...(placement && { placement }) },
       log.registry.properties(spec, placement),
