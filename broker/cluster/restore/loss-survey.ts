@@ -50,8 +50,8 @@ export async function surveyLoss(
     )
   }
   const isReplayable = stateAt <= tail && all.every(({ from }) => from >= stateAt)
-  if (!isReplayable && node !== cluster.self) await persistState(cluster, node, stateAt)
-  return { stateAt, gaps }
+  if (isReplayable || node === cluster.self) return { stateAt, gaps }
+  return { stateAt: await persistState(cluster, node, stateAt), gaps }
 }
 
 /** Prefers this node. One with a failed disk is ignored, because it cannot send a checkpoint. */
@@ -99,10 +99,14 @@ async function findGaps(cluster: Cluster, chain: Chain, tail: number): Promise<r
     })
 }
 
-/** A running broker may have its state only in memory. If it crashed then, no broker could reach that position. */
-async function persistState({ checkpoints }: Cluster, node: NodeId, at: number): Promise<void> {
+/**
+ * A running broker may have its state only in memory. If it crashed then, no broker could reach that position.
+ * @returns the stored position, which is past `at` if the broker has applied more since
+ */
+async function persistState({ checkpoints }: Cluster, node: NodeId, at: number): Promise<number> {
   const isRunning = (await checkpoints.appliedPositions([node])).get(node) !== undefined
-  if (!isRunning || (await checkpoints.ahead(at)) !== undefined) return
+  const stored = isRunning ? await checkpoints.ahead(at) : at
+  if (stored !== undefined) return stored
   throw new LogletUnavailableError(
     `free up space on node ${node}, or stop it: it has the newest state, but cannot write a checkpoint`,
   )

@@ -82,13 +82,7 @@ export async function loadState(options: EngineOptions, start: number): Promise<
       ? await checkpoints?.ahead(peer.applied)
       : undefined
   const past = written ?? (isBehind() ? start : undefined)
-  let fetched = past === undefined ? undefined : await checkpoints?.fetch(past)
-  // A broker that was running when a loss was accepted has no checkpoint after it yet.
-  if (fetched === undefined && isBehind() && peer !== undefined && peer.applied >= start) {
-    await checkpoints?.ahead(start)
-    fetched = await checkpoints?.fetch(start)
-  }
-  if (fetched !== undefined) await load('node')
+  if (past !== undefined && (await checkpoints?.fetch(past)) !== undefined) await load('node')
 
   const { applied } = machine
   if (!isBehind()) {
