@@ -3,6 +3,7 @@
 
 import { assert } from '../../wire/assert.ts'
 import { type SlicerClock, TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { joinAdjacent } from '../../wire/bytes/join-bytes.ts'
 import type { Entry } from '../contract.ts'
 import { entryBytes, entryCrc } from '../entry-size.ts'
 import type { BlockStore } from './block-store.ts'
@@ -168,20 +169,4 @@ class Run {
     this.from = this.to
     return this.buffers
   }
-}
-
-/** Joins views that follow each other in memory, without a copy. */
-function joinAdjacent(views: Entry): Entry {
-  const joined: Uint8Array[] = []
-  for (const view of views) {
-    const last = joined.at(-1)
-    if (last?.buffer === view.buffer && last.byteOffset + last.length === view.byteOffset)
-      joined[joined.length - 1] = new Uint8Array(
-        last.buffer,
-        last.byteOffset,
-        last.length + view.length,
-      )
-    else joined.push(view)
-  }
-  return joined
 }

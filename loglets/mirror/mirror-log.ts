@@ -29,6 +29,7 @@ import {
   position,
 } from '../contract.ts'
 import { locationOf } from '../s3/s3-address.ts'
+import { SlabQueue } from '../shared-slabs.ts'
 import { ChainView, type ChainViewOptions } from '../virtual-log/chain-view.ts'
 import { CheckpointStore, type NewCheckpoint } from '../virtual-log/checkpoint-store.ts'
 import { newFillerMarker } from '../virtual-log/filler-marker.ts'
@@ -71,6 +72,8 @@ export class MirrorLog {
   private readonly options: MirrorLogOptions
   private readonly view: ChainView
   private readonly lifecycle: LogletLifecycle
+  /** The entries from `tail` to `next`. */
+  private readonly slabs = new SlabQueue()
   private writer: SegmentWriter | undefined
 
   /** Does no I/O. Continue with {@link refresh} and {@link open}, and end with {@link close}. */
@@ -165,15 +168,16 @@ export class MirrorLog {
     }
   }
 
-  /** Queues the entry or the filler at {@link next}. It is sent with a full block, or by {@link flush}. */
+  /** Queues a copy of the entry, or a filler, at {@link next}. It is sent with a full block, or by {@link flush}. */
   append(content: Uint8Array | 'filler'): Promise<void> {
     this.writer ??= this.createWriter()
     const { window, start, marker } = this.writer
     const bytes = content === 'filler' ? marker : content
+    const entry = this.slabs.add(this.next, bytes)
     // The block and the request each need it, and computing it now spreads the work.
-    if (bytes.length >= combineBytesMin) rememberCrc(bytes, crc32(bytes))
+    for (const part of entry) if (part.length >= combineBytesMin) rememberCrc(part, crc32(part))
     this.next = lsn(this.next + 1)
-    return window.add(this.next - 1 - start, [bytes], bytes.length)
+    return window.add(this.next - 1 - start, entry, bytes.length)
   }
 
   /** Sends what is queued, without waiting for the bucket. */
@@ -335,10 +339,12 @@ export class MirrorLog {
   }
 
   /** Ends all calls. A write of the chain that was already sent may still take effect. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     const closed = this.view.close()
     void this.view.endWrites()
-    return closed
+    await closed
+    // The request of a failed append may have continued until now.
+    this.slabs.releaseBelow(Infinity)
   }
 
   private async inspectOpenSegment(written: number): Promise<Damage | undefined> {
@@ -389,6 +395,7 @@ export class MirrorLog {
         isReportQueued = true
         await Promise.resolve()
         isReportQueued = false
+        this.slabs.releaseBelow(this.tail)
         onProgress?.()
       }
       return position(at)

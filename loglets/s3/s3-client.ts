@@ -21,17 +21,16 @@ import {
 } from './s3-error.ts'
 import type { S3Outcome, S3Stats } from './s3-stats.ts'
 import {
-  checksumHeaderOf,
   crcHeaderOf,
   emptyBodyHash,
   encodePath,
   encodeQuery,
-  hashOf,
   parseHttpDate,
   type S3Credentials,
   signedHeaders,
   unsignedBody,
 } from './signature.ts'
+import { UploadThread, type UploadWorkerFactory } from './upload-thread.ts'
 
 export interface S3Options {
   /** From `parseS3Address`. */
@@ -45,6 +44,8 @@ export interface S3Options {
   readonly stats?: S3Stats
   /** By default, the client has its own. */
   readonly hedger?: Pick<Hedger, 'run'>
+  /** Without it, all requests are sent from this thread. */
+  readonly uploadWorker?: UploadWorkerFactory
 }
 
 export interface S3Request {
@@ -101,6 +102,7 @@ export class S3Client {
   limitsRewrites = false
   private readonly options: S3Options
   private readonly http: HttpClient
+  private readonly thread: UploadThread
   private readonly hedger: Pick<Hedger, 'run'>
   private readonly inFlight = new Set<AbortController>()
   private isClosed = false
@@ -111,14 +113,15 @@ export class S3Client {
   private acceptsCrc = true
 
   constructor(options: S3Options) {
-    const { address } = options
+    const { address, ca, clock, uploadWorker: factory } = options
     this.options = options
     this.address = address
     const { bucket, prefix, endpoint, region } = address
     this.name = `s3://${bucket}/${prefix}${endpoint === undefined ? '' : ` at ${endpoint}`}`
     this.region = region
-    this.hedger = options.hedger ?? new Hedger(options.clock)
-    this.http = new HttpClient(targetOf(address, 'us-east-1').isSecure, options.ca)
+    this.hedger = options.hedger ?? new Hedger(clock)
+    this.http = new HttpClient(targetOf(address, 'us-east-1').isSecure, ca)
+    this.thread = new UploadThread({ http: this.http, ca, factory, clock })
   }
 
   /** The absolute clock skew; 0 unless the store has rejected a request because of it. */
@@ -194,17 +197,18 @@ export class S3Client {
   }
 
   /** Aborts in-flight requests. */
-  close(): void {
+  async close(): Promise<void> {
     this.isClosed = true
     for (const stop of this.inFlight)
       stop.abort(this.error('failed', 'unknown', 'the store was closed'))
     this.http.close()
+    await this.thread.close()
   }
 
   /** Adds the headers for the body's checksum and encryption. */
   private async withBodyHeaders(request: S3Request, hasCrc: boolean): Promise<S3Request> {
     const { body, method, headers } = request
-    const checksum = body && (hasCrc ? crcHeaderOf(body) : await checksumHeaderOf(body))
+    const checksum = body && (hasCrc ? crcHeaderOf(body) : await this.thread.checksumHeader(body))
     const encryption = method === 'PUT' ? this.address.encryption : {}
     return { ...request, headers: { ...headers, ...checksum, ...encryption } }
   }
@@ -252,7 +256,7 @@ export class S3Client {
     const { stats } = this.options
     let response: HttpResponse
     try {
-      response = await this.http.send(
+      response = await this.thread.send(
         { method, host, path: url, headers, body, needsNewConnection: isHedge, onProgress },
         signal,
       )
@@ -304,7 +308,7 @@ export class S3Client {
   /** TLS already protects the body, so it is not hashed. */
   private hash(body: readonly Uint8Array[] | undefined): Promise<string> | string {
     if (body === undefined) return emptyBodyHash
-    return this.http.isSecure ? unsignedBody : hashOf(body)
+    return this.http.isSecure ? unsignedBody : this.thread.hash(body)
   }
 }
 

@@ -72,7 +72,7 @@ export class S3MetaStore implements MetaStore {
 
   /** Aborts in-flight requests. Idempotent. */
   async close(): Promise<void> {
-    this.client.close()
+    await this.client.close()
   }
 
   private async compareAndSet(value: Uint8Array, expectedVersion: number): Promise<WriteResult> {

@@ -90,13 +90,23 @@ export function sign(
   credentials: S3Credentials,
 ): string {
   const text = `AWS4-HMAC-SHA256\n${time}\n${scope}\n${createHash('sha256').update(canonical).digest('hex')}`
+  return createHmac('sha256', signingKey(scope, credentials)).update(text).digest('hex')
+}
+
+/** Deriving a key takes four HMACs, and its scope changes once a day. */
+const signingKeys = new WeakMap<S3Credentials, { scope: string; key: string | Buffer }>()
+
+function signingKey(scope: string, credentials: S3Credentials): string | Buffer {
+  const cached = signingKeys.get(credentials)
+  if (cached?.scope === scope) return cached.key
   const key = scope
     .split('/')
     .reduce<string | Buffer>(
       (secret, part) => createHmac('sha256', secret).update(part).digest(),
       `AWS4${credentials.secretAccessKey}`,
     )
-  return createHmac('sha256', key).update(text).digest('hex')
+  signingKeys.set(credentials, { scope, key })
+  return key
 }
 
 export function encodePath(path: string): string {

@@ -246,6 +246,8 @@ describe('time, randomness and files', () => {
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',
     'loglets/s3/signature.ts',
+    'loglets/s3/upload-thread.ts',
+    'loglets/s3/upload-worker.ts',
     'broker/core/state/store/lmdb-environment.ts',
     'broker/core/state/store/lmdb-file.ts',
     'broker/core/state/store/lmdb-store.ts',

@@ -9,3 +9,19 @@ export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
   }
   return bytes
 }
+
+/** Joins views that follow each other in memory, without a copy. */
+export function joinAdjacent(views: readonly Uint8Array[]): Uint8Array[] {
+  const joined: Uint8Array[] = []
+  for (const view of views) {
+    const last = joined.at(-1)
+    if (last?.buffer === view.buffer && last.byteOffset + last.length === view.byteOffset)
+      joined[joined.length - 1] = new Uint8Array(
+        last.buffer,
+        last.byteOffset,
+        last.length + view.length,
+      )
+    else joined.push(view)
+  }
+  return joined
+}

@@ -1,6 +1,8 @@
 // The S3 backend: `s3://` loglets and the cluster metastore. Credentials come from the environment.
 
 import { createHash } from 'node:crypto'
+import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
 import type { OpenStore } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
 import { CachedFiles } from '../../../loglets/block/cached-files.ts'
@@ -20,8 +22,11 @@ import type { S3Options } from '../../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
 import { S3Stats } from '../../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../../loglets/s3/s3-store.ts'
+import type { UploadWorkerFactory } from '../../../loglets/s3/upload-thread.ts'
 import type { Buckets } from '../engine/broker-options.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { packageRoot } from '../host/package-version.ts'
+import { loaderFlags } from '../host/plug-n-play.ts'
 import { splitByPartition } from '../state/entry/entry-pieces.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { AwsEnvironment } from './aws-environment.ts'
@@ -54,6 +59,7 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
     clock: nodeClock,
     random: nodeRandom,
     stats,
+    uploadWorker: uploadWorkerFactory(options.logger),
   })
   const quotaStores = new Map<string, ProbeableStore>()
   const ownLocations = new Set<string>()
@@ -110,6 +116,21 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
     close: async () => {
       await Promise.all([...metastores, ...quotaStores.values()].map(store => store.close()))
     },
+  }
+}
+
+function uploadWorkerFactory(logger: BrokerLogger): UploadWorkerFactory {
+  return {
+    start: workerData => {
+      const file = join(packageRoot(), 'dist/loglets/s3/upload-worker.js')
+      // Without the process's flags and NODE_OPTIONS, which may preload modules.
+      return new Worker(file, { workerData, execArgv: loaderFlags(), env: {} })
+    },
+    onError: ({ message }) =>
+      logger.warn(
+        { error: message },
+        "the mirror's upload thread failed: the main thread uploads until it is restarted",
+      ),
   }
 }
 

@@ -39,7 +39,7 @@ describe.skipIf('skip' in program)('MinIO', () => {
   })
   afterEach(() => void vi.unstubAllEnvs())
   afterAll(async () => {
-    client.close()
+    await client.close()
     await server.close()
   })
 

@@ -67,6 +67,8 @@ export class Shipper {
   private readonly stamps: { readonly end: number; readonly stamp: number }[] = []
   private stamp = 0
   private isVerified = false
+  /** The log's spec, once it is known not to lose entries. */
+  private durableSpec: string | undefined
 
   /** A change of `config` needs a new shipper. `onSuccess` is called while the mirror grows, or has caught up. */
   constructor(context: MirrorContext, config: MirrorConfig, onSuccess: () => void) {
@@ -213,7 +215,9 @@ export class Shipper {
     const { context, mirror, signal } = this
     const { clock, log } = context
     const { spec } = lastSegment(log.chain)
-    if (canLoseEntries(context, spec)) throw new Error(`${spec} can lose acknowledged entries`)
+    if (spec !== this.durableSpec && canLoseEntries(context, spec))
+      throw new Error(`${spec} can lose acknowledged entries`)
+    this.durableSpec = spec
     const slicer = new TimeSlicer(clock)
     while (mirror.next < tail) {
       const items = await readWithRefresh(log, () =>
