@@ -10,7 +10,8 @@ const slabBytes = 1 << 20
 
 /** The reference count of each slab. */
 const references = new WeakMap<ArrayBufferLike, number>()
-const free = new Set<ArrayBufferLike>()
+/** The slabs without references. The last one is reused first. */
+const free: ArrayBufferLike[] = []
 
 /** Holds copies of entries, which are added and released in the order of their positions. */
 export class SlabQueue {
@@ -57,14 +58,15 @@ export function retainSlabs(parts: Entry): () => void {
 }
 
 function takeSlab(): ArrayBufferLike {
-  const [slab = new SharedArrayBuffer(slabBytes)] = free
+  const slab = free.at(-1) ?? new SharedArrayBuffer(slabBytes)
   addReference(slab, 1)
   return slab
 }
 
 function addReference(slab: ArrayBufferLike, change: 1 | -1): void {
-  const count = (references.get(slab) ?? 0) + change
+  const before = references.get(slab)
+  if (before === 0) free.splice(free.lastIndexOf(slab), 1)
+  const count = (before ?? 0) + change
   references.set(slab, count)
-  if (count === 0) free.add(slab)
-  else free.delete(slab)
+  if (count === 0) free.push(slab)
 }

@@ -40,6 +40,8 @@ export interface Sample {
   readonly p99: number
   /** The broker's CPU time. */
   readonly cpuMs: number
+  /** The main thread's part of it. Results of release 0.23.0 lack it. */
+  readonly mainMs?: number
   readonly requests: number
   /** The highest that the broker reported. */
   readonly lagMs: number
@@ -59,6 +61,7 @@ const figures = {
   rate: ({ producedMb, seconds }: Sample): number => producedMb / seconds,
   p99: ({ p99 }: Sample): number => p99,
   cpu: ({ cpuMs, producedMb }: Sample): number => cpuMs / producedMb,
+  main: ({ mainMs = 0, producedMb }: Sample): number => mainMs / producedMb,
 }
 
 /** Compared with the same load without a mirror. */
@@ -68,17 +71,30 @@ function ratio({ rows }: Result, row: Row, figure: (sample: Sample) => number): 
 }
 
 export function goalsTable(result: Result): string {
+  const hasMain = result.rows.every(({ samples }) => samples[0]?.mainMs !== undefined)
+  const ifMain = (...cells: string[]): string[] => (hasMain ? cells : [])
   return table(
-    ['load', 'mirror', 'MB/s, or p99 ms', 'ratio', 'CPU per MB', 'highest lag, s', 'requests/s'],
+    [
+      'load',
+      'mirror',
+      'MB/s, or p99 ms',
+      'ratio',
+      'CPU per MB',
+      ...ifMain('main thread, ms per MB', 'main thread, ratio'),
+      'highest lag, s',
+      'requests/s',
+    ],
     result.rows.map(row => {
       const { name, side, samples } = row
       const figure = cases[name].isSteady ? figures.p99 : figures.rate
       const own = [cases[name].label, sides[side].label, spread(spreadOf(samples.map(figure)))]
-      if (side === 'none') return [...own, '', '', '', '']
+      const main = number(medianOf(samples.map(figures.main)))
+      if (side === 'none') return [...own, '', '', ...ifMain(main, ''), '', '']
       return [
         ...own,
         timesSpread(ratio(result, row, figure)),
         `${number(ratio(result, row, figures.cpu).median)}×`,
+        ...ifMain(main, timesSpread(ratio(result, row, figures.main))),
         number(Math.max(...samples.map(({ lagMs }) => lagMs)) / 1000),
         number(medianOf(samples.map(({ requests, seconds }) => requests / seconds))),
       ]

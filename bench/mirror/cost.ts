@@ -6,7 +6,7 @@ import { type Minio, startMinio } from '../backends/minio.ts'
 import { type Server, startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { Load, type Producers, shapes } from '../nodes/load.ts'
-import { cpuMsOf } from '../process-usage.ts'
+import { trackUsage } from '../process-usage.ts'
 import { scenario } from '../scenario.ts'
 import { type DelayProxy, requestsOf, startProxy } from '../storage/proxy.ts'
 import {
@@ -131,17 +131,17 @@ async function sample({ server, admin, proxy }: Side, load: Load, p: Params): Pr
   await load.resume()
   await load.run(p.seconds / 3)
   await proxy.takeTraffic()
-  const cpuBefore = cpuMsOf(server.process.pid)
+  const usage = trackUsage(server.process.pid)
   const running = new AbortController()
   const lag = maxLagMs(admin, running.signal)
   const { seconds, produced, p99 } = await load.run(p.seconds)
-  const cpuMs = cpuMsOf(server.process.pid) - cpuBefore
+  const { cpuMs, mainMs } = usage()
   const requests = requestsOf(await proxy.takeTraffic())
   running.abort()
   await load.pause()
   if (load.errors > 0) throw new Error(`${load.errors} sends failed`)
   await untilCaughtUp(admin)
-  return { seconds, producedMb: produced, p99, cpuMs, requests, lagMs: await lag }
+  return { seconds, producedMb: produced, p99, cpuMs, mainMs, requests, lagMs: await lag }
 }
 
 /** The side without a mirror gets the same requests. */

@@ -150,7 +150,9 @@ export class UploadThread {
     worker.on('error', error => {
       this.failure = error
     })
-    worker.on('exit', code => this.onEnded(this.failure ?? new Error(`it exited with code ${code}`)))
+    worker.on('exit', code =>
+      this.onEnded(this.failure ?? new Error(`it exited with code ${code}`)),
+    )
     worker.unref()
     return worker
   }

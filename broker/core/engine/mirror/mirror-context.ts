@@ -12,6 +12,7 @@ import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings, Buckets } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
+import type { CachedEntries } from './cached-entries.ts'
 import { CheckSchedule } from './check-schedule.ts'
 import { MirrorProgress } from './mirror-progress.ts'
 
@@ -25,6 +26,7 @@ export interface MirrorContext
   readonly checkpointer: Checkpointer
   readonly progress: MirrorProgress
   readonly schedule: CheckSchedule
+  readonly cachedEntries: CachedEntries
   readonly buckets: Buckets | undefined
   /** See `MirrorOptions.directoryIds`. */
   readonly directoryIds: () => readonly string[]
@@ -41,7 +43,10 @@ export interface MirrorContext
 
 export function createMirrorContext(
   options: BrokerOptions,
-  parts: Pick<MirrorContext, 'settings' | 'machine' | 'checkpointer' | 'knownTail' | 'checkTail'>,
+  parts: Pick<
+    MirrorContext,
+    'settings' | 'machine' | 'checkpointer' | 'cachedEntries' | 'knownTail' | 'checkTail'
+  >,
 ): MirrorContext {
   const progress = new MirrorProgress(options.clock)
   let last: { readonly key: string; readonly metaStore: MetaStore } | undefined

@@ -218,8 +218,16 @@ export class Shipper {
     if (spec !== this.durableSpec && canLoseEntries(context, spec))
       throw new Error(`${spec} can lose acknowledged entries`)
     this.durableSpec = spec
-    const slicer = new TimeSlicer(clock)
+    const slicer = new TimeSlicer(clock, { costMax: readBytes })
     while (mirror.next < tail) {
+      signal.throwIfAborted()
+      const cached = this.cachedEntry()
+      if (cached !== undefined) {
+        this.stamps.push({ end: mirror.next + 1, stamp: stampOf(cached) })
+        await mirror.append(cached)
+        if (slicer.step(cached.length)) await slicer.next(signal)
+        continue
+      }
       const items = await readWithRefresh(log, () =>
         log.readNext(mirror.next, lsn(tail), readBytes, signal),
       )
@@ -239,6 +247,14 @@ export class Shipper {
         if (slicer.step()) await slicer.next(signal)
       }
     }
+  }
+
+  /** The mirror's next entry, if it is in memory. Only a read can tell what has become of an older segment. */
+  private cachedEntry(): Uint8Array | undefined {
+    const { cachedEntries, log } = this.context
+    const { next } = this.mirror
+    const isInOpenSegment = next >= Math.max(log.trimPoint, lastSegment(log.chain).start)
+    return isInOpenSegment && !this.isBoundary() ? cachedEntries.get(next) : undefined
   }
 
   /** Tiering deletes segments anywhere in the log, which the mirror can follow only if it has the same segments. */

@@ -1,9 +1,10 @@
 // The mirror of a running broker: its commands, reseeding, and the logs that it must not accept.
 
 import { cp, rm } from 'node:fs/promises'
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { disasterRecoveryLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
+import { VirtualLog } from '../../../../../loglets/virtual-log/virtual-log.ts'
 import {
   copyPrefix,
   readAll,
@@ -40,6 +41,27 @@ it('starts on a trimmed log, and follows switches, fillers and restarts', async 
   await restarted.close()
   expect(await readAll(await start({ promote: true }))).toEqual([...values, 'last'])
 })
+
+it.each([
+  [1 << 20, false],
+  [0, true],
+])(
+  'with a tail cache of %i bytes, it reads new entries from the log: %s',
+  async (tailCacheBytes, isRead) => {
+    const { primary, start } = await mirrored('primary', { tailCacheBytes }, broker =>
+      send(broker, 'a'),
+    )
+    // This also ships any heartbeat from before the mirror.
+    await send(primary, 'b')
+    await untilMirrored(primary)
+    const readNext = vi.spyOn(VirtualLog.prototype, 'readNext')
+    onTestFinished(() => readNext.mockRestore())
+    await send(primary, 'c')
+    await untilMirrored(primary)
+    expect(readNext.mock.calls.length > 0).toBe(isRead)
+    expect(await readAll(await start({ readOnly: true }))).toEqual(['a', 'b', 'c'])
+  },
+)
 
 it('after a trim past it, it keeps its last copy until it is seeded again', async () => {
   const { primary, s3, start } = await mirrored('primary', {}, broker => send(broker, 'old'))
