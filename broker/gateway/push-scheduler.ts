@@ -49,7 +49,7 @@ interface PushOutput {
 const pushBytesMax = 1024 * 1024
 export const pushBytesMin = 16 * 1024
 /** Time limit per run. Small batches use much CPU time but little credit, so credit alone does not ensure fairness. */
-export const pumpMsMax = 2
+const pumpMsMax = { live: 2, replaying: 0.5 }
 /** Fraction of `outputBytesMax` that a connection's in-flight log reads may add up to. */
 const readingShare = 1 / 2
 /** Subscriptions that catch up stop earlier, so that their slow reads do not block those at the tail. */
@@ -112,6 +112,15 @@ export class PushScheduler implements Pushable {
 
   get quota(): ReadQuota | undefined {
     return this.account.readQuota
+  }
+
+  /** How long a subscription may push in one run. */
+  get pumpMsMax(): number {
+    return this.isReplaying ? pumpMsMax.replaying : pumpMsMax.live
+  }
+
+  private get isReplaying(): boolean {
+    return this.sharedReplay?.hasBuffered === true
   }
 
   get replay(): Replay {
@@ -241,7 +250,8 @@ export class PushScheduler implements Pushable {
     const { ready } = this
     if (ready === undefined) {
       this.ready = subscription
-      this.context.pushLoop.add(this)
+      if (this.isReplaying) this.context.pushLoop.addInBackground(this)
+      else this.context.pushLoop.add(this)
     } else if (ready instanceof Set) ready.add(subscription)
     else if (ready !== subscription) this.ready = new Set([ready, subscription])
   }

@@ -13,7 +13,7 @@ import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import { PartitionStream, type StreamStart, toStreamError } from './partition-stream.ts'
-import { type PushSource, pumpMsMax, pushBytesMin } from './push-scheduler.ts'
+import { type PushSource, pushBytesMin } from './push-scheduler.ts'
 import type { Receiver } from './subscription.ts'
 
 /** A frame is sent when it reaches this size, so that the client can work while the next one is read. */
@@ -179,7 +179,7 @@ export class SubscriptionSet implements PushSource {
 
   pump(): void {
     const { pushes } = this.receiver
-    const deadline = sliceClock.now() + pumpMsMax
+    const deadline = sliceClock.now() + pushes.pumpMsMax
     const isInTime = this.serve(this.deferred, deadline) && this.serve(this.ready, deadline)
     this.flush()
     if (this.availableBytes <= 0 || this.ready.size + this.deferred.size === 0) return

@@ -12,7 +12,7 @@ import {
   type Subscriber,
   toStreamError,
 } from './partition-stream.ts'
-import { type PushSource, pumpMsMax } from './push-scheduler.ts'
+import { type PushSource } from './push-scheduler.ts'
 
 /** The client that receives the pushes. */
 export interface Receiver extends Subscriber {
@@ -86,7 +86,7 @@ export class Subscription implements PushSource {
       // This queues up after the subscriptions that are still waiting for the send buffer.
       if (!pushes.mayPush(stream)) return pushes.pumpLater(this)
       if (!isFirst) {
-        deadline ??= sliceClock.now() + pumpMsMax
+        deadline ??= sliceClock.now() + pushes.pumpMsMax
         if (sliceClock.now() >= deadline) return pushes.pumpSoon(this)
       }
       isFirst = false

@@ -38,6 +38,10 @@ export class KafkaCaller implements Caller {
   readonly memberCounter: MemberCounter = { memberships: 0 }
   /** Settles once the previous Produce request is proposed. The next one waits for it, to preserve order. */
   lastProduce: Promise<void> | undefined
+  /** True while a request to close a fetch session is queued. The client wants no more records then. */
+  isClosingSession = false
+  /** Set while a fetch waits. */
+  wakeFetch: (() => void) | undefined
   readonly firstBatches = new FirstBatches()
   readonly fetchReader: FetchReader
   readonly readReplicas: ReadReplicas
@@ -114,6 +118,12 @@ export class KafkaCaller implements Caller {
 
   reauthorize(): void {
     for (const wake of this.reauthorizeListeners) wake()
+  }
+
+  /** Completes the current fetch, for which the request that closes its session would otherwise wait. */
+  onSessionCloseQueued(): void {
+    this.isClosingSession = true
+    this.wakeFetch?.()
   }
 
   /** Call on disconnect or shutdown. Completes long polls immediately. */

@@ -18,7 +18,7 @@ import {
   writeResponse,
 } from '../../wire/kafka/codec/api.ts'
 import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
-import type { produce } from '../../wire/kafka/messages/records.ts'
+import { fetch, type produce } from '../../wire/kafka/messages/records.ts'
 import { readQuota } from '../core/load/read-quota.ts'
 import { enqueueBurst, isSliceOver } from '../core/load/request-scheduler.ts'
 import { type InboundFlow } from '../gateway/inbound.ts'
@@ -32,6 +32,7 @@ import { apis, unsupportedVersionResponse } from './apis.ts'
 import type { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
 import { kafkaCodeOf } from './errors.ts'
+import { closesSession } from './fetch/session-cache.ts'
 import { LargeRequest } from './large-request.ts'
 import { ProducerPacer } from './producer-pacer.ts'
 import { needsReservation, reserveResponse } from './response-size.ts'
@@ -149,9 +150,24 @@ export class RequestQueue {
     }
     this.inbound.onRequestStart(bytes.length)
     const large = bytes.length > largeRequestBytes ? this.newLargeRequest() : this.smallRequest
-    this.queue.push({ bytes, header, handler, receivedAt: this.clock.now(), large })
+    const request = { bytes, header, handler, receivedAt: this.clock.now(), large }
+    this.queue.push(request)
     this.startNext(true)
+    if (this.queue[0] === request && header.key === fetch.key) this.detectSessionClose(request)
     this.inbound.pauseIfFull()
+  }
+
+  /** Java's consumer closes its session behind its last long poll, and its `close` waits for both. */
+  private detectSessionClose(request: QueuedRequest): void {
+    if (request.bytes.length > largeRequestBytes) return
+    try {
+      request.parsed = parseRequest(request)
+    } catch (error) {
+      // A malformed request is rejected when it starts, after the responses that are due.
+      if (error instanceof LogloomError) return
+      throw error
+    }
+    if (closesSession(request.parsed as RequestOf<typeof fetch>)) this.caller.onSessionCloseQueued()
   }
 
   /** Starts queued requests until the time slice is used up. With `force`, at least one may start. */
@@ -225,6 +241,7 @@ export class RequestQueue {
     this.slots.push(slot)
     this.running++
     this.category = handler.category
+    this.caller.isClosingSession = false
     if (isProduce) this.producing++
     let parsed: unknown
     let activeCall: Call | undefined

@@ -1,6 +1,7 @@
 // Time slices are measured in real time, so on a busy machine one can end between any two steps.
 
 import { onTestFinished, vi } from 'vitest'
+import { yieldInBackground } from '../../wire/async/background-slice.ts'
 import { sliceClock, sliceMsMax } from '../../wire/async/time-slice.ts'
 
 /** Until the test ends, no time slice expires: a broker starts the requests of one socket write together. */
@@ -14,6 +15,27 @@ export function expireSlices(): void {
   let now = sliceClock.now()
   const racing = vi.spyOn(sliceClock, 'now').mockImplementation(() => (now += sliceMsMax))
   onTestFinished(() => racing.mockRestore())
+}
+
+/**
+ * Puts 50,000 steps into the queue of background work, of which one runs per event loop iteration. Time stands still
+ * otherwise. @returns a function that lets them finish
+ */
+export function holdBackgroundWork(): () => void {
+  let [now, stepMs] = [sliceClock.now(), sliceMsMax]
+  const clock = vi.spyOn(sliceClock, 'now').mockImplementation(() => now)
+  const step = (): void => {
+    now += stepMs
+  }
+  for (let i = 0; i < 50_000; i++) void (yieldInBackground()?.then(step) ?? step())
+  const resume = (): void => {
+    stepMs = 0
+  }
+  onTestFinished(() => {
+    resume()
+    clock.mockRestore()
+  })
+  return resume
 }
 
 /** Samples a growing count in each event loop iteration. @returns a function that gives its largest increase */

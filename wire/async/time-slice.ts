@@ -3,7 +3,7 @@
 //
 // All callers share one time slice per event loop iteration. The slice starts with the first step. Callers that find it
 // used up join a queue. Each iteration resumes one queued caller, which runs at least one step even if the slice is
-// already used up, and continues while time remains.
+// already used up, and continues while time remains. Replays use background-slice.ts instead.
 
 import { nextLoopIteration } from '#platform'
 import { TimeSlicer } from './time-slicer.ts'
@@ -74,9 +74,12 @@ function allOf<R>(values: (R | Promise<R>)[]): R[] | Promise<R[]> {
 }
 
 /** Runs a generator to completion, yielding to the event loop between time slices. @throws any error from `steps` */
-export async function runSliced<T>(steps: Generator<void, T, void>): Promise<T> {
+export async function runSliced<T>(
+  steps: Generator<void, T, void>,
+  pause = yieldIfNeeded,
+): Promise<T> {
   for (;;) {
-    const wait = yieldIfNeeded()
+    const wait = pause()
     if (wait !== undefined) await wait
     const step = steps.next()
     if (step.done === true) return step.value
@@ -102,11 +105,14 @@ export function nextSlice(): Promise<void> {
   return queue
 }
 
+/** The next step starts a new time slice. */
+export function endSlice(): void {
+  slicer = undefined
+}
+
 function isSliceOver(): boolean {
   if (slicer !== undefined) return slicer.isOver
   slicer = new TimeSlicer(sliceClock, { msMax: sliceMsMax })
-  void nextLoopIteration().then(() => {
-    slicer = undefined
-  })
+  void nextLoopIteration().then(endSlice)
   return false
 }

@@ -100,6 +100,11 @@ class Fetch {
     this.readDeadline = now + (waitMs > 0 ? waitMs : zeroWaitReadMsMax)
   }
 
+  private get isCancelled(): boolean {
+    const { isClosing, isClosingSession } = this.ctx.caller
+    return isClosing || isClosingSession
+  }
+
   /** The response, without records, if some partitions should be fetched from other brokers. */
   async redirect(select: SelectReplica): Promise<Response | undefined> {
     const { ctx, isFull, session } = this
@@ -133,12 +138,13 @@ class Fetch {
       const reservation = large.reserve(caller.output, call, bytes)
       if (reservation !== undefined) await reservation
       const { hasErrors, readable, reads } = await this.read()
-      const response = new ResponseRecords(context, limits.maxBytes)
-      const gathered = reads.some(isPlain) ? await runSliced(gather(reads)) : undefined
+      const pause = caller.fetchReader.yieldIfNeeded
+      const response = new ResponseRecords(context, limits.maxBytes, pause)
+      const gathered = reads.some(isPlain) ? await runSliced(gather(reads), pause) : undefined
       const found: PartitionRecords[] = []
       let isUrgent = hasErrors
       for (let i = 0; i < readable.length; i++) {
-        if ((i + 1) % partitionsPerStep === 0) await yieldIfNeeded()
+        if ((i + 1) % partitionsPerStep === 0) await pause()
         const partition = readable[i] as ReadablePartition
         const end = visibleEnd(partition.state, limits.uncommitted)
         const read = reads[i] as PlannedRead
@@ -152,7 +158,7 @@ class Fetch {
       }
       const now = this.clock.now()
       const isComplete =
-        response.bytes >= this.minBytes || isUrgent || now >= deadline || caller.isClosing
+        response.bytes >= this.minBytes || isUrgent || now >= deadline || this.isCancelled
       if (isComplete || !large.mayWait) {
         caller.output.release(call, response.bytes)
         call.readBytes = response.bytes
@@ -205,7 +211,7 @@ class Fetch {
       const { hasErrors, readable } = await session.refresh(caller, isFull)
       const reads = await reader.read(readable, limits)
       const result = { ...reader.prioritize(readable, reads), hasErrors }
-      if (!reader.isLoading || caller.isClosing || !reads.some(isUnread)) return result
+      if (!reader.isLoading || this.isCancelled || !reads.some(isUnread)) return result
       const now = this.clock.now()
       if (reader.mustWait) await this.wait(now + zeroWaitReadMsMax, () => !reader.isLoading)
       else if (now < heldBackUntil) await this.wait(heldBackUntil, () => !reader.isLoading)
@@ -227,6 +233,7 @@ class Fetch {
       const listen = (listener: (() => void) | undefined): void => {
         session.onChange = listener
         caller.fetchReader.onLoad = listener
+        caller.wakeFetch = listener && wake
       }
       listen(() => isDone() && wake())
       const stops = [() => listen(undefined)]
@@ -250,9 +257,10 @@ class Fetch {
     const partitions = isFull
       ? [...session.topics.values()].flatMap(topic => [...topic.partitions.values()])
       : [...session.changed]
+    const pause = ctx.caller.fetchReader.yieldIfNeeded
     const served = new Map<FetchPartition, readonly Uint8Array[]>()
     for (let i = 0; i < readable.length; i++) {
-      if ((i + 1) % partitionsPerStep === 0) await yieldIfNeeded()
+      if ((i + 1) % partitionsPerStep === 0) await pause()
       const partition = readable[i] as ReadablePartition
       const { bytes, chunks, records } = found[i] as PartitionRecords
       const topic = ctx.context.broker.topicById(partition.state.topicId)
@@ -263,7 +271,7 @@ class Fetch {
     }
     const byTopic = new Map<FetchTopic, PartitionData[]>()
     for (const partition of partitions) {
-      const wait = yieldIfNeeded()
+      const wait = pause()
       if (wait !== undefined) await wait
       const { error, index, state, topic } = partition
       const records = served.get(partition)

@@ -7,7 +7,8 @@
 // its share of the bytes (fair-shares.ts), with or without a fetch session.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { runSliced } from '../../../wire/async/time-slice.ts'
+import { yieldInBackground } from '../../../wire/async/background-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { FairShares } from '../../core/engine/read/fair-shares.ts'
 import type { PlannedBatches } from '../../core/engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
@@ -67,6 +68,10 @@ export class FetchReader {
   get isLoading(): boolean {
     return this.chunksInFlight > 0
   }
+
+  /** Call before each step of a fetch. While the connection reads from the log, its fetches are background work. */
+  readonly yieldIfNeeded = (): Promise<void> | undefined =>
+    this.held.size > 0 || this.expected.size > 0 ? yieldInBackground() : yieldIfNeeded()
 
   /** Returns a read for each partition, and starts loading the uncached batches. */
   async read(wanted: readonly WantedRead[], limits: FetchLimits): Promise<readonly PlannedRead[]> {
@@ -189,7 +194,7 @@ export class FetchReader {
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
     const shares = this.shares.allocate(all, wanted, limits.maxBytes)
     const options = { ...limits, isCachedOnly, cursors: this.cursors, shares }
-    const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options), this.yieldIfNeeded)
     this.shares.onPlan(plan)
     if (plan.batches.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {

@@ -41,6 +41,7 @@ export class ResponseRecords {
   bytes = 0
   private readonly context: ServiceContext
   private readonly maxBytes: number
+  private readonly pause: typeof yieldIfNeeded
   /** The current partition's chunks, followed by `buffer[start, used)`. */
   private chunks: Uint8Array[] = []
   private buffer: Uint8Array = Buffer.allocUnsafe(firstBufferBytes)
@@ -48,7 +49,8 @@ export class ResponseRecords {
   private start = 0
   private used = 0
 
-  constructor(context: ServiceContext, maxBytes: number) {
+  constructor(context: ServiceContext, maxBytes: number, pause = yieldIfNeeded) {
+    this.pause = pause
     this.context = context
     this.maxBytes = maxBytes
   }
@@ -99,7 +101,7 @@ export class ResponseRecords {
       for (; count < read.size; count++) {
         if (count % batchesPerStep === 0 || stepBytes >= stepBytesMax) {
           stepBytes = 0
-          const wait = yieldIfNeeded()
+          const wait = this.pause()
           if (wait !== undefined) await wait
         }
         const batch = broker.plannedReads.bytesOf(read, count)

@@ -190,3 +190,8 @@ export class FetchSessionCache {
 export function isFullFetch({ sessionEpoch }: FetchRequest): boolean {
   return sessionEpoch === 0 || sessionEpoch === -1
 }
+
+/** True for the last request of a consumer, which ends its session and asks for no records. */
+export function closesSession({ sessionEpoch, sessionId, topics }: FetchRequest): boolean {
+  return sessionEpoch === -1 && sessionId !== 0 && topics.length === 0
+}

@@ -1,6 +1,7 @@
 // `fetchMany`: a point-in-time read of many partitions of a topic, which sweeps the log (protocol.md 6.5). SQL and
 // snapshots use it. Each page is what a `fetch` of that partition would return.
 
+import { yieldInBackground } from '../../../wire/async/background-slice.ts'
 import { allSliced, mapSliced, runSliced } from '../../../wire/async/time-slice.ts'
 import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
@@ -66,7 +67,7 @@ export async function fetchMany(
   })
   // The reads below look up the aborted transactions themselves.
   const options = { maxBytes, uncommitted: true, isCachedOnly: false, cursors: sweep.cursors }
-  const plan = await runSliced(broker.plannedReads.plan(ranges, options))
+  const plan = await runSliced(broker.plannedReads.plan(ranges, options), yieldInBackground)
   keepSweep(context, caller, key, sweep)
   const plannedBytes = plan.reads.reduce((sum, { bytes }) => sum + bytes, 0)
   if (plannedBytes > 2 * maxBytes) {
@@ -79,7 +80,7 @@ export async function fetchMany(
   const pages = new Pages(context, asOf)
   await allSliced(
     plan.reads.map((read, i) => [read, ranges[i] as Range] as const),
-    each => pages.add(...each),
+    each => yieldInBackground()?.then(() => pages.add(...each)) ?? pages.add(...each),
   )
   caller.output.release(call, pages.bytes)
   context.stats.fetched(source.name, pages.records, pages.bytes)

@@ -100,6 +100,20 @@ describe('a session', () => {
     expect(await codeOf({ sessionEpoch: 2 })).toBe(kafkaError.fetchSessionIdNotFound)
   })
 
+  it('ends its long poll for a request that closes it, but not for another fetch', async () => {
+    const { append, session, topic } = await open('closing')
+    const { sessionId, side } = session
+    const [first, second] = [session.fetch({}, longWait), session.fetch({ 0: 1 }, longWait)]
+    await append(0)
+    expect((await first).partitions[0]?.offsets).toEqual([0])
+    const closing = fetchFrom(side, topic, {}, { sessionId, topics: [] })
+    expect(await second).toEqual({ errorCode: 0, sessionId, partitions: {} })
+    expect((await closing).errorCode).toBe(0)
+    const later = fetchFrom(side, topic, { 1: 0 }, longWait)
+    await append(1)
+    expect((await later).partitions[1]?.offsets).toEqual([0])
+  })
+
   it('serves the partitions in turn if the limit allows only one batch', async () => {
     const { append, session } = await open('turns', { maxBytes: batchOf(one).length })
     for (const index of [0, 0, 1, 1, 2, 2]) await append(index)

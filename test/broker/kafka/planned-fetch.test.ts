@@ -14,7 +14,7 @@ import { fetch as fetchApi, listOffsets } from '../../../wire/kafka/messages/rec
 import { requestOnce, sideOf } from '../../support/broker/kafka/side-of.ts'
 import { batchOf } from '../../support/kafka/batches.ts'
 import { begin, end, makeTopic, transactional, write } from '../../support/kafka/steps.ts'
-import { expireSlices, trackPerIteration } from '../../support/time-slice.ts'
+import { expireSlices, holdBackgroundWork, trackPerIteration } from '../../support/time-slice.ts'
 import { fetchFrom, fromStart, SessionClient } from './raw-fetch.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
@@ -92,6 +92,31 @@ describe('a replay', () => {
       range(count).map(() => [0]),
     )
     for (const largestStep of largestSteps) expect(largestStep()).toBeLessThan(count)
+  })
+
+  it('waits for other background work, unlike writes and reads at the tail', async () => {
+    const { append, client, topic } = await setUp(1)
+    await append([0])
+    // This broker has a tail cache, and shares the event loop.
+    const server = await startKafkaBroker()
+    const [producer, consumer] = [sideOf(server), sideOf(server)]
+    onTestFinished(async () => {
+      producer.close()
+      consumer.close()
+      await server.close()
+    })
+    const live = await makeTopic(producer, 'live', 1)
+    const resume = holdBackgroundWork()
+    const onReplayed = vi.fn()
+    const replay = fetchFrom(client, topic, fromStart(1), longWait).finally(onReplayed)
+    for (const offset of range(5)) {
+      const tail = fetchFrom(consumer, live, { 0: offset }, longWait)
+      await write(producer, { ...live, index: 0 }, one)
+      expect((await tail).partitions[0]?.offsets).toEqual([offset])
+    }
+    expect(onReplayed).not.toHaveBeenCalled()
+    resume()
+    expect((await replay).partitions[0]?.offsets).toEqual([0])
   })
 
   it('respects the limit of each partition', async () => {

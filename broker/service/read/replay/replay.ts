@@ -12,7 +12,8 @@
 // its share of the scanned bytes (fair-shares.ts).
 
 import { runSoon } from '../../../../loglets/ports/timers.ts'
-import { runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
+import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
+import { runSliced } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import { FairShares } from '../../../core/engine/read/fair-shares.ts'
 import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
@@ -35,7 +36,6 @@ const checksPerEviction = 10
 /** A scan is delayed while more readers keep arriving, in steps of `lingerMs`. */
 const lingerMs = 5
 const lingersMax = 20
-const readersPerStep = 128
 
 type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
   readonly broker: Pick<BrokerCore, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
@@ -91,6 +91,11 @@ export class Replay implements Scanner {
 
   get isMerging(): boolean {
     return this.partitions() > 1
+  }
+
+  /** True while scanned batches wait to be pushed. */
+  get hasBuffered(): boolean {
+    return this.bufferedBytes > 0
   }
 
   request(reader: ReplayReader): Promise<void> {
@@ -175,7 +180,7 @@ export class Replay implements Scanner {
     const { broker, cursors } = this
     const shares = this.shares.allocate(wanted, wanted, maxBytes)
     const options = { maxBytes, uncommitted: false, isCachedOnly: false, cursors, shares }
-    const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options), yieldInBackground)
     this.shares.onPlan(plan)
     const served = plan.reads.map(({ bytes, next, size, state }) => {
       return { state, bytes, batches: size, hasMore: next < visibleEnd(state, false) }
@@ -198,13 +203,13 @@ export class Replay implements Scanner {
 
   /** A reader waits only for its own batches, so slow storage under one partition does not delay the others. */
   private async fillLoaded(): Promise<void> {
-    let filled = 0
     for (const [reader, { part, read }] of this.loading) {
       if (read.isLoading) continue
       this.loading.delete(reader)
       part.fill(read)
       this.wake(reader)
-      if (++filled % readersPerStep === 0) await yieldIfNeeded()
+      const wait = yieldInBackground()
+      if (wait !== undefined) await wait
     }
   }
 
