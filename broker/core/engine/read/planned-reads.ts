@@ -3,6 +3,7 @@
 
 import type { LsnSlice } from '../../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
+import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
 import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
@@ -80,7 +81,9 @@ export class PlannedReads {
   private async loadChunk(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
     const { log } = this.options
     const slices = chunk as readonly Location[] as readonly LsnSlice[]
+    await yieldInBackground()
     const results = await readWithRefresh(log, () => log.readSlices(slices))
+    await yieldInBackground()
     const contents = results.map(result => (result instanceof Uint8Array ? result : noBytes))
     const areSmallIntact = verifySmall(batches, chunk, contents)
     const cachesAfter = this.options.cachesAfter?.()
