@@ -2,6 +2,7 @@
 
 import { entryBytes } from '../entry-size.ts'
 import type { Clock, Disk, DiskFile, FileRange } from '../ports/ports.ts'
+import type { ReadRanges } from '../ports/read-ranges.ts'
 import { SyncMeter } from './sync-meter.ts'
 
 /** A call that is pending for this long counts as hung. */
@@ -9,6 +10,8 @@ export const hungIoMs = 5000
 /** An error is reported for this long, and that of a read also until the same read succeeds. */
 export const ioErrorReportMs = 10_000
 const failuresMax = 64
+/** The wait for the reads in flight. */
+const drain = { msMax: 1000, pollMs: 10 }
 
 const ioErrorCodes: ReadonlySet<unknown> = new Set([
   'EIO',
@@ -51,6 +54,8 @@ export class IoMonitor {
   private readonly pending = new Set<IoCall>()
   /** By call, in the order of their first failure. */
   private readonly failures = new Map<string, IoFailure>()
+  /** Set during {@link withoutReads}. It never rejects. */
+  private readsPaused: Promise<unknown> | undefined
 
   /** `path` names the directory in messages. */
   constructor(disk: Disk, path: string, clock: Clock) {
@@ -96,21 +101,21 @@ export class IoMonitor {
     work: Promise<T>,
     ranges?: readonly FileRange[],
   ): Promise<T> {
-    const call = { operation, file, at: this.clock.now(), ranges }
-    this.pending.add(call)
-    // The caller's handlers are added after these, so they run after them.
-    work.then(
-      () => this.pending.delete(call),
-      (error: unknown) => {
-        this.pending.delete(call)
-        if (isIoError(error)) {
-          this.errors++
-          this.record({ ...call, at: this.clock.now(), code: error.code })
-          if (!error.message.includes(this.path)) error.message += ` '${this.path}/${file}'`
-        }
-      },
-    )
-    return work
+    return this.endWith(this.begin(operation, file, ranges), work)
+  }
+
+  /**
+   * Lets the reads in flight finish, and starts no others until `work` has settled. `work` MUST end in bounded time, and
+   * calls MUST NOT overlap.
+   */
+  async withoutReads<T>(work: () => Promise<T>): Promise<T> {
+    const working = this.drainReads().then(work)
+    this.readsPaused = Promise.allSettled([working])
+    try {
+      return await working
+    } finally {
+      this.readsPaused = undefined
+    }
   }
 
   /** Clears the errors that are due. Call it periodically. */
@@ -122,6 +127,55 @@ export class IoMonitor {
       if (isResolved) this.failures.delete(key)
       else this.failures.set(key, { ...failure, at: this.clock.now() })
     }
+  }
+
+  private async drainReads(): Promise<void> {
+    const isReading = (): boolean => [...this.pending].some(call => call.operation === 'read')
+    for (let ms = 0; ms < drain.msMax && isReading(); ms += drain.pollMs)
+      await this.clock.sleep(drain.pollMs)
+  }
+
+  private unlessPaused<T>(read: () => Promise<T>): Promise<T> {
+    return this.readsPaused === undefined ? read() : this.readsPaused.then(read)
+  }
+
+  /** Thousands of ranges take seconds on a healthy disk, so each read is timed on its own if the file allows it. */
+  private trackRanges(
+    file: string,
+    ranges: readonly FileRange[],
+    readRanges: ReadRanges,
+  ): Promise<Uint8Array> {
+    const whole = this.begin('read', file, ranges)
+    const reading = readRanges(ranges, read => {
+      this.pending.delete(whole)
+      return this.unlessPaused(() => {
+        const call = this.begin('read', file, undefined)
+        return read().finally(() => this.pending.delete(call))
+      })
+    })
+    return this.endWith(whole, reading)
+  }
+
+  private begin(operation: string, file: string, ranges: IoCall['ranges']): IoCall {
+    const call = { operation, file, at: this.clock.now(), ranges }
+    this.pending.add(call)
+    return call
+  }
+
+  private endWith<T>(call: IoCall, work: Promise<T>): Promise<T> {
+    // The caller's handlers are added after these, so they run after them.
+    work.then(
+      () => this.pending.delete(call),
+      (error: unknown) => {
+        this.pending.delete(call)
+        if (isIoError(error)) {
+          this.errors++
+          this.record({ ...call, at: this.clock.now(), code: error.code })
+          if (!error.message.includes(this.path)) error.message += ` '${this.path}/${call.file}'`
+        }
+      },
+    )
+    return work
   }
 
   /** At the limit, the oldest errors stay, since they are the most likely to be permanent. */
@@ -176,9 +230,10 @@ export class IoMonitor {
         dirtyBytes += entryBytes(buffers)
         return this.track('write', name, file.write(buffers, at))
       },
-      read: (at, length) => this.track('read', name, file.read(at, length), [{ at, length }]),
+      read: (at, length) =>
+        this.unlessPaused(() => this.track('read', name, file.read(at, length), [{ at, length }])),
       ...(readRanges && {
-        readRanges: ranges => this.track('read', name, readRanges(ranges), ranges),
+        readRanges: ranges => this.trackRanges(name, ranges, readRanges),
       }),
       datasync: () => {
         const syncing = this.measureSync(dirtyBytes, file.datasync())

@@ -17,16 +17,19 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
+import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { readDiskSpace } from './node-disk-space.ts'
 import { syncDirectory } from './node-sync.ts'
 import type { Disk, DiskFile, FileRange } from './ports.ts'
-import { rangeReadsMax } from './read-ranges.ts'
+import { type ReadRunner, rangeReadsMax } from './read-ranges.ts'
 import { ReadWorker } from './read-worker.ts'
 
 /** Linux takes at most this many buffers in one writev. */
 const buffersPerWriteMax = 1024
 /** Fewer ranges are not worth a message to the worker. */
 const workerRangesMin = 8
+/** The share of libuv's thread pool for one disk's scattered reads. Writes and syncs would queue behind more. */
+const threadPoolShare = 1 / 4
 
 /** On Linux, `O_DSYNC` guarantees what `fdatasync` does. On macOS it does not flush the drive's cache. */
 const hasDsync = process.platform === 'linux'
@@ -37,11 +40,14 @@ const readWorker = new ReadWorker()
 /** A disk whose paths are relative to the directory `root`. */
 export function nodeDisk(root: string): Disk {
   const at = (path: string): string => join(root, path)
+  const threads = Math.floor(threadPoolShare * Number(process.env.UV_THREADPOOL_SIZE)) || 0
+  const rangeReads = new WeightedSemaphore(Math.max(rangeReadsMax, threads))
   return {
     open: async (path, options = {}) => {
       const { O_RDWR, O_CREAT, O_EXCL } = constants
       return new NodeFile(
         await openFd(at(path), O_RDWR | (options.create === true ? O_CREAT | O_EXCL : 0)),
+        rangeReads,
       )
     },
     list: async path => (await promises.readdir(at(path))).sort(),
@@ -70,14 +76,17 @@ export function nodeDisk(root: string): Disk {
 
 class NodeFile implements DiskFile {
   private readonly fd: number
+  /** Shared by the files of a disk. */
+  private readonly rangeReads: WeightedSemaphore
   /** Opened with `O_DSYNC`, and kept until the next plain write, which a file gets when it is idle or complete. */
   private dsyncFd: number | undefined
   /** Why it could not be opened. Durable writes then take two calls. */
   private dsyncError: Error | undefined
   private closed = false
 
-  constructor(fd: number) {
+  constructor(fd: number, rangeReads: WeightedSemaphore) {
     this.fd = fd
+    this.rangeReads = rangeReads
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<void> {
@@ -97,10 +106,14 @@ class NodeFile implements DiskFile {
     return this.fill(buffer, at, 0)
   }
 
-  async readRanges(ranges: readonly FileRange[]): Promise<Uint8Array> {
+  async readRanges(
+    ranges: readonly FileRange[],
+    run: ReadRunner = start => start(),
+  ): Promise<Uint8Array> {
     const bytes = ranges.reduce((sum, { length }) => sum + length, 0)
-    const cached =
-      ranges.length < workerRangesMin ? undefined : await readWorker.read(this.fd, ranges, bytes)
+    const cached = await run(async () =>
+      ranges.length < workerRangesMin ? undefined : readWorker.read(this.fd, ranges, bytes),
+    )
     const buffer = cached === undefined ? Buffer.allocUnsafeSlow(bytes) : Buffer.from(cached.buffer)
     const rest = ranges.slice(cached?.count ?? 0)
     let next = bytes - rest.reduce((sum, { length }) => sum + length, 0)
@@ -108,7 +121,8 @@ class NodeFile implements DiskFile {
     await forEachConcurrentDrained(rest, rangeReadsMax, async ({ at, length }) => {
       const offset = next
       next += length
-      const found = await this.fill(buffer.subarray(offset, next), at, 0)
+      const target = buffer.subarray(offset, next)
+      const found = await this.rangeReads.run(1, () => run(() => this.fill(target, at, 0)))
       if (found.length < length) end = Math.min(end, offset + found.length)
     })
     return buffer.subarray(0, end)

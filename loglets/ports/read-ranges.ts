@@ -7,6 +7,12 @@ import type { DiskFile, FileRange } from './ports.ts'
 /** Reads in flight per call. They share libuv's thread pool with fsync, which must not queue behind many of them. */
 export const rangeReadsMax = 4
 
+/** Runs one of the reads of a `readRanges` call, so that the caller can time or delay it. */
+export type ReadRunner = <T>(read: () => Promise<T>) => Promise<T>
+
+/** {@link DiskFile.readRanges}. An implementation either ignores `run`, or does all its I/O through it. */
+export type ReadRanges = (ranges: readonly FileRange[], run?: ReadRunner) => Promise<Uint8Array>
+
 /** See {@link DiskFile.readRanges}. */
 export async function readRanges(
   file: DiskFile,

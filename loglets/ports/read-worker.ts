@@ -18,6 +18,8 @@ export interface PartialRead {
 
 /** If the worker has not responded for this long, it is waiting for a disk and gets no more requests. */
 const stallMs = 100
+/** After this long, the requests behind the one that it waits for are withdrawn, since they may be for other disks. */
+const withdrawMs = 1000
 
 // Inline, so that it needs no file path, which differs between the source, the build and a bundle. A read is slow if it
 // takes more than 50 µs plus 1 µs per KB. Some are tolerated: the thread can be preempted, and the kernel reads ahead.
@@ -52,6 +54,7 @@ export class ReadWorker {
   /** Responses arrive in request order. */
   private readonly pending: ((read: PartialRead | undefined) => void)[] = []
   private lastProgressMs = 0
+  private withdrawTimer: NodeJS.Timeout | undefined
 
   /** `bytes` is the total length. Undefined if the worker is unavailable. `fd` must stay open until this resolves. */
   async read(
@@ -70,7 +73,18 @@ export class ReadWorker {
     })
     worker.postMessage({ fd, ranges: packed, bytes }, [])
     worker.ref()
+    if (this.pending.length > 0) this.scheduleWithdrawal()
     return new Promise(resolve => this.pending.push(resolve))
+  }
+
+  /** The worker still serves a withdrawn request. Its result is dropped, so its descriptor may be closed by then. */
+  private scheduleWithdrawal(): void {
+    this.withdrawTimer ??= setTimeout(() => {
+      this.withdrawTimer = undefined
+      if (this.pending.length <= 1) return
+      if (nodeClock.now() - this.lastProgressMs < withdrawMs) this.scheduleWithdrawal()
+      else for (const resolve of this.pending.slice(1)) resolve(undefined)
+    }, withdrawMs).unref()
   }
 
   private started(): Worker | undefined {

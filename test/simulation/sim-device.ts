@@ -8,6 +8,8 @@ export class SimDevice {
   bytesPerMs = Number.POSITIVE_INFINITY
   /** Added to each sync. */
   syncMs = 0
+  /** If set, reads miss the page cache, and queue for the device too. */
+  isCold = false
   private readonly world: World
   /** When the syncs that have started will have been written. */
   private idleAt = 0
@@ -24,7 +26,7 @@ export class SimDevice {
   private limitFile(file: DiskFile, clock: Clock): DiskFile {
     const writeDurably = file.writeDurably?.bind(file)
     let dirtyBytes = 0
-    const sync = (bytes: number, work: () => Promise<void>): Promise<void> => {
+    const sync = <T>(bytes: number, work: () => Promise<T>): Promise<T> => {
       const { now } = this.world
       this.idleAt = Math.max(this.idleAt, now) + bytes / this.bytesPerMs
       const ms = this.idleAt - now + this.syncMs
@@ -39,6 +41,8 @@ export class SimDevice {
         dirtyBytes += entryBytes(buffers)
         return file.write(buffers, at)
       },
+      read: (at, length) =>
+        this.isCold ? sync(length, () => file.read(at, length)) : file.read(at, length),
       datasync: () => {
         const bytes = dirtyBytes
         dirtyBytes = 0

@@ -154,7 +154,10 @@ export class DirMonitor {
       const ms = await probe.run(bytes)
       if (ms === undefined || exceeds(ms, recentReference.ms, limits.slow)) return this.slowPauseMs
     }
-    const [ms, peers] = await Promise.all([probe.run(bytes), probePeers(bytes)])
+    // A replay can saturate a healthy disk, so the probes that confirm a slow one have the disk without its readers.
+    const run = (): Promise<number | undefined> => probe.run(bytes)
+    const probing = this.slowProbes > 0 ? this.dir.io.withoutReads(run) : run()
+    const [ms, peers] = await Promise.all([probing, probePeers(bytes)])
     if (ms === undefined || peers.length === 0) {
       this.slowProbes = 0
       return pauseMs.stillFaulty

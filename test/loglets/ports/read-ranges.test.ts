@@ -1,5 +1,6 @@
 // Scattered reads on the real disk, where many ranges go to a worker thread, and on a file that has only `read`.
 
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import type { DiskFile, FileRange } from '../../../loglets/ports/ports.ts'
 import { readRanges } from '../../../loglets/ports/read-ranges.ts'
 import { ReadWorker } from '../../../loglets/ports/read-worker.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
+import { until } from '../../support/until.ts'
 
 const content = Buffer.from(Array.from({ length: 100_000 }, (_, i) => (i * i + (i >> 8)) % 251))
 const rangesOf = (count: number, from: number): FileRange[] =>
@@ -72,4 +74,21 @@ it('leaves all reads to the caller, with a warning, once the worker is terminate
   expect(await read()).toBeUndefined()
   expect(await warned).toMatchObject([{ message: expect.stringContaining('read worker') }])
   await handle.close()
+})
+
+it('withdraws the requests that wait behind a hung read', async () => {
+  execFileSync('mkfifo', [join(dir, 'hung')])
+  const [hung, healthy] = await Promise.all([
+    open(join(dir, 'hung'), 'r+'),
+    open(join(dir, 'data')),
+  ])
+  const worker = new ReadWorker()
+  // A pipe can be read only at its current position.
+  const first = worker.read(hung.fd, [{ at: -1, length: 1 }], 1)
+  const read = () => worker.read(healthy.fd, [{ at: 1, length: 1 }], 1)
+  expect(await read()).toBeUndefined()
+  await hung.write('x')
+  expect((await first)?.count).toBe(1)
+  expect(new Uint8Array((await until(read))?.buffer as ArrayBuffer)[0]).toBe(content[1])
+  await Promise.all([hung.close(), healthy.close()])
 })

@@ -53,6 +53,15 @@ class Node {
     }
   }
 
+  async replay(): Promise<void> {
+    this.device.isCold = true
+    const file = await this.monitor.dir.disk.open('old', { create: true })
+    const read = async (): Promise<void> => {
+      for (;;) await file.read(0, 8000)
+    }
+    await Promise.all([read(), read(), read(), read()])
+  }
+
   /** @returns the conditions that the disk has gone through */
   async runFor(ms: number): Promise<readonly string[]> {
     const { clock, monitor } = this
@@ -86,6 +95,16 @@ it.each([
   simulate(async node => {
     node.device.bytesPerMs = speed
     expect(await node.runFor(60_000)).toEqual(conditions)
+  }),
+)
+
+it.each([
+  [100, ['healthy']],
+  [20, ['healthy', 'slow']],
+])('a disk with %i bytes per ms that a replay saturates goes through %j', (speed, conditions) =>
+  simulate(async node => {
+    node.device.bytesPerMs = speed
+    expect(await Promise.race([node.runFor(120_000), node.replay()])).toEqual(conditions)
   }),
 )
 
