@@ -54,18 +54,30 @@ it('resumes many tasks in one iteration if their steps are short', async () => {
   expect(mostSteps()).toBe(32)
 })
 
+it('pauses while a request goes through its iterations', async () => {
+  const { done, order } = startTasks(2, 20, backgroundMsMin)
+  await nextIteration()
+  await nextIteration()
+  const before = order.length
+  for (let i = 0; i < 5; i++) {
+    now += 0.1
+    await nextIteration()
+  }
+  expect(order.length).toBe(before)
+  await done
+})
+
 it.each([
-  [1, 1],
-  [10, sliceMsMax],
-])('beside %i ms of other work per iteration, gets about %i ms', async (otherMs, expectedMs) => {
-  const stepMs = 1 / 64
-  const { done, order } = startTasks(2, 2000, stepMs)
-  let before = 0
-  for (let i = 0; i < 12; i++) {
-    before = order.length
+  [0.5, 1 / 2],
+  [8, sliceMsMax / (8 + sliceMsMax)],
+])('beside %d ms of other work in each iteration, gets %d of the time', async (otherMs, share) => {
+  const stepMs = 1 / 16
+  const { done, order } = startTasks(2, 4000, stepMs)
+  const startedAt = now
+  for (let i = 0; i < 200; i++) {
     await nextIteration()
     now += otherMs
   }
-  expect((order.length - before) * stepMs).toBeCloseTo(expectedMs, 1)
+  expect((order.length * stepMs) / (now - startedAt)).toBeCloseTo(share, 1)
   await done
 })
