@@ -66,7 +66,7 @@ function variant(
     name,
     group: 'old-records',
     title,
-    isOptIn: Object.keys(changes).length > 0,
+    isOptIn: true,
     params: { tiny: { ...params, ...tiny }, short: params, full: { ...params, rounds: 15 } },
     seconds: p => {
       const perMillion = 25 * p.nodes + (p.rounds + p.warmUps) * p.clients.length * 4

@@ -105,8 +105,8 @@ export class IoMonitor {
   }
 
   /**
-   * Lets the reads in flight finish, and starts no others until `work` has settled. `work` MUST end in bounded time, and
-   * calls MUST NOT overlap.
+   * Lets the reads in flight finish, and starts no others until `work` has settled. `work` MUST end in bounded time,
+   * and calls MUST NOT overlap.
    */
   async withoutReads<T>(work: () => Promise<T>): Promise<T> {
     const working = this.drainReads().then(work)

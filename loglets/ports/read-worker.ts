@@ -8,6 +8,7 @@
 import { Worker } from 'node:worker_threads'
 import { nodeClock } from './node-clock.ts'
 import type { FileRange } from './ports.ts'
+import { type CancelTimer, runAfter } from './timers.ts'
 
 export interface PartialRead {
   /** Has room for all ranges, back to back. */
@@ -54,7 +55,7 @@ export class ReadWorker {
   /** Responses arrive in request order. */
   private readonly pending: ((read: PartialRead | undefined) => void)[] = []
   private lastProgressMs = 0
-  private withdrawTimer: NodeJS.Timeout | undefined
+  private cancelWithdrawal: CancelTimer | undefined
 
   /** `bytes` is the total length. Undefined if the worker is unavailable. `fd` must stay open until this resolves. */
   async read(
@@ -79,12 +80,13 @@ export class ReadWorker {
 
   /** The worker still serves a withdrawn request. Its result is dropped, so its descriptor may be closed by then. */
   private scheduleWithdrawal(): void {
-    this.withdrawTimer ??= setTimeout(() => {
-      this.withdrawTimer = undefined
+    const check = (): void => {
+      this.cancelWithdrawal = undefined
       if (this.pending.length <= 1) return
       if (nodeClock.now() - this.lastProgressMs < withdrawMs) this.scheduleWithdrawal()
       else for (const resolve of this.pending.slice(1)) resolve(undefined)
-    }, withdrawMs).unref()
+    }
+    this.cancelWithdrawal ??= runAfter(nodeClock, withdrawMs, check, { unref: true })
   }
 
   private started(): Worker | undefined {

@@ -261,7 +261,6 @@ describe('scenarios', () => {
       'kafka-loglet',
       'mirror',
       'mirror-promotion',
-      'old-records',
       'one-partition',
       'paper-move',
       'scale-keyed-subscribers',

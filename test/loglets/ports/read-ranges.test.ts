@@ -89,6 +89,6 @@ it('withdraws the requests that wait behind a hung read', async () => {
   expect(await read()).toBeUndefined()
   await hung.write('x')
   expect((await first)?.count).toBe(1)
-  expect(new Uint8Array((await until(read))?.buffer as ArrayBuffer)[0]).toBe(content[1])
+  expect(new Uint8Array((await until(read)).buffer)[0]).toBe(content[1])
   await Promise.all([hung.close(), healthy.close()])
 })
