@@ -3,7 +3,7 @@
 
 import type { Chain, Segment } from '../../../loglets/chain.ts'
 import { LogletUnavailableError } from '../../../loglets/contract.ts'
-import { span, subtract, union } from '../../../loglets/native/ranges.ts'
+import { span, subtract, union } from '../../../loglets/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import { Inventories, surveyLeaf } from '../repair/inventories.ts'
