@@ -120,7 +120,7 @@ export class PushScheduler implements Pushable {
   }
 
   private get isReplaying(): boolean {
-    return this.sharedReplay?.hasBuffered === true
+    return this.sharedReplay?.isActive === true
   }
 
   get replay(): Replay {

@@ -4,8 +4,8 @@
 import type { Lsn } from '../../../../loglets/contract.ts'
 import type { LsnSlice } from '../../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
+import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
@@ -111,6 +111,7 @@ export class PlannedReads {
 
   private async loadRuns(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
     const { log } = this.options
+    await yieldInBackground()
     const contents = await readWithRefresh(log, () => readRunExtents(log.runs, batches, chunk))
     await this.settle(batches, chunk, contents, extent => findOmitted(batches, extent))
   }

@@ -8,6 +8,7 @@ import { type Chain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
+import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import type { IndexCursor } from '../../state/index/index-cursor.ts'
@@ -104,6 +105,8 @@ interface ColdRead {
 const noneGone: RawRead['gone'] = new Map()
 /** How many times a read follows a relocated batch. The cleaner cannot relocate it more often during one read. */
 const relocationsMax = 10
+/** A read of so many sorted batches is taken for a part of a replay. */
+const replayBatchesMin = 32
 /** Maximum batches per result, regardless of their size. */
 const batchesPerReadMax = new Knob('read.batches', 512)
 
@@ -384,6 +387,7 @@ export class Reader {
       async batches => {
         const omitted = entries.filter((_, i) => batches[i] === undefined)
         const found = await this.readLocated(state, omitted)
+        if (entries.length >= replayBatchesMin) await yieldInBackground()
         const after = cachesAfter?.() ?? Infinity
         entries.forEach((entry, i) => {
           const batch = batches[i]

@@ -21,6 +21,8 @@ export interface Scanner {
   readonly broker: Pick<BrokerCore, 'plannedReads' | 'read' | 'uncachedAt'>
   /** False if reads are direct, because there is nothing to merge them with. */
   readonly isMerging: boolean
+  /** The readers whose current read is of sorted batches. */
+  readonly sortedReaders: Set<ReplayReader>
   /** Includes the reader in scans. Resolves when it should read. */
   request(reader: ReplayReader): Promise<void>
   /** Reports a change in the memory that a reader holds. */
@@ -68,8 +70,13 @@ export class ReplayReader implements PartitionReader {
   prepare(end: number, maxBytes: number): Promise<void> | undefined {
     this.isUsed = true
     this.until = end
-    if (this.buffered() !== undefined || this.isReleased || !this.scanner.isMerging)
+    if (this.buffered() !== undefined) return undefined
+    if (this.isSorted()) {
+      this.evict()
+      this.scanner.sortedReaders.add(this)
       return undefined
+    }
+    if (this.isReleased || !this.scanner.isMerging) return undefined
     if (this.isPastScan && maxBytes >= largeReadBytes) return undefined
     if (!this.needsScan()) {
       this.evict()
@@ -102,6 +109,7 @@ export class ReplayReader implements PartitionReader {
   /** Reports that the offsets before `next` have been delivered. */
   advance(next: number): void {
     this.next = next
+    this.scanner.sortedReaders.delete(this)
     const { buffer } = this
     if (buffer === undefined) return
     const { bytes, memoryBytes } = buffer
@@ -113,6 +121,7 @@ export class ReplayReader implements PartitionReader {
 
   end(): void {
     this.evict()
+    this.scanner.sortedReaders.delete(this)
     this.direct.end()
   }
 
@@ -145,15 +154,21 @@ export class ReplayReader implements PartitionReader {
   }
 
   /**
-   * True if the next batch is small, uncached and not sorted. That is assumed after such a batch, to save an index
+   * True if the next batch is small and uncached. That is assumed after such a batch, to save an index
    * lookup.
    */
   private needsScan(): boolean {
     const { buffer, next, scanner, state } = this
     if (buffer?.end === next && !buffer.endsScan) return true
+    return (scanner.broker.uncachedAt(state, next)?.length ?? largeBatchBytes) < largeBatchBytes
+  }
+
+  /** Whether the next batch is uncached and sorted. After a scan that has not reached one, it is assumed not to be. */
+  private isSorted(): boolean {
+    const { buffer, next, scanner, state } = this
+    if (buffer?.end === next && !buffer.endsScan) return false
     const entry = scanner.broker.uncachedAt(state, next)
-    if (entry === undefined || entry.length >= largeBatchBytes) return false
-    return !scanner.broker.plannedReads.isSorted(entry)
+    return entry !== undefined && scanner.broker.plannedReads.isSorted(entry)
   }
 
   /** The buffer, if it has batches to deliver. */

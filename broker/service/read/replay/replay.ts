@@ -54,6 +54,7 @@ interface Waiter {
 
 export class Replay implements Scanner {
   readonly broker: Context['broker']
+  readonly sortedReaders = new Set<ReplayReader>()
   private readonly context: Context
   private readonly partitions: () => number
   /** The readers that are behind. */
@@ -93,9 +94,9 @@ export class Replay implements Scanner {
     return this.partitions() > 1
   }
 
-  /** True while scanned batches wait to be pushed. */
-  get hasBuffered(): boolean {
-    return this.bufferedBytes > 0
+  /** True while scanned or sorted batches wait to be pushed. */
+  get isActive(): boolean {
+    return this.bufferedBytes > 0 || this.sortedReaders.size > 0
   }
 
   request(reader: ReplayReader): Promise<void> {

@@ -8,8 +8,9 @@ import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-crea
 import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { type RunningBroker, startBroker } from '../../../../../broker/index.ts'
 import { connect } from '../../../../../client/index.ts'
+import { VirtualLog } from '../../../../../loglets/virtual-log/virtual-log.ts'
 import { connected, dump } from '../../../../support/broker/core/snapshot/dump.ts'
-import { countSlices, writeInterleaved } from '../../../../support/broker/interleaved-topic.ts'
+import { writeInterleaved } from '../../../../support/broker/interleaved-topic.ts'
 import { sideOf } from '../../../../support/broker/kafka/side-of.ts'
 import { untilSorted } from '../../../../support/broker/until-sorted.ts'
 import type { Side, Topic } from '../../../../support/kafka/side.ts'
@@ -116,7 +117,12 @@ it.each(['file', 'striped:3:file'])('on %s', async kind => {
   const side = sideOf(second)
   onTestFinished(() => (side.close(), second.close()))
   await untilSorted(second.broker, 6)
-  const slices = countSlices()
+  const { mock } = vi.spyOn(VirtualLog.prototype, 'readSlices')
+  // The snapshot is restored into a log in memory.
+  const isOnDisk = (i: number): boolean =>
+    (mock.contexts[i] as VirtualLog).chain.segments[0]?.spec !== 'memory'
+  const slices = (): number =>
+    mock.calls.reduce((sum, [{ length }], i) => sum + (isOnDisk(i) ? length : 0), 0)
   for (const [name, read] of Object.entries(readersOf(second.broker, side, mixed, asOf))) {
     const before = slices()
     expect(await read(), name).toEqual(expected[name])
