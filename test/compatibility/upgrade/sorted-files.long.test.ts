@@ -43,8 +43,8 @@ const verify = (url: string): Promise<unknown> =>
 it('a cluster sorts no file until its last node is upgraded, and then those of 0.23.0 too', () =>
   withRelease('0.23.0', ({ cli }) =>
     withDirectory(async directory => {
-      // One of the brokers has no replica.
-      const args = ['--loglet', 'native,replicas=2,segment.bytes=100000', '--tail-cache-bytes', '0']
+      // Two of the brokers have no replica.
+      const args = ['--loglet', 'native,replicas=1,segment.bytes=100000', '--tail-cache-bytes', '0']
       const cluster = await ClusterOfProcesses.start(directory, 3, { cli, args })
       const sortedCounts = (): number[] =>
         cluster.names.map(name => countSorted(join(directory, name, 'data')))
@@ -66,7 +66,7 @@ it('a cluster sorts no file until its last node is upgraded, and then those of 0
         expect(sortedCounts()).toEqual([0, 0, 0])
 
         await restart(2)
-        await until(() => sortedCounts().filter(count => count >= 4).length >= 2)
+        await until(() => sortedCounts().some(count => count >= 4))
         for (const url of cluster.urls) await expectRecords(url, 2 * records)
         await restart(0)
         expect(await verify(first)).toMatchObject({ ok: true })
