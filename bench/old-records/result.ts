@@ -34,7 +34,7 @@ export interface OldRecordsParams {
   /** The keys of `reads`, and `acks`. */
   readonly cases: readonly string[]
   readonly clients: readonly ClientName[]
-  /** `unsorted` is this build with `--no-sort-files`. */
+  /** `unsorted` is this build with `--sort-files=false`. */
   readonly sides: readonly SideName[]
   /** A revision or a built checkout, as one more side. */
   readonly baseline: string
@@ -77,11 +77,11 @@ export interface AckRow {
 
 /** Of all nodes. */
 export interface Sorting {
+  /** The brokers' whole CPU time while they catch up, scaled up by what they had sorted before. */
   readonly cpuSeconds: number
   readonly writtenBytes: number
-  /** From the last write until no node has a backlog, and the brokers' CPU time meanwhile. */
+  /** From the last write until no node has a backlog. */
   readonly catchUpSeconds: number
-  readonly catchUpCpuSeconds: number
 }
 
 export interface Fill {

@@ -133,10 +133,9 @@ function fillsTable({ fills }: OldRecordsResult, p: OldRecordsParams): string {
     ...fills.map(({ side, sorting }) =>
       sorting === undefined
         ? ''
-        : `${sideLabels[side]}: sorting took ${perRecord(sorting.cpuSeconds)} µs of CPU per record and node, and wrote
-          another ${bytesText(sorting.writtenBytes)}. It caught up ${number(sorting.catchUpSeconds)} s after the last
-          write, and in that time the whole process used ${perRecord(sorting.catchUpCpuSeconds)} µs per record and
-          node.`,
+        : `${sideLabels[side]}: sorting wrote another ${bytesText(sorting.writtenBytes)}, and caught up
+          ${number(sorting.catchUpSeconds)} s after the last write. That includes ten idle seconds before the open file
+          is closed. Meanwhile each whole process used ${perRecord(sorting.cpuSeconds)} µs of CPU per sorted record.`,
     ),
   )
 }

@@ -25,7 +25,8 @@ export const topics = { large: 'large', small: 'small', live: 'live' } as const
 /** Exceeds the default tail cache and a log file, so that the records before it are in full files only. */
 const filler = { topic: topics.live, records: 800, bytes: 100_000 } as const
 const fillProducers = 3
-const backlogPollMs = 250
+/** The gauge changes once a second, and a scrape takes CPU time. */
+const backlogPollMs = 1100
 
 interface Brokers {
   readonly bootstrap: string
@@ -64,7 +65,12 @@ export async function startSide(name: SideName, setup: Setup, checkout?: string)
   for (const folder of folders) mkdirSync(folder, { recursive: true })
   const brokers = await (name === 'kafka'
     ? startKafkaNodes(folders, setup)
-    : startLogloomNodes(folders, name === 'unsorted' ? ['--no-sort-files'] : [], context, checkout))
+    : startLogloomNodes(
+        folders,
+        name === 'unsorted' ? ['--sort-files=false'] : [],
+        context,
+        checkout,
+      ))
   const [url] = brokers.urls
   const sdk =
     url === undefined ? undefined : await startGenerator([{ driver: 'sdk', url, checkout }])
@@ -138,17 +144,22 @@ export async function fill(side: Side, { partitions, records }: OldRecordsParams
 
 /** A broker that does not sort has none of these metrics, so they count as 0. */
 export async function waitUntilSorted(side: Side): Promise<Sorting> {
+  const scrape = async (): Promise<{ backlogBytes: number; writtenBytes: number }> => {
+    const nodes = await Promise.all(side.urls.map(scrapeMetrics))
+    const total = (name: string): number => sum(nodes.map(metric => metric(name)))
+    return {
+      backlogBytes: total('logloom_sort_backlog_bytes'),
+      writtenBytes: total('logloom_sort_written_bytes_total'),
+    }
+  }
+  const before = await scrape()
   const [usage, startedAt] = [trackNodes(side), performance.now()]
   for (;;) {
     await sleep(backlogPollMs)
-    const nodes = await Promise.all(side.urls.map(scrapeMetrics))
-    const total = (name: string): number => sum(nodes.map(metric => metric(name)))
-    if (total('logloom_sort_backlog_bytes') > 0) continue
-    return {
-      cpuSeconds: total('logloom_sort_cpu_seconds_total'),
-      writtenBytes: total('logloom_sort_written_bytes_total'),
-      catchUpSeconds: (performance.now() - startedAt) / 1000,
-      catchUpCpuSeconds: usage()('cpuMs') / 1000,
-    }
+    const { backlogBytes, writtenBytes } = await scrape()
+    if (backlogBytes > 0) continue
+    const share = (writtenBytes - before.writtenBytes) / writtenBytes
+    const catchUpSeconds = (performance.now() - startedAt) / 1000
+    return { cpuSeconds: usage()('cpuMs') / 1000 / share, writtenBytes, catchUpSeconds }
   }
 }

@@ -22,7 +22,6 @@ import { isUnavailable } from './engine/healer.ts'
 import { LevelGate } from './engine/level-gate.ts'
 import { LogOperations } from './engine/log-operations.ts'
 import { MemberWatch } from './engine/member-watch.ts'
-import { CachedEntries } from './engine/mirror/cached-entries.ts'
 import { checkAgainstMirror } from './engine/mirror/mirror-admin.ts'
 import { createMirrorContext, type MirrorContext } from './engine/mirror/mirror-context.ts'
 import { limitTrim } from './engine/mirror/mirror-trim.ts'
@@ -276,7 +275,7 @@ export class Engine {
       settings,
       machine,
       checkpointer: this.checkpointer,
-      cachedEntries: new CachedEntries(this.cache),
+      cache: this.cache,
       knownTail: () => this.applier.tail,
       // A shutdown waits for the mirror, but no longer reconfigures the log.
       checkTail: () => (this.stopping.signal.aborted ? log.checkTail() : this.barrier.checkTail()),
@@ -487,7 +486,6 @@ export class Engine {
     // Relocated and restored batches must not evict data that tail readers need.
     if (!hasOnlyOldBatches(entry.parsed)) this.cache.put(lsn, entry.buffers, entry.bytes)
     const { observe, log } = this.options
-    if (log.chain.mirror !== undefined) this.mirrorContext.cachedEntries.add(lsn, entry.bytes)
     if (observe?.appended !== undefined) {
       const spec = log.chain.segments.find(s => s.index === segmentIndex)?.spec ?? 'unknown'
       observe.appended(spec, entry.bytes, recordsIn(entry), ms)

@@ -12,7 +12,7 @@ import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings, Buckets } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
-import type { CachedEntries } from './cached-entries.ts'
+import type { TailCache } from '../read/tail-cache.ts'
 import { CheckSchedule } from './check-schedule.ts'
 import { MirrorProgress } from './mirror-progress.ts'
 
@@ -26,7 +26,7 @@ export interface MirrorContext
   readonly checkpointer: Checkpointer
   readonly progress: MirrorProgress
   readonly schedule: CheckSchedule
-  readonly cachedEntries: CachedEntries
+  readonly cache: Pick<TailCache, 'entry'>
   readonly buckets: Buckets | undefined
   /** See `MirrorOptions.directoryIds`. */
   readonly directoryIds: () => readonly string[]
@@ -45,7 +45,7 @@ export function createMirrorContext(
   options: BrokerOptions,
   parts: Pick<
     MirrorContext,
-    'settings' | 'machine' | 'checkpointer' | 'cachedEntries' | 'knownTail' | 'checkTail'
+    'settings' | 'machine' | 'checkpointer' | 'cache' | 'knownTail' | 'checkTail'
   >,
 ): MirrorContext {
   const progress = new MirrorProgress(options.clock)

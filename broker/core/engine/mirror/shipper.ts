@@ -251,10 +251,10 @@ export class Shipper {
 
   /** The mirror's next entry, if it is in memory. Only a read can tell what has become of an older segment. */
   private cachedEntry(): Uint8Array | undefined {
-    const { cachedEntries, log } = this.context
+    const { cache, log } = this.context
     const { next } = this.mirror
     const isInOpenSegment = next >= Math.max(log.trimPoint, lastSegment(log.chain).start)
-    return isInOpenSegment && !this.isBoundary() ? cachedEntries.get(next) : undefined
+    return isInOpenSegment && !this.isBoundary() ? cache.entry(next) : undefined
   }
 
   /** Tiering deletes segments anywhere in the log, which the mirror can follow only if it has the same segments. */

@@ -93,6 +93,12 @@ export class TailCache {
       : entry.slab.bytes.subarray(from, from + length)
   }
 
+  /** Like {@link slice}, for a whole entry. */
+  entry(lsn: number): Uint8Array | undefined {
+    const length = this.entries.get(lsn)?.length
+    return length === undefined ? undefined : this.slice(lsn, 0, length)
+  }
+
   private slabFor(length: number): Slab {
     const newest = this.slabs.at(-1)
     if (newest !== undefined && newest.used + length <= this.slabBytes) return newest
