@@ -82,7 +82,7 @@ export type SliceTable = Float64Array
 
 /** The result of `readRuns`. */
 export interface Runs {
-  /** It may have other bytes between the slices. The caller MUST NOT change it. */
+  /** It may have other bytes between the slices. The caller owns it. */
   readonly bytes: Uint8Array
   /** Where each slice starts in `bytes`; -1 if it was not found. */
   readonly offsets: Int32Array
@@ -97,8 +97,8 @@ export interface RunReads {
   readonly isByBlock: boolean
 
   /**
-   * The end of the positions from `at` on that are believed to be in runs; `at` if that one is not. It is only a hint,
-   * and does no I/O.
+   * A position up to which those from `at` on are believed to be in runs, preferably the end of their file; `at` if that
+   * one is not. It is only a hint, and does no I/O.
    */
   sortedEnd(at: Position): Position
 

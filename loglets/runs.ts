@@ -27,19 +27,24 @@ export function noRuns(slices: SliceTable): Runs {
 }
 
 /** Reads each slice from the route of its position. `routeAt` MUST return a range that includes the position. */
-export function routeRuns(slices: SliceTable, routeAt: (position: number) => Route): Promise<Runs> {
+export async function routeRuns(
+  slices: SliceTable,
+  routeAt: (position: number) => Route,
+): Promise<Runs> {
   const routes: Route[] = []
-  const targets = new Int32Array(countSlices(slices))
+  // Most calls have one route.
+  let targets: Int32Array | undefined
   let [from, to, target] = [0, 0, 0]
-  for (let i = 0; i < targets.length; i++) {
+  for (let i = 0; i * sliceFields < slices.length; i++) {
     const at = slices[i * sliceFields + sliceField.position] as number
     if (at < from || at >= to) {
       target = routes.findIndex(route => route.from <= at && at < route.to)
       if (target < 0) target = routes.push(routeAt(at)) - 1
       ;({ from, to } = routes[target] as Route)
     }
-    targets[i] = target
+    if (target > 0) (targets ??= new Int32Array(countSlices(slices)))[i] = target
   }
+  if (targets === undefined) return routes[0]?.read?.(slices) ?? noRuns(slices)
   return splitRuns(slices, targets, routes.length, (n, part) => routes[n]?.read?.(part))
 }
 
@@ -50,7 +55,6 @@ export async function splitRuns(
   count: number,
   read: (target: number, slices: SliceTable) => Promise<Runs> | undefined,
 ): Promise<Runs> {
-  if (count === 1) return read(0, slices) ?? noRuns(slices)
   const sizes = new Int32Array(count)
   /** The row of each slice in its part. */
   const rows = targets.map(target => (sizes[target] as number)++)
@@ -88,19 +92,29 @@ export function joinRuns(parts: readonly Runs[]): Runs {
 
 /** Copies the slices if they are less than half of the bytes, so that they do not keep a large buffer alive. */
 export function compactRuns(slices: SliceTable, runs: Runs): Runs {
-  const lengthOf = (i: number): number => slices[i * sliceFields + sliceField.length] as number
-  const { offsets } = runs
-  let used = 0
-  for (let i = 0; i < offsets.length; i++) if ((offsets[i] as number) >= 0) used += lengthOf(i)
-  if (2 * used >= runs.bytes.length) return runs
-  const bytes = Buffer.allocUnsafeSlow(used)
-  let at = 0
-  const moved = offsets.map((offset, i) => {
-    if (offset < 0) return offset
-    bytes.set(runs.bytes.subarray(offset, offset + lengthOf(i)), at)
-    return (at += lengthOf(i)) - lengthOf(i)
-  })
-  return { bytes, offsets: moved }
+  return 2 * foundBytes(slices, runs) >= runs.bytes.length ? runs : copyRuns(slices, runs)
+}
+
+/** The slices in a new buffer, back to back. */
+export function copyRuns(slices: SliceTable, runs: Runs): Runs {
+  const { buffer, byteOffset } = runs.bytes
+  const bytes = Buffer.allocUnsafeSlow(foundBytes(slices, runs))
+  const offsets = runs.offsets.slice()
+  for (let i = 0, at = 0; i < offsets.length; i++) {
+    const length = slices[i * sliceFields + sliceField.length] as number
+    if ((offsets[i] as number) < 0) continue
+    bytes.set(new Uint8Array(buffer, byteOffset + (offsets[i] as number), length), at)
+    offsets[i] = at
+    at += length
+  }
+  return { bytes, offsets }
+}
+
+function foundBytes(slices: SliceTable, { offsets }: Runs): number {
+  let bytes = 0
+  for (let i = 0; i < offsets.length; i++)
+    if ((offsets[i] as number) >= 0) bytes += slices[i * sliceFields + sliceField.length] as number
+  return bytes
 }
 
 /** A copy of the table for an inner loglet, whose positions are `(position - first) / stride`, rounded down. */

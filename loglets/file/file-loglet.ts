@@ -79,7 +79,7 @@ export class FileLoglet implements Loglet {
   readonly sortable: SortableFiles
   readonly runs: RunReads = {
     isByBlock: false,
-    sortedEnd: at => endOfRange(this.sortable.sorted, at) as Position,
+    sortedEnd: at => Math.min(endOfRange(this.sortable.sorted, at), this.locate(at).to) as Position,
     readRuns: (slices, signal) => this.readRuns(slices, signal),
   }
   private readonly parts: FileLogletParts

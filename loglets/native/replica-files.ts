@@ -9,6 +9,7 @@
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import {
   type LogItem,
+  type Position,
   position,
   type Runs,
   type Slice,
@@ -21,7 +22,16 @@ import { isNoSpace } from '../file/segment-create.ts'
 import { gapItem } from '../file/segment-file.ts'
 import { SortableFiles } from '../file/sorted/sortable-files.ts'
 import { Knob } from '../knob.ts'
-import { covers, includes, intersect, type Ranges, span, subtract, union } from '../ranges.ts'
+import {
+  covers,
+  endOfRange,
+  includes,
+  intersect,
+  type Ranges,
+  span,
+  subtract,
+  union,
+} from '../ranges.ts'
 import { noRuns, routeRuns } from '../runs.ts'
 import { positionOfSlice, readSorted } from '../slices.ts'
 import { BackfillFile } from './backfill/backfill-file.ts'
@@ -226,6 +236,13 @@ export class ReplicaFiles {
       }
       return results
     })
+  }
+
+  /** See the contract's `sortedEnd`. */
+  sortedEnd(at: Position): number {
+    return this.backfills.length === 0
+      ? this.loglet.runs.sortedEnd(at)
+      : endOfRange(this.sorted, at)
   }
 
   /** See the contract's `readRuns`. */

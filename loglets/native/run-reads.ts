@@ -40,8 +40,10 @@ export class NativeRunReads implements RunReads {
 
   sortedEnd(at: Position): Position {
     const source = this.findSource()
-    const sorted = source && ('files' in source ? source.files.sorted : this.report?.sorted)
-    return position(endOfRange(sorted ?? [], at))
+    if (source === undefined) return at
+    return position(
+      'files' in source ? source.files.sortedEnd(at) : endOfRange(this.report?.sorted ?? [], at),
+    )
   }
 
   async readRuns(slices: SliceTable, signal?: AbortSignal): Promise<Runs> {

@@ -28,12 +28,12 @@ interface Region {
 export function* gatherNative(
   batches: PlannedBatches,
   reads: readonly PlannedRead[],
-  records: Map<PlannedRead, Uint8Array>,
+  records: Map<PlannedRead, readonly Uint8Array[]>,
 ): Steps {
   const output = new NativeOutput(batches, reads)
   let stepBytes = 0
   for (const extent of batches.extents) {
-    if (!extent.isSmall) continue
+    if (!extent.isSmall || extent.isUnwrapped) continue
     output.add(extent)
     stepBytes += extent.length
     if (stepBytes < stepBytesMax) continue
@@ -41,7 +41,7 @@ export function* gatherNative(
     yield
   }
   for (const { count, end, read, start } of output.regions)
-    if (count === read.size) records.set(read, output.bytes.subarray(start, end))
+    if (count === read.size) records.set(read, [output.bytes.subarray(start, end)])
 }
 
 class NativeOutput {

@@ -20,6 +20,10 @@ import type { Steps } from '../../core/state/steps.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
 import { setBaseOffset } from './base-offset.ts'
 import { gatherNative } from './gather-native.ts'
+import { gatherRuns } from './gather-runs.ts'
+
+/** The records of each read, in chunks of whole batches. */
+export type Gathered = Map<PlannedRead, readonly Uint8Array[]>
 
 const rowsPerStep = 512
 
@@ -27,13 +31,15 @@ const rowsPerStep = 512
  * @returns the records as Kafka clients get them, for the reads whose batches are all small, loaded and in one
  * format, and not near an aborted transaction
  */
-export function* gather(reads: readonly PlannedRead[]): Steps<Map<PlannedRead, Uint8Array>> {
+export function* gather(reads: readonly PlannedRead[]): Steps<Gathered> {
+  const records: Gathered = new Map()
   const byPlan = new Map<PlannedBatches, PlannedRead[]>()
   for (const read of reads) {
     if (read.size === 0 || !read.isPlain || read.isLoading) continue
-    if (byPlan.get(read.batches)?.push(read) === undefined) byPlan.set(read.batches, [read])
+    const fromRuns = yield* gatherRuns(read)
+    if (fromRuns !== undefined) records.set(read, fromRuns)
+    else if (byPlan.get(read.batches)?.push(read) === undefined) byPlan.set(read.batches, [read])
   }
-  const records = new Map<PlannedRead, Uint8Array>()
   for (const [batches, ofPlan] of byPlan) {
     const kafka = ofPlan.filter(read => firstBatchIs(read, isKafkaBatch))
     if (kafka.length > 0) yield* gatherPlan(batches, kafka, records)
@@ -46,7 +52,7 @@ export function* gather(reads: readonly PlannedRead[]): Steps<Map<PlannedRead, U
 function* gatherPlan(
   batches: PlannedBatches,
   reads: readonly PlannedRead[],
-  records: Map<PlannedRead, Uint8Array>,
+  records: Gathered,
 ): Steps {
   const targets = new Int32Array(batches.size).fill(-1)
   const total = assignTargets(reads, targets)
@@ -57,7 +63,7 @@ function* gatherPlan(
   let done = 0
   for (const read of reads) {
     const end = start + read.bytes - read.size * wrapperBytes
-    if (!output.failed.has(read.state)) records.set(read, output.bytes.subarray(start, end))
+    if (!output.failed.has(read.state)) records.set(read, [output.bytes.subarray(start, end)])
     start = end
     if (++done % rowsPerStep === 0) yield
   }
@@ -91,7 +97,7 @@ class Output {
     this.batches = batches
     this.targets = targets
     this.extentAt = recordBytes
-    this.extents = batches.extents.filter(({ isSmall }) => isSmall)
+    this.extents = batches.extents.filter(({ isSmall, isUnwrapped }) => isSmall && !isUnwrapped)
     const extentBytes = this.extents.reduce((max, extent) => Math.max(max, contentBytes(extent)), 0)
     const { buffer } = Buffer.allocUnsafeSlow(recordBytes + extentBytes)
     this.bytes = new Uint8Array(buffer)

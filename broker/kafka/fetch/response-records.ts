@@ -59,12 +59,12 @@ export class ResponseRecords {
   addGathered(
     { from, maxBytes, state }: WantedRead,
     read: PlannedRead,
-    gathered: Uint8Array | undefined,
+    gathered: readonly Uint8Array[] | undefined,
   ): PartitionRecords | undefined {
     if (gathered === undefined) return undefined
     const isLive = from >= state.start && this.context.broker.topicById(state.topicId) !== undefined
     if (!isLive || read.endOf(read.size - 1) < read.next) return undefined
-    const { bytes, count, records } = prefixWithin(
+    const { bytes, chunks, count, records } = prefixWithin(
       read,
       gathered,
       Math.min(maxBytes, this.maxBytes - this.bytes),
@@ -73,7 +73,7 @@ export class ResponseRecords {
     this.bytes += bytes
     const next = count === read.size ? read.next : read.endOf(count - 1)
     return {
-      chunks: [gathered.subarray(0, bytes)],
+      chunks,
       bytes,
       records,
       count,
@@ -206,14 +206,24 @@ export class ResponseRecords {
 /** The first batches that fit. A read is planned by its stored size, which conversion may exceed. */
 function prefixWithin(
   read: PlannedRead,
-  gathered: Uint8Array,
+  gathered: readonly Uint8Array[],
   bytesMax: number,
-): Pick<PartitionRecords, 'bytes' | 'count' | 'records'> {
-  if (gathered.length <= bytesMax)
-    return { bytes: gathered.length, count: read.size, records: read.records }
-  for (let bytes = 0, count = 0, records = 0; ; records += read.countOf(count++)) {
-    const end = bytes + at.leaderEpoch + getI32(gathered, bytes + at.length)
-    if (end > bytesMax) return { bytes, count, records }
-    bytes = end
+): Pick<PartitionRecords, 'bytes' | 'chunks' | 'count' | 'records'> {
+  const total = gathered.reduce((sum, { length }) => sum + length, 0)
+  if (total <= bytesMax)
+    return { bytes: total, chunks: gathered, count: read.size, records: read.records }
+  const prefix = { bytes: 0, chunks: [] as Uint8Array[], count: 0, records: 0 }
+  for (const chunk of gathered) {
+    let used = 0
+    while (used < chunk.length) {
+      const end = used + at.leaderEpoch + getI32(chunk, used + at.length)
+      if (prefix.bytes + end > bytesMax) break
+      used = end
+      prefix.records += read.countOf(prefix.count++)
+    }
+    prefix.bytes += used
+    if (used > 0) prefix.chunks.push(chunk.subarray(0, used))
+    if (used < chunk.length) break
   }
+  return prefix
 }

@@ -156,12 +156,12 @@ class Weights {
 /** The small uncached batches among the first `rows`, for each run of them in the log. An estimate. */
 function measureBatchesPerRead(batches: PlannedBatches, rows: number): number {
   let [count, runs, previousLsn] = [0, 0, Number.NEGATIVE_INFINITY]
-  for (const { blockEnd, from, isSmall, lsn, start, to } of batches.extents) {
+  for (const { sortedEnd, from, isSmall, lsn, start, to } of batches.extents) {
     if (!isSmall) continue
     const before = count
     for (let n = from; n < to; n++) if ((batches.inExtentOrder[n] as number) < rows) count++
     if (count === before) continue
-    if (blockEnd !== undefined || lsn !== previousLsn + 1 || start >= firstBatchStartMax) runs++
+    if (sortedEnd !== undefined || lsn !== previousLsn + 1 || start >= firstBatchStartMax) runs++
     previousLsn = lsn
   }
   return runs === 0 ? 1 : count / runs

@@ -21,8 +21,12 @@ export interface Extent extends Location {
   to: number
   /** Whether all its batches are small. */
   isSmall: boolean
-  /** Undefined unless it is a run extent. The end of its block, or 0 if the loglet's runs are not by block. */
-  readonly blockEnd: number | undefined
+  /** Undefined unless it is a run extent. The end of its file or block, by the log's `sortedEnd`. */
+  readonly sortedEnd: number | undefined
+  /** See `RunReads`. */
+  readonly isByBlock: boolean
+  /** Set once a Kafka fetch has replaced the content with its batches as clients get them. */
+  isUnwrapped: boolean
   content: Uint8Array | Error | 'pending'
   /** By row, the batches that were missing or corrupt here and had to be read from elsewhere. */
   recovered: Map<number, Uint8Array | 'gap'> | undefined
@@ -37,12 +41,18 @@ export const column = {
   /** The index of the batch's read, and the offset at which that ended before the batch. */
   read: 9,
   previousEnd: 10,
-  /** The index of an extent, or one of the `sourceCodes`. That of a sorted batch is lower by its `blockEnd`. */
+  /** The index of an extent, one of the `sourceCodes`, or until the extents are built a {@link runCode}. */
   source: 11,
 } as const
 type Column = (typeof column)[keyof typeof column]
 const columns = 12
-const sourceCodes = { uncached: 0, cached: -1, gap: -2, sorted: -3 } as const
+export const sourceCodes = { uncached: 0, cached: -1, gap: -2 } as const
+const firstRunCode = -4
+
+/** The source of the batches in the runs of one file or block. */
+export function runCode(sortedEnd: number, isByBlock: boolean): number {
+  return firstRunCode - 2 * sortedEnd - Number(isByBlock)
+}
 
 /** A larger batch costs less to verify and to send on its own than to copy. */
 export const smallBatchBytesMax = 4096
@@ -85,14 +95,8 @@ export class PlannedBatches {
     return this.extents.reduce((sum, extent) => sum + contentBytes(extent), this.fields.byteLength)
   }
 
-  /** Adds the next batch of a read. @returns its row */
-  add(
-    read: number,
-    previousEnd: number,
-    entry: IndexEntry,
-    source: keyof typeof sourceCodes,
-    blockEnd = 0,
-  ): number {
+  /** Adds the next batch of a read, with one of the `sourceCodes` or a {@link runCode}. @returns its row */
+  add(read: number, previousEnd: number, entry: IndexEntry, source: number): number {
     if (this.size === this.capacity) this.grow()
     const { capacity, fields } = this
     const row = this.size++
@@ -107,12 +111,7 @@ export class PlannedBatches {
     fields[column.maxTimestamp * capacity + row] = entry.maxTimestamp
     fields[column.read * capacity + row] = read
     fields[column.previousEnd * capacity + row] = previousEnd
-    fields[column.source * capacity + row] =
-      source === 'sorted'
-        ? sourceCodes.sorted - blockEnd
-        : source === 'uncached'
-          ? sourceCodes.uncached
-          : sourceCodes[source]
+    fields[column.source * capacity + row] = source
     return row
   }
 
@@ -211,7 +210,7 @@ export class PlannedBatches {
         extent.length = start + length - extent.start
         extent.to++
       } else {
-        extent = newExtent(lsn, start, length, n, undefined)
+        extent = newExtent(lsn, start, length, n)
         extents.push(extent)
       }
       sources[row] = extents.length - 1
@@ -225,14 +224,15 @@ export class PlannedBatches {
     const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
     const lengths = this.columnOf(column.length)
     let extent: Extent | undefined
-    let [n, read] = [first, -1]
+    let [n, read, code] = [first, -1, 0]
     for (let i = 0; i < inReadOrder.length; i++) {
       const row = inReadOrder[i] as number
-      const blockEnd = sourceCodes.sorted - (sources[row] as number)
-      if (blockEnd < 0) continue
+      const source = sources[row] as number
+      if (source > firstRunCode) continue
       const length = (lengths[row] as number) | 0
       if (
-        extent?.blockEnd === blockEnd &&
+        extent !== undefined &&
+        source === code &&
         reads[row] === read &&
         extent.length + length <= runExtentBytesMax
       ) {
@@ -241,9 +241,10 @@ export class PlannedBatches {
         extent.isSmall &&= length <= smallBatchBytesMax
       } else {
         const [lsn, start] = [this.field(row, column.lsn), this.field(row, column.start) | 0]
-        extent = newExtent(lsn, start, length, n, blockEnd)
+        extent = newExtent(lsn, start, length, n, source)
         extents.push(extent)
         read = reads[row] as number
+        code = source
       }
       sources[row] = extents.length - 1
       rows[n++] = row
@@ -271,7 +272,7 @@ function newExtent(
   start: number,
   length: number,
   from: number,
-  blockEnd: number | undefined,
+  code?: number,
 ): Extent {
   const isSmall = length <= smallBatchBytesMax
   return {
@@ -281,7 +282,9 @@ function newExtent(
     from,
     to: from + 1,
     isSmall,
-    blockEnd,
+    sortedEnd: code === undefined ? undefined : Math.floor((firstRunCode - code) / 2),
+    isByBlock: code !== undefined && code % 2 !== 0,
+    isUnwrapped: false,
     content: 'pending',
     recovered: undefined,
   }

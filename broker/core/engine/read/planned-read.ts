@@ -1,5 +1,7 @@
 // One partition's part of a read plan (read-plan.ts). It retains the whole plan.
 
+import { wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
+import { wrapInPlace } from '../../batches/stored-batch.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import { type BatchSource, column, type PlannedBatches } from './planned-batches.ts'
@@ -132,8 +134,16 @@ export class PlannedRead {
     if (!(content instanceof Uint8Array)) return content
     const row = this.rowOf(i)
     const at = this.batches.offsets[row] as number
+    if (source.isUnwrapped)
+      return wrapAgain(content.subarray(at, at + this.lengthOf(i) - wrapperBytes))
     return recovered?.get(row) ?? content.subarray(at, at + this.lengthOf(i))
   }
+}
+
+function wrapAgain(batch: Uint8Array): Uint8Array {
+  const memory = new Uint8Array(wrapperBytes + batch.length)
+  memory.set(batch, wrapperBytes)
+  return wrapInPlace(memory, wrapperBytes, batch.length)
 }
 
 function isPending(source: BatchSource): boolean {

@@ -66,13 +66,13 @@ export class PlannedReads {
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */
   load(plan: ReadPlan): readonly Promise<void>[] {
     const { batches } = plan
-    const firstRun = partitionPoint(batches.extents, ({ blockEnd }) => blockEnd === undefined)
+    const firstRun = partitionPoint(batches.extents, ({ sortedEnd }) => sortedEnd === undefined)
     const chunks = [
       ...chunksOf(batches.extents.slice(0, firstRun), this.options.log.chain),
       ...runCallsOf(batches.extents.slice(firstRun)),
     ]
     return chunks.map(chunk =>
-      (chunk[0]?.blockEnd === undefined
+      (chunk[0]?.sortedEnd === undefined
         ? this.loadChunk(batches, chunk)
         : this.loadRuns(batches, chunk)
       ).catch((error: Error) => {
@@ -163,7 +163,7 @@ export class PlannedReads {
     const entries = rows.map(row => batches.entryOf(row))
     // A run may omit hundreds of intact batches. If the log is unavailable, they should not each retry.
     const located =
-      extent.blockEnd === undefined ? [] : await readBatches(this.options.log, entries)
+      extent.sortedEnd === undefined ? [] : await readBatches(this.options.log, entries)
     const found = rows.map(async (row, i) => {
       const slice = located[i]
       if (slice instanceof Uint8Array) return [row, slice] as const

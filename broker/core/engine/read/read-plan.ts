@@ -27,7 +27,13 @@ import {
   type PartitionState,
 } from '../../state/topics/topics.ts'
 import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
-import { column, PlannedBatches, smallBatchBytesMax } from './planned-batches.ts'
+import {
+  column,
+  PlannedBatches,
+  runCode,
+  smallBatchBytesMax,
+  sourceCodes,
+} from './planned-batches.ts'
 import { PlannedRead } from './planned-read.ts'
 import type { TailCache } from './tail-cache.ts'
 
@@ -413,14 +419,8 @@ class PlanBuilder {
   private take(scan: IndexScan): void {
     const { aborted, entry, read } = scan
     const head = scan.head as 'cached' | 'uncached' | 'sorted' | 'gap'
-    const blockEnd = head === 'uncached' ? scan.blockEnd : 0
-    const row = this.batches.add(
-      this.at,
-      read.next,
-      entry,
-      blockEnd > 0 ? 'sorted' : head,
-      blockEnd,
-    )
+    const source = head === 'cached' || head === 'gap' ? sourceCodes[head] : scan.readSource
+    const row = this.batches.add(this.at, read.next, entry, source)
     if (aborted.length > 0) this.batches.aborts.set(row, aborted)
     if (
       head === 'cached' ||
@@ -450,8 +450,8 @@ class IndexScan {
   head: 'cached' | 'uncached' | 'sorted' | 'gap' | 'none' | 'unknown' = 'unknown'
   entry!: IndexEntry
   aborted = noAborts
-  /** For an uncached batch, the end of the block whose runs have it; 0 if none is known. */
-  blockEnd = 0
+  /** The source of a batch that needs a read: a `runCode`, unless no run is known to have it. */
+  readSource: number = sourceCodes.uncached
   /** `aborted` is complete for the batches below this offset. */
   private abortedTo = 0
   /** The positions `[sortedFrom, sortedTo)` are in runs. */
@@ -511,8 +511,8 @@ class IndexScan {
       this.sortedFrom = lsn
       this.sortedTo = runs?.sortedEnd(lsn as Lsn) ?? lsn
       const isByBlock = this.sortedTo > lsn && runs?.isByBlock(lsn as Lsn) === true
-      this.blockEnd = isByBlock ? this.sortedTo : 0
       this.lacksRuns = this.sortedTo <= lsn || (this.isSwept && !isByBlock)
+      this.readSource = this.lacksRuns ? sourceCodes.uncached : runCode(this.sortedTo, isByBlock)
       this.isSwept ||= this.lacksRuns || isByBlock
     }
     return !this.isSwept

@@ -3,14 +3,14 @@
 // location.
 
 import type { Lsn, Runs, SliceTable } from '../../../../loglets/contract.ts'
-import { compactRuns, sliceField, sliceFields } from '../../../../loglets/runs.ts'
+import { compactRuns, copyRuns, sliceField, sliceFields } from '../../../../loglets/runs.ts'
 import type { LogRunReads } from '../../../../loglets/virtual-log/run-reads.ts'
 import { partitionKey } from '../../state/entry/entry-pieces.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { Location } from './batch-reads.ts'
 import { column, type Extent, type PlannedBatches } from './planned-batches.ts'
 
-/** One `readRuns` call ends with the extent that reaches this size. */
+/** A call for a file ends with the extent that reaches this size. */
 const callBytes = 1 << 20
 
 /** Each batch, or undefined if no run has it. */
@@ -34,14 +34,14 @@ export function isInRun(runs: LogRunReads, { lsn }: Pick<Location, 'lsn'>): bool
   return runs.sortedEnd(lsn as Lsn) > lsn
 }
 
-/** Groups the run extents of a plan by their call of {@link readRunExtents}: by block, in log order, or by size. */
+/** Groups the run extents of a plan by their call of {@link readRunExtents}: by file or block, in log order. */
 export function runCallsOf(extents: readonly Extent[]): readonly (readonly Extent[])[] {
   const calls: Extent[][] = []
   let call: Extent[] = []
   let bytes = 0
-  for (const extent of extents.toSorted((a, b) => (a.blockEnd ?? 0) - (b.blockEnd ?? 0))) {
-    const { blockEnd, length } = extent
-    if (blockEnd !== call[0]?.blockEnd || (blockEnd === 0 && bytes >= callBytes)) {
+  for (const extent of extents.toSorted((a, b) => (a.sortedEnd ?? 0) - (b.sortedEnd ?? 0))) {
+    const { isByBlock, length, sortedEnd } = extent
+    if (sortedEnd !== call[0]?.sortedEnd || (!isByBlock && bytes >= callBytes)) {
       call = []
       calls.push(call)
       bytes = 0
@@ -54,7 +54,7 @@ export function runCallsOf(extents: readonly Extent[]): readonly (readonly Exten
 
 /**
  * Reads run extents, and sets the {@link PlannedBatches.offsets} of their rows: -1 if no run has the batch.
- * @returns the content of each extent
+ * @returns the content of each extent, which shares no byte with another
  */
 export async function readRunExtents(
   runs: LogRunReads,
@@ -76,20 +76,22 @@ export async function readRunExtents(
     }
   }
   const found = await runs.readRuns(slices)
-  let first = 0
+  let [first, usedEnd] = [0, 0]
   return extents.map(({ from, to }) => {
-    const { bytes, offsets } = cutRuns(slices, found, first, first + to - from)
+    const own = slices.subarray(first * sliceFields, (first + to - from) * sliceFields)
+    const cut = cutRuns(own, found.bytes, found.offsets.subarray(first, first + to - from))
+    const isApart = cut.bytes.byteOffset >= usedEnd
+    usedEnd = Math.max(usedEnd, cut.bytes.byteOffset + cut.bytes.length)
+    const { bytes, offsets } = isApart ? compactRuns(own, cut) : copyRuns(own, cut)
     for (let n = from; n < to; n++) batches.offsets[rows[n] as number] = offsets[n - from] as number
     first += to - from
     return bytes
   })
 }
 
-/** The slices `[from, to)`, in bytes of at most twice their size. */
-function cutRuns(slices: SliceTable, runs: Runs, from: number, to: number): Runs {
-  const offsets = runs.offsets.subarray(from, to)
-  const own = slices.subarray(from * sliceFields, to * sliceFields)
-  let [start, end] = [runs.bytes.length, 0]
+/** The bytes from the first of these slices to the last. It changes `offsets`. */
+function cutRuns(own: SliceTable, bytes: Uint8Array, offsets: Int32Array): Runs {
+  let [start, end] = [bytes.length, 0]
   for (let i = 0; i < offsets.length; i++) {
     const at = offsets[i] as number
     if (at < 0) continue
@@ -97,7 +99,7 @@ function cutRuns(slices: SliceTable, runs: Runs, from: number, to: number): Runs
     end = Math.max(end, at + (own[i * sliceFields + sliceField.length] as number))
   }
   for (let i = 0; i < offsets.length; i++) offsets[i] = Math.max(-1, (offsets[i] as number) - start)
-  return compactRuns(own, { bytes: runs.bytes.subarray(start, end), offsets })
+  return { bytes: bytes.subarray(start, end), offsets }
 }
 
 function setSlice(

@@ -73,7 +73,7 @@ export class PrefetchBuffer {
     this.count += size
     this.end = entries.endOf(size - 1)
     const last = read.sourceOf(size - 1)
-    const isSorted = typeof last === 'object' && last.blockEnd === 0
+    const isSorted = typeof last === 'object' && last.sortedEnd !== undefined && !last.isByBlock
     this.endsScan = last === 'cached' || isSorted || entries.lengthOf(size - 1) >= largeBatchBytes
   }
 

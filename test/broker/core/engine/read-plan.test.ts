@@ -86,7 +86,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
         const lsns = all.map(({ lsn }) => lsn).sort((a, b) => a - b)
         const lsnsOf = (isRun: boolean): number[] =>
           taken.extents
-            .filter(extent => (extent.blockEnd !== undefined) === isRun)
+            .filter(extent => (extent.sortedEnd !== undefined) === isRun)
             .flatMap(({ from, to }) => [...taken.inExtentOrder.subarray(from, to)])
             .map(row => taken.entryOf(row).lsn)
         const inRuns = new Set(lsnsOf(true))
