@@ -28,10 +28,14 @@ export class PrefetchBuffer {
   end = 0
   /** True if the last batch is cached, sorted or large. The following ones probably are too, and then need no scan. */
   endsScan = false
+  /** True if the last batch is not sorted. */
+  endsRun = false
   private readonly state: PartitionState
   private readonly changes: number
   private readonly runs: Run[] = []
   private count = 0
+  /** The row after the last one that was looked up, which saves the next search. */
+  private nextRow = 0
 
   constructor(state: PartitionState) {
     this.state = state
@@ -74,6 +78,7 @@ export class PrefetchBuffer {
     this.end = entries.endOf(size - 1)
     const last = read.sourceOf(size - 1)
     const isSorted = typeof last === 'object' && last.sortedEnd !== undefined && !last.isByBlock
+    this.endsRun = !isSorted
     this.endsScan = last === 'cached' || isSorted || entries.lengthOf(size - 1) >= largeBatchBytes
   }
 
@@ -88,7 +93,9 @@ export class PrefetchBuffer {
   readonly bytesOf = ({ base, length }: IndexEntry): Uint8Array | undefined => {
     for (const { block, entries, starts, to } of this.runs) {
       if (base >= entries.endOf(to - 1)) continue
-      const i = entries.floor(base)
+      const isNext = this.nextRow < to && entries.baseOf(this.nextRow) === base
+      const i = isNext ? this.nextRow : entries.floor(base)
+      this.nextRow = i + 1
       const start = entries.baseOf(i) === base ? (starts[i] as number) : -1
       return start < 0 ? undefined : new Uint8Array(block, start, length)
     }

@@ -1,5 +1,6 @@
-// Reads one partition of a {@link Replay}. Small uncached batches come from the replay's scans. Everything else is read
-// directly: cached batches, large or sorted ones, and whatever a scan does not deliver in time.
+// Reads one partition of a {@link Replay}. Small uncached batches come from the replay's scans, or from the partition's
+// own read-ahead if they are sorted. Everything else is read directly: cached batches, large ones, and whatever the
+// read-ahead does not deliver in time.
 //
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
@@ -10,6 +11,7 @@ import type { ReadResult } from '../../../core/engine/read/reader.ts'
 import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import type { PartitionReader, SequenceOptions } from '../sequential-reader.ts'
 import { largeBatchBytes, PrefetchBuffer } from './prefetch-buffer.ts'
+import type { RunPrefetcher } from './run-prefetcher.ts'
 
 /** A read of this size is efficient on its own, so it does not wait for scans that are elsewhere in the log. */
 const largeReadBytes = 64 << 10
@@ -23,6 +25,7 @@ export interface Scanner {
   readonly isMerging: boolean
   /** The readers whose current read is of sorted batches. */
   readonly sortedReaders: Set<ReplayReader>
+  newPrefetcher(state: PartitionState): RunPrefetcher
   /** Includes the reader in scans. Resolves when it should read. */
   request(reader: ReplayReader): Promise<void>
   /** Reports a change in the memory that a reader holds. */
@@ -47,6 +50,8 @@ export class ReplayReader implements PartitionReader {
   isPastScan = false
   private readonly scanner: Scanner
   private readonly direct: PartitionReader
+  /** Allocated only while the reader is in sorted batches. */
+  private runs: RunPrefetcher | undefined
   /** Allocated only while the reader is behind. */
   private buffer: PrefetchBuffer | undefined
   private next: number
@@ -71,11 +76,8 @@ export class ReplayReader implements PartitionReader {
     this.isUsed = true
     this.until = end
     if (this.buffered() !== undefined) return undefined
-    if (this.isSorted()) {
-      this.evict()
-      this.scanner.sortedReaders.add(this)
-      return undefined
-    }
+    if (this.runs?.buffered !== undefined || this.isSorted()) return this.prepareRun(maxBytes)
+    this.leaveRuns()
     if (this.isReleased || !this.scanner.isMerging) return undefined
     if (this.isPastScan && maxBytes >= largeReadBytes) return undefined
     if (!this.needsScan()) {
@@ -94,7 +96,7 @@ export class ReplayReader implements PartitionReader {
     maxBytes: number,
     options: SequenceOptions = {},
   ): ReadResult | Promise<ReadResult> {
-    const buffer = this.buffered()
+    const buffer = this.buffered() ?? this.runs?.buffered
     if (buffer === undefined) {
       this.isReleased = false
       return this.direct.read(from, maxBytes, options)
@@ -110,6 +112,8 @@ export class ReplayReader implements PartitionReader {
   advance(next: number): void {
     this.next = next
     this.scanner.sortedReaders.delete(this)
+    if (next >= this.until) this.leaveRuns()
+    this.runs?.dropBefore(next)
     const { buffer } = this
     if (buffer === undefined) return
     const { bytes, memoryBytes } = buffer
@@ -122,6 +126,7 @@ export class ReplayReader implements PartitionReader {
   end(): void {
     this.evict()
     this.scanner.sortedReaders.delete(this)
+    this.leaveRuns()
     this.direct.end()
   }
 
@@ -153,10 +158,30 @@ export class ReplayReader implements PartitionReader {
     this.scanner.onBuffered(-buffer.memoryBytes)
   }
 
-  /**
-   * True if the next batch is small and uncached. That is assumed after such a batch, to save an index
-   * lookup.
-   */
+  /** A reader waits only once before a read, so that it continues even if the read-ahead yields nothing. */
+  private prepareRun(maxBytes: number): Promise<void> | undefined {
+    const { next, scanner, state, until } = this
+    this.evict()
+    scanner.sortedReaders.add(this)
+    this.runs ??= scanner.newPrefetcher(state)
+    if (this.runs.buffered !== undefined) {
+      this.isReleased = false
+      void this.runs.fill(next, until, maxBytes)
+      return undefined
+    }
+    const length = scanner.broker.uncachedAt(state, next)?.length ?? largeBatchBytes
+    if (this.isReleased || length >= largeBatchBytes) return undefined
+    const loading = this.runs.fill(next, until, maxBytes)
+    this.isReleased = loading !== undefined
+    return loading
+  }
+
+  private leaveRuns(): void {
+    this.runs?.drop()
+    this.runs = undefined
+  }
+
+  /** True if the next batch is small and uncached. After such a batch it is assumed, to save an index lookup. */
   private needsScan(): boolean {
     const { buffer, next, scanner, state } = this
     if (buffer?.end === next && !buffer.endsScan) return true

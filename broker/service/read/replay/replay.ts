@@ -23,6 +23,7 @@ import type { PartitionState } from '../../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'
 import { ReplayReader, type Scanner, type ScanPart } from './replay-reader.ts'
+import { RunPrefetcher } from './run-prefetcher.ts'
 
 /** The batch bytes of one scan. A replay holds about two scans. */
 const scanBytesMax = 4 << 20
@@ -88,6 +89,10 @@ export class Replay implements Scanner {
   open(state: PartitionState, next: number): ReplayReader {
     const { broker, readAhead } = this.context
     return new ReplayReader(this, state, next, new SequentialReader(broker, readAhead, state))
+  }
+
+  newPrefetcher(state: PartitionState): RunPrefetcher {
+    return new RunPrefetcher(this.context, state, () => Math.max(1, this.partitions()))
   }
 
   get isMerging(): boolean {
