@@ -97,8 +97,8 @@ export interface RunReads {
   readonly isByBlock: boolean
 
   /**
-   * A position up to which those from `at` on are believed to be in runs, preferably the end of their file; `at` if that
-   * one is not. It is only a hint, and does no I/O.
+   * A position up to which those from `at` on are believed to be in runs, preferably the end of their file; `at` if
+   * that one is not. It is only a hint, and does no I/O.
    */
   sortedEnd(at: Position): Position
 

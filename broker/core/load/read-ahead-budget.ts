@@ -12,6 +12,12 @@ const reservationMsMax = 1000
 /** How long data that has already been read is held back while the next read completes. */
 const holdBackMsMax = 50
 
+/**
+ * The size of one read of sorted batches, which concurrent replays share. Larger buffers would outlive minor GCs, and
+ * the major GCs that free them delay live requests.
+ */
+const runBytes = { shared: 4 << 20, min: 512 << 10 }
+
 /** One reader's reserved memory. */
 export interface ReadAheadReservation {
   /** Adjusts the size once it is known. */
@@ -22,6 +28,8 @@ export interface ReadAheadReservation {
 
 export class ReadAheadBudget {
   readonly bytesMax: number
+  /** The Kafka connections that are reading a backlog from the log. */
+  readonly replays = new Set<object>()
   private readonly budget: MemoryBudget
   private readonly timers: Pick<Timers, 'after'>
 
@@ -34,6 +42,10 @@ export class ReadAheadBudget {
   get availableBytes(): number {
     const { budget } = this
     return budget.isOverSoftLimit ? 0 : Math.max(0, this.bytesMax - budget.heldOf('ahead'))
+  }
+
+  get runBytesMax(): number {
+    return Math.max(runBytes.min, runBytes.shared / Math.max(1, this.replays.size))
   }
 
   /** Accounts for memory that the caller expires itself. `bytes` is negative when it is released. */

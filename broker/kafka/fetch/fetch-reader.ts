@@ -149,6 +149,9 @@ export class FetchReader {
       // A read that was loaded but did not fit is dropped, because it would keep the others from the log.
       if (count > 0 || isWaiting) this.held.set(state, read.after(count, next))
     })
+    const { replays } = this.context.readAhead
+    if (this.expected.size > 0 && !this.isEnded) replays.add(this)
+    else replays.delete(this)
     this.isStalled = !hasProgress && progress.some(each => each.isWaiting)
     if (this.isSequential && this.expected.size > 0 && !this.isLoading)
       this.readingAhead = this.readAhead([...skipped, ...served], limits)
@@ -168,6 +171,7 @@ export class FetchReader {
 
   end(): void {
     this.isEnded = true
+    this.context.readAhead.replays.delete(this)
     this.drop()
   }
 
@@ -190,10 +194,11 @@ export class FetchReader {
     limits: FetchLimits,
     isCachedOnly: boolean,
   ): Promise<ReadPlan> {
-    const { broker, load } = this.context
+    const { broker, load, readAhead } = this.context
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
     const shares = this.shares.allocate(all, wanted, limits.maxBytes)
-    const options = { ...limits, isCachedOnly, cursors: this.cursors, shares }
+    const { runBytesMax } = readAhead
+    const options = { ...limits, runBytesMax, isCachedOnly, cursors: this.cursors, shares }
     const plan = await runSliced(broker.plannedReads.plan(wanted, options), this.yieldIfNeeded)
     this.shares.onPlan(plan)
     if (plan.batches.extents.length === 0) return plan
@@ -238,8 +243,9 @@ export class FetchReader {
       this.drop()
     }
     const expire = (): void => {
-      if (this.isLoading) this.reserve(batchBytes)
-      else drop()
+      if (this.isLoading) return void this.reserve(batchBytes)
+      this.context.readAhead.replays.delete(this)
+      drop()
     }
     const isWanted = bytes > 0 && !this.isEnded
     this.reservation = isWanted ? this.context.readAhead.reserve(bytes, expire) : undefined

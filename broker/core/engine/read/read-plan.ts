@@ -66,6 +66,8 @@ export interface ReadShares {
 export interface PlanOptions {
   /** For all partitions together. Only the first batch of the plan may exceed a limit. */
   readonly maxBytes: number
+  /** No sorted batch is added once they have this size. Default: no limit of their own. */
+  readonly runBytesMax?: number
   /** Include records of open and aborted transactions. */
   readonly uncommitted: boolean
   /** Stop each partition at its first uncached batch. */
@@ -153,6 +155,7 @@ class PlanBuilder {
   /** For each scan, the position of its next batch; infinite if it takes no part in the rounds. */
   private readonly heads: Float64Array
   private bytesLeft: number
+  private runBytesLeft: number
   private isFull = false
   /** The scan at which the current pass continues. */
   private at = 0
@@ -176,6 +179,7 @@ class PlanBuilder {
     this.batches = new PlannedBatches(wanted.map(({ state }) => state))
     this.heads = new Float64Array(wanted.length).fill(Number.POSITIVE_INFINITY)
     this.bytesLeft = options.maxBytes
+    this.runBytesLeft = options.runBytesMax ?? Number.POSITIVE_INFINITY
   }
 
   /** Creates a scan for each wanted read. @returns whether to call this again */
@@ -279,7 +283,8 @@ class PlanBuilder {
       if (scan.head === 'uncached' || !this.hasMore(scan) || !this.fits(scan)) return false
       const { size } = this.batches
       if (size > 0 && (this.bytesLeft <= bytesLeftMin || size >= sizeMax)) return false
-      if (scan.read.bytes >= bytesMax) return false
+      if (scan.read.bytes >= bytesMax || this.runBytesLeft <= 0) return false
+      this.runBytesLeft -= scan.entry.length
       this.take(scan)
     }
     return true

@@ -24,6 +24,7 @@ function logOf(
     onPause = (): void => {},
     sorted = [] as Ranges,
     blocksFrom = Infinity,
+    runBytesMax = Infinity,
   } = {},
 ) {
   const store = new MemoryStore()
@@ -43,7 +44,7 @@ function logOf(
       from: offsets[i] ?? 0,
       maxBytes: partitionBytes,
     }))
-    const options = { maxBytes, uncommitted: false, isCachedOnly: false }
+    const options = { maxBytes, runBytesMax, uncommitted: false, isCachedOnly: false }
     const runs = {
       sortedEnd: (at: Lsn) => endOfRange(sorted, at) as Lsn,
       isByBlock: (at: Lsn) => at >= blocksFrom,
@@ -67,9 +68,10 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
     limit,
     fc.array(fc.tuple(fc.nat(200), fc.nat(100)), { maxLength: 3 }),
     fc.nat(400),
-    (batches, cachedFrom, maxBytes, partitionBytes, files, blocksFrom) => {
+    fc.integer({ min: 1, max: 4000 }),
+    (batches, cachedFrom, maxBytes, partitionBytes, files, blocksFrom, runBytesMax) => {
       const sorted = union(files.map(([from, length]) => span(from, from + length)))
-      const plan = logOf(batches, cachedFrom, { sorted, blocksFrom })
+      const plan = logOf(batches, cachedFrom, { sorted, blocksFrom, runBytesMax })
       const seen: number[] = []
       for (let offsets: number[] = []; seen.length < batches.length; ) {
         const { reads, batches: taken } = plan(offsets, maxBytes, partitionBytes)
@@ -105,6 +107,14 @@ it('a plan has a bounded number of batches, which are the oldest', () => {
   const batches = Array.from({ length: 20_000 }, (_, i) => [i % partitionCount, 70] as const)
   const { extents } = logOf(batches, Infinity)([], 4 << 20, 1 << 20).batches
   expect([extents.length, extents.at(-1)?.lsn]).toEqual([16_384, 16_383])
+})
+
+it('the limit of the sorted batches leaves the rest of a plan to other partitions', () => {
+  // Partition 0 is sorted, and partition 1 is not.
+  const batches = Array.from({ length: 200 }, (_, i) => [Math.floor(i / 100), 100] as const)
+  const plan = logOf(batches, Infinity, { sorted: union([span(0, 100)]), runBytesMax: 1000 })
+  const [sorted, unsorted] = plan([], 1 << 20, 1 << 20).reads
+  expect([sorted?.size, unsorted?.size]).toEqual([10, 100])
 })
 
 it('plans end at one cut for all partitions, also where the log gets denser', () => {
