@@ -1,5 +1,6 @@
 // The report of the scenarios old-records*.
 
+import { pluralize } from '../../wire/text/plural.ts'
 import { blocks, bytesText, count, number, spread, table } from '../report/text.ts'
 import type { Comparison, Section } from '../scenario.ts'
 import { spreadOf } from '../stats.ts'
@@ -42,7 +43,7 @@ export function oldRecordsSection(
   const baseline = p.baseline === '' ? '' : ` The *baseline* is the broker of \`${p.baseline}\`.`
   return {
     body: blocks(
-      `${count(p.records)} records in ${count(p.partitions)} partitions, over ${p.rounds} rounds, with Kafka
+      `${count(p.records)} records in ${count(p.partitions)} partitions, over ${pluralize(p.rounds, 'round')}, with Kafka
         ${result.kafkaVersion}.${p.nodes > 1 ? ` Each of the ${p.nodes} nodes has a replica.` : ''}${baseline}`,
       readsTable(result),
       devicesTable(result),

@@ -42,6 +42,7 @@ export function startSorter(world: World, process: Process, dirs: LogDirs): void
     windowBytes: world.rng.pick([1000, 1 << 20]),
     isEnabled: () => true,
     isBusy: () => world.rng.chance(0.02),
+    split,
     sortFile: (source, target, request) => sortFile(source, target, request, split),
     onError: (_, error) => {
       if (!(error instanceof DiskError && expectedCodes.includes(error.code))) world.fail(error)

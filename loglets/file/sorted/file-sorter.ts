@@ -4,18 +4,20 @@
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { Knob } from '../../knob.ts'
+import type { SplitEntry } from '../../pieces.ts'
 import type { Clock, DiskFile } from '../../ports/ports.ts'
 import type { LogDir } from '../log-dir.ts'
 import type { LogDirs } from '../log-dirs.ts'
 import { isNoSpace } from '../segment-create.ts'
 import { Pacer, SortPausedError } from './pacer.ts'
-import type { SortOutcome, SortRequest } from './sort-file.ts'
+import { findReasonToSkip, type SortOutcome, type SortRequest } from './sort-file.ts'
 import type { ClosedFile, OpenFile, SortableFiles } from './sortable-files.ts'
 
 export interface FileSorterOptions {
   readonly dirs: LogDirs
   readonly clock: Clock
-  /** Runs `sortFile`, usually in another thread. */
+  readonly split: SplitEntry
+  /** Runs `sortFile` with that `split`, usually in another thread. */
   readonly sortFile: (
     source: DiskFile,
     target: DiskFile,
@@ -142,7 +144,7 @@ export class FileSorter {
   }
 
   private sort({ dir, files, file }: Candidate, stop: AbortSignal): Promise<void> {
-    const { clock, sortFile, windowBytes } = this.options
+    const { clock, sortFile, split, windowBytes } = this.options
     const { segment, to } = file
     const request = { id: files.options.id, from: segment.first, to, windowBytes }
     const hasCapacity = (): boolean => this.hasCapacity(dir, 0)
@@ -150,9 +152,10 @@ export class FileSorter {
       this.writtenBytes += bytes
     }
     return this.attempt(files, segment.path, async () => {
-      const outcome = await files.sort(file, stop, (source, target, signal) => {
+      const outcome = await files.sort(file, stop, async (source, target, signal) => {
         const pacer = new Pacer({ clock, dir, hasCapacity, onWritten }, signal)
-        return sortFile(pacer.pace(source), pacer.pace(target), request, signal)
+        const reason = await findReasonToSkip(pacer.pace(source), request, split)
+        return reason ?? sortFile(pacer.pace(source), pacer.pace(target), request, signal)
       })
       if (outcome !== undefined) this.outcomes[outcome]++
     })

@@ -1,4 +1,4 @@
-// Writes the sorted copy of one full segment file, and verifies it. This is all the CPU work of sorting, and it needs
+// Writes the sorted copy of one full segment file, and verifies it. This is the CPU work of sorting, and it needs
 // only the two files, so the host can run it in another thread.
 
 import { Knob } from '../../knob.ts'
@@ -35,7 +35,26 @@ const samples = 8
 const sampleBytes = 64 << 10
 const verifyBytes = 4 << 20
 
-/** @throws the errors of the files, and an `Error` if the copy does not read back */
+/**
+ * Why the file need not be sorted, if a sample shows that. It costs far less than the start of a thread.
+ * @throws the errors of the file
+ */
+export async function findReasonToSkip(
+  source: DiskFile,
+  { id, from, to }: SortRequest,
+  split: SplitEntry,
+): Promise<SortOutcome | undefined> {
+  const salt = saltOf(id, from)
+  const index = await loadFileIndex(source, from, salt)
+  if (!(index instanceof SparseIndex)) return 'already-sorted'
+  const sample = await readSample(source, await source.size(), salt, index, split)
+  return to - from >= 2 ** 32 || !isWorthSorting(sample, 0) ? 'no-gain' : undefined
+}
+
+/**
+ * Sorts a file that {@link findReasonToSkip} has passed.
+ * @throws the errors of the files, and an `Error` if the copy does not read back
+ */
 export async function sortFile(
   source: DiskFile,
   target: DiskFile,
@@ -44,12 +63,7 @@ export async function sortFile(
 ): Promise<SortOutcome> {
   const { id, from, to, windowBytes } = request
   const salt = saltOf(id, from)
-  const index = await loadFileIndex(source, from, salt)
-  if (!(index instanceof SparseIndex)) return 'already-sorted'
   const size = await source.size()
-  const sample = await readSample(source, size, salt, index, split)
-  if (to - from >= 2 ** 32 || !isWorthSorting(sample, 0)) return 'no-gain'
-
   const writer = new SortedWriter(target, id, from)
   let window = new Window()
   let [next, count] = [from, 0]

@@ -8,6 +8,7 @@ import type { Settings } from '../../config/settings.ts'
 import type { DataDirectory } from '../../host/data-directory.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { defaultBudgetBytes, type MemoryBudget } from '../../load/memory-budget.ts'
+import { splitByPartition } from '../../state/entry/entry-pieces.ts'
 import { sortedFilesLevel } from '../../state/feature-level.ts'
 import { SortThread } from './sort-thread.ts'
 
@@ -37,6 +38,7 @@ export function createSorter(options: SorterOptions): FileSorter {
   return new FileSorter({
     dirs,
     clock: nodeClock,
+    split: splitByPartition,
     windowBytes: Math.min(windowBytesMax, budgetBytes * windowShare),
     isEnabled: () =>
       settings.sortFiles && !settings.readOnly && directory.level() >= sortedFilesLevel,

@@ -44,6 +44,7 @@ function withSorter(test: (setup: Setup) => Promise<void>, disk = new SimDisk())
       windowBytes: 1 << 20,
       isEnabled: () => host.isEnabled,
       isBusy: () => host.isBusy,
+      split: splitAt(0),
       sortFile: (source, target, request) => {
         host.onSort()
         return sortFile(source, target, request, splitAt(0))

@@ -6,7 +6,11 @@ import { expect } from 'vitest'
 import { type Loglet, position, type Slice, type SliceTable } from '../../../../loglets/contract.ts'
 import type { FileLoglet } from '../../../../loglets/file/file-loglet.ts'
 import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
-import { type SortOutcome, sortFile } from '../../../../loglets/file/sorted/sort-file.ts'
+import {
+  findReasonToSkip,
+  type SortOutcome,
+  sortFile,
+} from '../../../../loglets/file/sorted/sort-file.ts'
 import type { SortableFiles } from '../../../../loglets/file/sorted/sortable-files.ts'
 import { noKey, type Piece, type SplitEntry } from '../../../../loglets/pieces.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
@@ -115,7 +119,9 @@ export async function sortAll(
     const request = { id: files.options.id, from: file.segment.first, to: file.to, windowBytes }
     outcomes.push(
       await files.sort(file, neverAborted, (source, target) =>
-        sortFile(source, target, request, splitAt(offset)),
+        findReasonToSkip(source, request, splitAt(offset)).then(
+          reason => reason ?? sortFile(source, target, request, splitAt(offset)),
+        ),
       ),
     )
   }
