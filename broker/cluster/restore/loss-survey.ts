@@ -3,8 +3,8 @@
 
 import type { Chain, Segment } from '../../../loglets/chain.ts'
 import { LogletUnavailableError } from '../../../loglets/contract.ts'
-import { span, subtract, union } from '../../../loglets/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
+import { span, subtract, union } from '../../../loglets/ranges.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import { Inventories, surveyLeaf } from '../repair/inventories.ts'
 import { nativeLeaves } from '../repair/leaves.ts'

@@ -32,6 +32,7 @@ function partitionOfThree() {
 /** A fully trimmed log. */
 const trimmedLog = {
   chain: { version: 1, segments: [] },
+  runs: { sortedEnd: (at: number) => at },
   readSlices: (slices: readonly unknown[]) =>
     Promise.resolve(slices.map(() => ({ gap: 'trimmed' }))),
 } as unknown as VirtualLog
