@@ -52,7 +52,10 @@ it('reads sorted batches ahead in few calls, and delivers all of them whatever h
           const { items, next } = await reader.read(seen.length, 2 * batch.length)
           seen.push(...items.map(({ offset }) => offset))
           reader.advance(next)
-        } else await Promise.all([waiting, onWait()])
+        } else {
+          onWait()
+          await waiting
+        }
       }
       if (end === entries) reader.end()
       return seen
