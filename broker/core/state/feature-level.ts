@@ -82,6 +82,8 @@ export const mirrorRepairLevel = 30
 export const keyIndexLevel = 31
 /** Log files that are sorted by partition. */
 export const sortedFilesLevel = 32
+/** Failures of consumers and their dead letters: UPGRADING.md lists what it adds. */
+export const consumerFailuresLevel = 33
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
