@@ -6,7 +6,13 @@
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
 import { invalidRequest } from '../wire/errors.ts'
-import { checkOptions, type KnownOptions, warnIfUndefined } from './base/check-options.ts'
+import {
+  checkOptions,
+  idempotencyKeys,
+  type KnownOptions,
+  rejectUnsupported,
+  warnIfUndefined,
+} from './base/check-options.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
@@ -146,6 +152,7 @@ export class Transaction {
     const name = topicName(topic)
     checkRecord(record, true)
     checkOptions(sendOptions, options)
+    rejectUnsupported([idempotencyKeys], 'tx.send has no option', options, 'idempotencyKey')
     // A record that was read from a topic is partitioned by its key, not by its original partition.
     const isRead = 'offset' in record
     const entry = { ...record, ...(isRead && { partition: undefined }), topic, ...options }

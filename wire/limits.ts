@@ -40,6 +40,7 @@ export const wireLimits = {
 export const largeFrameOps: ReadonlySet<unknown> = new Set([
   'produce',
   'publish',
+  'publishIdempotent',
   'restoreBatches',
   'decodeRecords',
 ])

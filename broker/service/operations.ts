@@ -45,6 +45,7 @@ import * as rows from './response-rows.ts'
 import type { HandlerResponse } from './responses.ts'
 import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share/share.ts'
 import { shareFetch } from './share/share-fetch.ts'
+import { publishIdempotent } from './write/idempotent-publisher.ts'
 import { produce } from './write/produce.ts'
 import { publish } from './write/publish.ts'
 import { abortTransaction, listTransactions } from './write/transactions.ts'
@@ -119,6 +120,7 @@ export const operations: Operations = {
     handle: publish,
     hasRecords: ({ batches }) => batches?.length !== 0,
   },
+  publishIdempotent: { api: 'produce', rule: mayPublish, handle: publishIdempotent },
   // The handler checks the transactional id: see producer-owner.ts.
   initProducer: admin(anyPrincipal, topicAdmin.initProducer),
   fetch: { api: 'fetch', rule: mayFetch, handle: fetchMatching },

@@ -69,6 +69,15 @@ export interface PublishRequest extends Idempotent {
   readonly ack?: AcknowledgeRequest | undefined
 }
 
+export type HeaderPairs = readonly (readonly [name: string, value: string | Uint8Array])[]
+
+export interface IdempotentRecord extends PublishedRecord {
+  readonly idempotencyKey: string
+  readonly headers: HeaderPairs
+  /** More headers, which a retry need not repeat. */
+  readonly traceHeaders: HeaderPairs
+}
+
 export interface InitProducerRequest {
   readonly producerId?: number | undefined
   readonly producerEpoch?: number | undefined
@@ -240,6 +249,7 @@ export type NoParams = undefined
 export interface Requests {
   readonly produce: ProduceRequest
   readonly publish: PublishRequest
+  readonly publishIdempotent: { readonly records: readonly IdempotentRecord[] }
   readonly initProducer: InitProducerRequest
   readonly fetch: FetchRequest
   readonly fetchMany: FetchManyRequest

@@ -31,6 +31,13 @@ export const noFilters: Unsupported[number] = [
   'skip the other records in your code, or use client.read',
 ]
 
+/** Only `send` and `enqueue` deduplicate by a key. */
+export const idempotencyKeys: Unsupported[number] = [
+  /^idempoten(cy|ce|t)(key|id)/i,
+  'to write a record once, use producer.send(topic, record, { idempotencyKey }); ' +
+    'to add a job once, use client.jobs(topic).add(value, { id })',
+]
+
 export const errorOrSkip = ['error', 'skip']
 
 /** The `retry` option of `run`, for queues. */
@@ -61,8 +68,8 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
         checkChoice(call, name, (options as Record<string, unknown>)[name], allowed)
       continue
     }
-    if (known.unsupported)
-      rejectUnsupported(known.unsupported, `${call} has no option`, options, name)
+    const unsupported = [...(known.unsupported ?? []), idempotencyKeys]
+    rejectUnsupported(unsupported, `${call} has no option`, options, name)
     const suggestion = nearestName(name, Object.keys(names), aliases)
     const isMissing =
       suggestion !== undefined &&

@@ -27,6 +27,11 @@ export interface Ack extends TopicPartition {
   readonly timestamp: number
   /** Present if a log switch delayed the record. Gives the sealed segment and the length of the delay. */
   readonly sealedAndRetried?: SealMet
+  /**
+   * Present if an earlier write had the same `idempotencyKey`. If that write went to another broker, or preceded a
+   * restart of this one, `partition`, `offset`, `lsn` and `timestamp` are −1.
+   */
+  readonly replayed?: true
 }
 
 /** A log reconfiguration that delayed a request. */

@@ -26,6 +26,7 @@ export interface BrokerLimits {
   /** The default of a topic's `max.message.bytes`, and its maximum. */
   readonly batchBytesMax: number
   readonly topicBatchBytesMax: number
+  readonly recordsPerPublishMax: number
   readonly producerInFlightMax: number
   readonly requestsInFlightMax: number
   /** Maximum credit of a subscription. */
@@ -132,6 +133,7 @@ export class Link {
       writeFrameBytesMax: limit('writeFrameBytesMax', frameBytesMax),
       batchBytesMax,
       topicBatchBytesMax: limit('topicBatchBytesMax', batchBytesMax),
+      recordsPerPublishMax: limit('recordsPerPublishMax', 1000),
       producerInFlightMax: Math.min(limit('producerInFlightMax', laneDepthMax), laneDepthMax),
       requestsInFlightMax: limit('requestsInFlightMax', Number.MAX_SAFE_INTEGER),
       creditBytesMax: limit('creditBytesMax', Number.MAX_SAFE_INTEGER),

@@ -28,16 +28,17 @@ export class CommandLane {
   #stopListening: (() => void) | undefined
   #isClosed = false
 
-  /** Without `ids`, commands carry no producer ID and are not idempotent. */
+  /** Without `ids`, commands carry no producer ID and are retried safely only if each `isIdempotent` itself. */
   constructor(
     connection: Connection,
     ids: ProducerIdSource | undefined,
     name: string,
     metadata?: MetadataCache,
+    isIdempotent = false,
   ) {
     this.#connection = connection
     this.#route = ids?.route
-    this.#lane = new Lane(connection, ids, name, metadata)
+    this.#lane = new Lane(connection, ids, name, metadata, isIdempotent)
   }
 
   get isIdle(): boolean {

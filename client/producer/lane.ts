@@ -98,18 +98,19 @@ export class Lane {
   /** Deferred failure callbacks. They may reenter `pump`, so they run only once the lane's state is consistent. */
   #pendingFailures: (() => void)[] = []
 
-  /** Without `ids`, requests are not idempotent and retries may duplicate them. `name` is used in error messages. */
+  /** Without `ids`, retries may duplicate a request unless it `isIdempotent` itself. `name` is for error messages. */
   constructor(
     connection: Connection,
     ids: ProducerIdSource | undefined,
     name: string,
     metadata?: MetadataCache,
+    isIdempotent = false,
   ) {
     this.#metadata = metadata
     this.#connection = connection
     this.#ids = ids
     this.#name = name
-    connection.mayDuplicate ||= !ids
+    connection.mayDuplicate ||= !ids && !isIdempotent
   }
 
   get idle(): boolean {

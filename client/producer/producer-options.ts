@@ -97,14 +97,20 @@ export interface SendOptions {
    * whose details give `expected` and `actual`.
    */
   readonly expect?: { readonly offset: number }
+  /**
+   * Makes it safe to send the record again, even from another process: the broker writes it once for as long as it
+   * remembers the key. The key has 1 to 255 characters, and follows the rules of HTTP's `Idempotency-Key`. Reusing it for
+   * another record fails with IDEMPOTENCY_KEY_REUSED.
+   */
+  readonly idempotencyKey?: string | undefined
   /** Aborts the wait for the ack. A record that is already in a batch may still be written. */
   readonly signal?: AbortSignal | undefined
 }
 
 export const sendOptions: KnownOptions<SendOptions> = {
   call: 'send',
-  names: { partition: true, expect: true, signal: true },
-  critical: ['partition', 'expect'],
+  names: { partition: true, expect: true, idempotencyKey: true, signal: true },
+  critical: ['partition', 'expect', 'idempotencyKey'],
   unsupported: unsupportedSendOptions,
 }
 

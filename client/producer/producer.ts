@@ -14,7 +14,7 @@ import {
   type RecordInput,
   readBatchHeader,
 } from '../../wire/index.ts'
-import { checkOptions } from '../base/check-options.ts'
+import { checkOptions, idempotencyKeys, rejectUnsupported } from '../base/check-options.ts'
 import {
   asLogloomError,
   closedError,
@@ -39,6 +39,12 @@ import { publishAtomically } from './atomic-publish.ts'
 import { BatchSet } from './batch-set.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { CommandLane } from './command-lane.ts'
+import {
+  hasIdempotencyKey,
+  IdempotentSender,
+  type IdempotentSenderOwner,
+  pairsOf,
+} from './idempotent-sender.ts'
 import { Lane } from './lane.ts'
 import { Linger } from './linger.ts'
 import type { BatchConditions, OutgoingBatch } from './outgoing-batch.ts'
@@ -75,6 +81,7 @@ export class Producer {
   readonly #connection: Connection
   readonly #tracing: Tracing | undefined
   readonly #metadata: MetadataCache
+  readonly #options: ProducerOptions
   readonly #settings: ProducerSettings
   readonly #ids: ProducerIdSource | undefined
   readonly #window: SendWindow
@@ -92,6 +99,7 @@ export class Producer {
   readonly #waits = new Set<AbortController>()
   #commands: CommandLane | undefined
   #merger: PublishMerger | undefined
+  #idempotentSender: IdempotentSender | undefined
   #cancelSweep: (() => void) | undefined
   #closing: Promise<void> | undefined
   #closedBy: LogloomError | undefined
@@ -111,6 +119,7 @@ export class Producer {
     this.#connection = connection
     this.#tracing = defaults.isTraced === false ? undefined : connection.tracing
     this.#metadata = metadata
+    this.#options = { ...options }
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
     this.#registry = defaults.registry ?? new ProducerRegistry()
     const { clock, requestTimeoutMs } = connection
@@ -265,7 +274,7 @@ export class Producer {
     if (this.#unsettled.items.length + this.#publishing.size > 0 || this.#window.isBusy)
       return false
     for (const route of this.#routes.values()) if (!route.isIdle) return false
-    return this.#commands?.isIdle !== false
+    return this.#commands?.isIdle !== false && this.#idempotentSender?.isIdle !== false
   }
 
   /** Leaves its ID to the client's next producer, because the broker keeps each ID for a day. It must be idle. */
@@ -308,14 +317,40 @@ export class Producer {
       const name = topicName(topic)
       const input = recordInput(topic, record)
       const { key, value } = record
+      const isIdempotent = hasIdempotencyKey(options, this.#options)
       const span = this.#tracing?.send(name, { key, value, headers: input.headers })
       span?.end(ticket.acked)
       const traced = span === undefined ? input : { ...input, headers: span.headers }
-      this.#accept(name, traced, options, ticket, overhead)
+      if (isIdempotent || this.#idempotentSender?.isIdle === false) {
+        this.#register()
+        this.#idempotentSender ??= this.#newIdempotentSender()
+        const ownHeaderCount = pairsOf(input.headers).length
+        this.#idempotentSender.add({ topic: name, record: traced, options, ticket, ownHeaderCount })
+      } else this.#accept(name, traced, options, ticket, overhead)
     } catch (error) {
       const name: unknown = typeof topic === 'string' ? topic : (topic as typeof topic | null)?.name
       this.#reject(String(name), ticket, asLogloomError(error), options.partition)
     }
+  }
+
+  #newIdempotentSender(): IdempotentSender {
+    const reject: IdempotentSenderOwner['reject'] = ({ topic, ticket, options }, error) =>
+      this.#reject(topic, ticket, error, options.partition)
+    return new IdempotentSender({
+      connection: this.#connection,
+      window: this.#window,
+      deliveryTimeoutMs: this.#settings.deliveryTimeoutMs,
+      flushBatches: () => this.#flushBatches().finally(this.#linger.suspend()),
+      batch: queued => {
+        try {
+          this.#accept(queued.topic, queued.record, queued.options, queued.ticket, sentRecordBytes)
+        } catch (error) {
+          reject(queued, asLogloomError(error))
+        }
+      },
+      reject,
+      onIdle: () => this.#touch(),
+    })
   }
 
   /** Resolves when the buffer has space for more records. @throws TIMEOUT after `maxBlockMs` */
@@ -391,6 +426,7 @@ export class Producer {
     wrap: (own: Publisher) => Publisher = own => own,
   ): Promise<readonly Ack[]> {
     this.#throwIfClosing()
+    rejectUnsupported([idempotencyKeys], 'sendAtomic has no option', options, 'idempotencyKey')
     const span =
       list.length === 0
         ? undefined
@@ -419,6 +455,7 @@ export class Producer {
     options: { signal?: AbortSignal } = {},
   ): Promise<Ack> {
     this.#throwIfClosing()
+    rejectUnsupported([idempotencyKeys], 'sendEncoded has no option', options, 'idempotencyKey')
     const { count } = readBatchHeader(batch)
     // Copy, because the bytes will be stamped and the caller could modify them before they are sent.
     const bytes = new Uint8Array(batch)
@@ -441,11 +478,16 @@ export class Producer {
     const finish = this.#linger.suspend()
     try {
       await this.#window.drained()
-      await Promise.all([...this.#routes.values()].map(route => route.drained()))
-      await Promise.all([this.#outcomes(), Promise.allSettled(published)])
+      if (this.#idempotentSender) await this.#idempotentSender.drained()
+      await Promise.all([this.#flushBatches(), Promise.allSettled(published)])
     } finally {
       finish()
     }
+  }
+
+  async #flushBatches(): Promise<void> {
+    await Promise.all([...this.#routes.values()].map(route => route.drained()))
+    await this.#outcomes()
   }
 
   /** Sends lingering batches if nothing in flight would otherwise free buffer space. */
@@ -559,6 +601,7 @@ export class Producer {
     }
     for (const lane of this.#lanes()) lane.lane.close(error)
     this.#commands?.close(error)
+    this.#idempotentSender?.close(error)
   }
 
   #accept(

@@ -284,7 +284,7 @@ function splitIntoParts(units: readonly Unit[]): void {
   })
 }
 
-function hadNoEffect(error: LogloomError): boolean {
+export function hadNoEffect(error: LogloomError): boolean {
   if (error.details['outcome'] === 'not-written') return true
   const kind = classifyFailure(error)
   return kind !== 'doubt' && kind !== 'unknownProducer' && error.code !== 'BAD_FRAME'

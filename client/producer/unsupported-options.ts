@@ -1,7 +1,7 @@
 // Options and record fields that other libraries have. Ignoring one would write a record at the wrong time, more than
 // once, or for longer than intended.
 
-import type { Unsupported } from '../base/check-options.ts'
+import { idempotencyKeys, type Unsupported } from '../base/check-options.ts'
 
 const unsupportedAnywhere: Unsupported = [
   [
@@ -10,10 +10,9 @@ const unsupportedAnywhere: Unsupported = [
   ],
   [/^(cron|repeat|every)/i, 'use client.jobs(topic).repeat(id, value, { cron }) or { everyMs }'],
   [/^(ttl|expir)/i, "set the topic's retention.ms, or use table.put(key, value, { ttlMs })"],
-  [
-    /^(jobid|idempotencykey|dedup)/i,
-    'to add a job once, use client.jobs(topic).add(value, { id })',
-  ],
+  [/^jobid/i, 'to add a job once, use client.jobs(topic).add(value, { id })'],
+  idempotencyKeys,
+  [/^dedup/i, idempotencyKeys[1]],
   [/^priority$/i, 'use a topic for each priority'],
 ]
 

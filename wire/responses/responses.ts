@@ -60,6 +60,12 @@ import type {
 export interface Responses {
   produce: Appended & { offset: Offset; duplicate?: true }
   publish: Appended & { offsets: readonly PartitionOffset[] }
+  /** A replayed record has a position only if this broker process wrote it. */
+  publishIdempotent: {
+    results: readonly (Partial<Appended & { partition: number; offset: Offset }> & {
+      replayed: boolean
+    })[]
+  }
   initProducer: { producerId: number; producerEpoch: number }
   fetch: {
     items: readonly Frame[]

@@ -8,7 +8,6 @@ import { anonymous, type Principal } from '../../core/security/principal.ts'
 import { isFromJwt, isSubjectRevoked } from '../../core/security/subject.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
-import { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import type { Services } from '../application.ts'
 import { HttpCaller } from './http-caller.ts'
 import type { HttpConnections } from './http-connection.ts'
@@ -66,7 +65,7 @@ export class HttpApi {
     this.openApi = prefix => openApi(context.version, all, services.schemas, prefix)
     this.context = context
     this.requests = requests
-    this.routeContext = { publisher: new IdempotentPublisher(context), isSecure }
+    this.routeContext = { isSecure }
   }
 
   /** Handles the request if its path belongs to the API; otherwise returns false. */

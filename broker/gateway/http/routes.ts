@@ -5,7 +5,6 @@ import { measureJson } from '../../../wire/text/json-text.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import type { GeneralOperation } from '../../service/operations.ts'
 import type { Requests } from '../../service/requests.ts'
-import type { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import { parsers } from '../parse/parsers.ts'
 import { parseQuery, parseUintParam } from '../query.ts'
 import { invalid } from './http-error.ts'
@@ -16,7 +15,6 @@ import { streamRecords } from './stream-records.ts'
 import { writeRecords } from './write-records.ts'
 
 export interface RouteContext {
-  readonly publisher: IdempotentPublisher
   /** True if clients use TLS, to the broker or to a proxy in front of it. */
   readonly isSecure: boolean
 }
@@ -59,7 +57,7 @@ export const routes: readonly Route[] = [
     parameters: { atomic: 'false: write NDJSON in parts, with one response line per part' },
     body: 'Records',
     responseSchema: 'Written',
-    run: (http, [topic = ''], { publisher }) => writeRecords(http, topic, publisher),
+    run: (http, [topic = '']) => writeRecords(http, topic),
   },
   {
     method: 'GET',

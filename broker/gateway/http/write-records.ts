@@ -8,7 +8,6 @@ import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import { grantedKeys } from '../../core/security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
-import type { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
@@ -26,11 +25,7 @@ const deferredLinesMax = 100
 const oneLineHint =
   "write each record on one line (jq -c '.[]' does so for an array), or leave out atomic=false"
 
-export async function writeRecords(
-  http: HttpRequest,
-  topic: string,
-  publisher: IdempotentPublisher,
-): Promise<void> {
+export async function writeRecords(http: HttpRequest, topic: string): Promise<void> {
   const { atomic } = parseQuery(http.query, ['atomic'])
   const key = http.message.headers['idempotency-key']
   if (parseBoolParam('atomic', atomic) === false) {
@@ -51,12 +46,11 @@ export async function writeRecords(
   }
   let isReplayed = false
   const handle = async (_: unknown, request: PublishRequest): Promise<Frame> => {
-    const { reply, replayed } = await publisher.publish(request, http.caller, String(key), {
-      topic,
-      body,
-    })
-    isReplayed = replayed
-    return reply ?? {}
+    const { context, caller } = http
+    const write = { key: String(key), topic, records: request.records ?? [], body }
+    const [result] = await context.idempotentPublisher.publish(context, [write], caller)
+    isReplayed = result?.replayed === true
+    return result?.reply ?? {}
   }
   const reply = await http.call('publish', { records }, { bytes: body.length, handle })
   const headers: Record<string, string> = isReplayed ? { 'idempotency-replayed': 'true' } : {}

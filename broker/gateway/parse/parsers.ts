@@ -17,6 +17,7 @@ export const parsers: Parsers = {
   ...shareGroupParsers,
   produce: records.produce,
   publish: records.publish,
+  publishIdempotent: records.publishIdempotent,
   fetch: records.fetch,
   fetchMany: records.fetchMany,
   searchRecords: records.searchRecords,

@@ -3,6 +3,7 @@
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import {
   bin,
+  optArray,
   optBin,
   optBool,
   optInt,
@@ -23,6 +24,7 @@ import { searchLimits } from '../../../wire/search.ts'
 import { partitionsPerFetchMax } from '../../../wire/sweep.ts'
 import type {
   FetchRequest,
+  HeaderPairs,
   ListOffsetsRequest,
   ProduceRequest,
   PublishedRecord,
@@ -76,6 +78,28 @@ export function transactionFields(frame: Frame, op: string): PublishRequest {
     ack: ackFields === undefined ? undefined : acknowledge({ op, ...ackFields }),
     producer: producerOf(frame),
   }
+}
+
+export function publishIdempotent(frame: Frame): Requests['publishIdempotent'] {
+  const records = rows(frame, 'records', (row, i) => ({
+    idempotencyKey: str(row, 'idempotencyKey'),
+    ...recordOf(frame, { ...row, headers: undefined }, i),
+    headers: headerPairs(frame, row, 'headers', i),
+    traceHeaders: headerPairs(frame, row, 'traceHeaders', i),
+  }))
+  if (records.length === 0) throw invalid(frame, 'field records is empty', 'records')
+  return { records }
+}
+
+function headerPairs(frame: Frame, row: Frame, key: string, index: number): HeaderPairs {
+  const pairs = optArray(row, key) ?? []
+  const isPair = (pair: unknown): boolean =>
+    Array.isArray(pair) &&
+    pair.length === 2 &&
+    typeof pair[0] === 'string' &&
+    (typeof pair[1] === 'string' || pair[1] instanceof Uint8Array)
+  if (pairs.every(isPair)) return pairs as HeaderPairs
+  throw invalid(frame, `records[${index}].${key} must be a list of [name, value] pairs`, key)
 }
 
 function recordsOf(frame: Frame): readonly PublishedRecord[] {

@@ -1,29 +1,31 @@
-// Idempotency keys for protocols without producer ids: the first write with a key takes effect, and retries get its
+// Idempotency keys, for HTTP and `publishIdempotent`: the first write with a key takes effect, and retries get its
 // response.
 //
-// The records and a marker for their key are written in one log entry, on condition that the marker partition has not
+// The records and a marker for each key are written in one log entry, on condition that the marker partitions have not
 // grown in the meantime. So both are written or neither, whichever broker gets the retry and whatever crashes in
 // between.
 //
 //   __idempotency[p]   … key a │ key b │ ◄── next: the write with key c expects this offset
 //
-// A marker's value is the hash of the body, which is all that release 0.2.0 writes and compares. From `integrityLevel`,
-// a header names the topic; a marker without it matches any topic.
+// A marker's value is the hash of the HTTP body, which is all that release 0.2.0 writes and compares, or else the hash
+// of the records. From `integrityLevel`, a header names the topic; a marker without it matches any topic. The marker of
+// an HTTP request then has the hash of its records in another header, so that the protocols recognize each other.
 //
 // A broker reads the existing markers once, then follows new ones. It caches only the newest, within the limits below.
 
 import { createHash } from 'node:crypto'
-import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
-import { evictOldest } from '../../../wire/lru.ts'
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
+import { setRecent } from '../../../wire/lru.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
 import { userKey } from '../../core/security/subject.ts'
 import { integrityLevel } from '../../core/state/feature-level.ts'
-import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { formatItems, readFormat } from '../read/items.ts'
-import type { PublishRequest } from '../requests.ts'
+import type { PublishedRecord, Requests } from '../requests.ts'
 import { publish } from './publish.ts'
 
 export const keyTopic = '__idempotency'
@@ -35,13 +37,47 @@ const keysPerPartitionMax = 8192
 const keyCharactersMax = 255
 const readBytes = 1 << 20
 
-interface KeyEntry {
+type Reply = ServiceResponse<'publish'>
+
+/** The records of one idempotency key. */
+export interface IdempotentWrite {
+  readonly key: string
+  readonly topic: string
+  readonly records: readonly PublishedRecord[]
+  /** The body of an HTTP request. */
+  readonly body?: Uint8Array
+  /** What a retry must repeat, if `records` have additions that may differ. */
+  readonly comparedRecords?: readonly PublishedRecord[]
+}
+
+export interface WriteResult {
+  /** Undefined for a write that took effect on another broker or before a restart. */
+  readonly reply: Reply | undefined
+  /** True if the write had already taken effect. */
+  readonly replayed: boolean
+}
+
+/** What a retry is compared by. */
+interface Fingerprint {
+  readonly topic: string | undefined
+  readonly bodyHash: string
+  /** Undefined if that is `bodyHash`, or unknown. */
+  readonly recordsHash: string | undefined
+}
+
+interface HashedWrite extends Fingerprint {
+  readonly topic: string
+  /** The hash of the user and the key. */
+  readonly id: string
+  readonly markers: MarkerPartition
+  readonly records: readonly PublishedRecord[]
+}
+
+interface KeyEntry extends Fingerprint {
   /** The marker's offset. */
   readonly offset: number
-  readonly bodyHash: string
-  readonly topic: string | undefined
   /** The response, if this process did the write. */
-  readonly reply: Frame | undefined
+  readonly reply: Reply | undefined
 }
 
 /** A marker as it is read. A gap has only an offset. */
@@ -49,10 +85,11 @@ interface StoredMarker {
   readonly offset?: number
   readonly key?: Uint8Array | null
   readonly value?: Uint8Array | null
-  readonly headers?: { readonly topic?: Uint8Array }
+  readonly headers?: { readonly topic?: Uint8Array; readonly records?: Uint8Array }
 }
 
 interface MarkerPartition {
+  readonly partition: number
   /** By hash of the key, oldest first. */
   readonly keys: Map<string, KeyEntry>
   /** The id of the marker topic; undefined before the first read. */
@@ -64,151 +101,209 @@ interface MarkerPartition {
 }
 
 export class IdempotentPublisher {
-  private readonly context: ServiceContext
-  private readonly partitions: readonly MarkerPartition[]
-
-  constructor(context: ServiceContext) {
-    this.context = context
-    this.partitions = Array.from({ length: keyPartitions }, () => ({
+  private readonly partitions: readonly MarkerPartition[] = Array.from(
+    { length: keyPartitions },
+    (_, partition) => ({
+      partition,
       keys: new Map(),
       topicId: undefined,
       next: 0,
       lastWrite: Promise.resolve(),
-    }))
-  }
+    }),
+  )
 
   /**
-   * Like `publish`, but at most once per principal, subject and key. `replayed` means that the write had already taken
-   * effect; the response then has no offsets if that was on another broker or before a restart.
-   * @throws IDEMPOTENCY_KEY_REUSED if the key was used with a different body or topic; LOG_LOST if the log has lost
+   * Like `publish`, but each write takes effect at most once per principal, subject and key. The new writes are atomic
+   * and keep their order.
+   * @throws IDEMPOTENCY_KEY_REUSED if a key was used with a different body or topic; LOG_LOST if the log has lost
    * a part of the entry with that write
    */
   async publish(
-    request: PublishRequest,
+    context: ServiceContext,
+    writes: readonly IdempotentWrite[],
     caller: Caller,
-    key: string,
-    { topic, body }: { readonly topic: string; readonly body: Uint8Array },
-  ): Promise<{ readonly reply: Frame | undefined; readonly replayed: boolean }> {
-    if (key === '' || key.length > keyCharactersMax)
-      throw new LogloomError(
-        'INVALID_REQUEST',
-        `an Idempotency-Key must have 1 to ${keyCharactersMax} characters, got ${key.length}`,
-      )
-    const id = hash(`${userKey(caller.principal)}\n${key}`)
-    const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
-    const markers = this.partitions[partition] as MarkerPartition
-    const work = markers.lastWrite.then(() =>
-      this.publishNext(request, caller, { id, partition, bodyHash: hash(body), target: topic }),
-    )
-    markers.lastWrite = work.catch(() => {})
+  ): Promise<readonly WriteResult[]> {
+    const user = userKey(caller.principal)
+    const hashed = await mapSliced(writes, write => this.hashWrite(user, write))
+    const used = [...new Set(hashed.map(({ markers }) => markers))]
+    const work = Promise.all(used.map(({ lastWrite }) => lastWrite)).then(async () => {
+      const topic = await markerTopic(context)
+      for (;;) {
+        for (const markers of used) await catchUp(context, topic, markers)
+        try {
+          return await publishNew(context, caller, topic, hashed)
+        } catch (error) {
+          // Another broker has written a marker in the meantime, perhaps for one of these keys.
+          if (!hasCode(error, ['OFFSET_CONFLICT'])) throw error
+        }
+      }
+    })
+    const settled = Promise.allSettled([work]).then(() => {})
+    for (const markers of used) markers.lastWrite = settled
     return work
   }
 
-  private async publishNext(
-    request: PublishRequest,
-    caller: Caller,
-    write: { id: string; partition: number; bodyHash: string; target: string },
-  ): Promise<{ readonly reply: Frame | undefined; readonly replayed: boolean }> {
-    const { id, partition, bodyHash, target } = write
+  private hashWrite(user: string, write: IdempotentWrite): HashedWrite {
+    const { key, topic, records, body, comparedRecords = records } = write
+    if (key === '' || key.length > keyCharactersMax) {
+      throw invalidRequest(
+        `an Idempotency-Key must have 1 to ${keyCharactersMax} characters, got ${key.length}`,
+      )
+    }
+    const id = hash(`${user}\n${key}`)
+    const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
     const markers = this.partitions[partition] as MarkerPartition
-    const topic = await this.topic()
-    for (;;) {
-      await this.catchUp(topic, partition, markers)
-      const before = markers.keys.get(id)
-      if (before !== undefined) {
-        const isSameTopic = (before.topic ?? target) === target
-        if (isSameTopic && before.bodyHash === bodyHash) {
-          const marker = { topicId: topic.id, partition, offset: before.offset }
-          if (await this.context.broker.isLost(marker, 'entry')) throw writeLost(target)
-          return { reply: before.reply, replayed: true }
-        }
-        throw new LogloomError(
-          'IDEMPOTENCY_KEY_REUSED',
-          'the Idempotency-Key was used for a request ' +
-            (isSameTopic ? 'with a different body' : `to topic ${before.topic}`),
-        )
-      }
-      const { next } = markers
-      const { records = [] } = request
-      const topicHeader = this.context.broker.levels.has(integrityLevel) && {
-        headers: { topic: target },
-      }
-      const marker = { topic: topic.name, partition, key: id, value: bodyHash, ...topicHeader }
-      const expect = [{ topic: topic.name, partition, offset: next }]
-      try {
-        const reply = await publish(
-          this.context,
-          { ...request, records: [...records, marker], markerTopic: topic.name, expect },
-          caller,
-        )
-        const offsets = (reply['offsets'] as readonly unknown[]).slice(0, -1)
-        const response = { ...reply, offsets }
-        this.cache(markers, id, { offset: next, bodyHash, topic: target, reply: response })
-        markers.next = next + 1
-        return { reply: response, replayed: false }
-      } catch (error) {
-        // Another broker has written a marker in the meantime, perhaps for this key.
-        if ((error as LogloomError).code !== 'OFFSET_CONFLICT') throw error
-      }
-    }
+    const recordsHash = hashRecords(comparedRecords)
+    return body === undefined
+      ? { id, markers, topic, records, bodyHash: recordsHash, recordsHash: undefined }
+      : { id, markers, topic, records, bodyHash: hash(body), recordsHash }
   }
+}
 
-  /** Reads the markers that other brokers have written. */
-  private async catchUp(
-    topic: TopicState,
-    partition: number,
-    markers: MarkerPartition,
-  ): Promise<void> {
-    const { broker, topics } = this.context
-    const state = topics.partition(topic, partition)
-    if (markers.topicId !== topic.id) markers.next = this.oldestToCache(state)
-    markers.topicId = topic.id
-    const format = readFormat({ format: 'records' })
-    while (markers.next < state.next) {
-      const range = { topicId: topic.id, partition, from: markers.next, bytesMax: readBytes }
-      // Read past the last stable offset, because the next marker is expected at the very end.
-      const result = await readPage(broker, { ...range, uncommitted: true })
-      const { items, next } = await formatItems(result, markers.next, format)
-      for (const item of items) {
-        const { offset = 0, key, value, headers } = item as StoredMarker
-        if (!key || !value) continue
-        const target = headers?.topic && text(headers.topic)
-        this.cache(markers, text(key), {
-          offset,
-          bodyHash: text(value),
-          topic: target,
-          reply: undefined,
-        })
-      }
-      markers.next = next
-    }
+/** The `publishIdempotent` operation (protocol.md 3.3). */
+export async function publishIdempotent(
+  context: ServiceContext,
+  { records }: Requests['publishIdempotent'],
+  caller: Caller,
+): Promise<ServiceResponse<'publishIdempotent'>> {
+  // Each record comes with a marker.
+  const limit = Math.floor(context.settings.recordsPerPublishMax / 2)
+  if (records.length > limit) {
+    const message = `publishIdempotent: ${records.length} records, the limit is ${limit} (half of recordsPerPublishMax)`
+    throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual: records.length })
   }
-
-  /** The offset of the oldest marker to cache. Lost offsets do not count toward the limit. */
-  private oldestToCache(state: PartitionState): number {
-    const from = this.context.broker.shiftOffset(state, state.next, -keysPerPartitionMax)
-    return Math.max(state.start, from)
+  const writes = records.map(({ idempotencyKey, traceHeaders, ...record }) => ({
+    key: idempotencyKey,
+    topic: record.topic,
+    records: [{ ...record, headers: [...record.headers, ...traceHeaders] }],
+    comparedRecords: [record],
+  }))
+  const results = await context.idempotentPublisher.publish(context, writes, caller)
+  return {
+    results: results.map(({ reply, replayed }) => {
+      const [first] = reply?.offsets ?? []
+      if (reply === undefined || first === undefined) return { replayed }
+      const { lsn, timestamp, sealedAndRetried } = reply
+      const result = { partition: first.partition, offset: first.offset, lsn, timestamp, replayed }
+      return sealedAndRetried === undefined ? result : { ...result, sealedAndRetried }
+    }),
   }
+}
 
-  private cache({ keys }: MarkerPartition, id: string, entry: KeyEntry): void {
-    keys.set(id, entry)
-    if (keys.size > keysPerPartitionMax) evictOldest(keys)
+/** Writes the records whose keys are not cached. @throws OFFSET_CONFLICT if the cache is outdated */
+async function publishNew(
+  context: ServiceContext,
+  caller: Caller,
+  topic: TopicState,
+  writes: readonly HashedWrite[],
+): Promise<readonly WriteResult[]> {
+  const added = new Map<string, HashedWrite>()
+  // The new keys may evict these from the cache.
+  const replies = new Map<string, Reply | undefined>()
+  for (const write of writes) {
+    const { id, markers } = write
+    const before = markers.keys.get(id)
+    const first = before ?? added.get(id)
+    if (first === undefined) added.set(id, write)
+    else checkRetry(first, write)
+    if (before === undefined) continue
+    const marker = { topicId: topic.id, partition: markers.partition, offset: before.offset }
+    if (await context.broker.isLost(marker, 'entry')) throw writeLost(write.topic)
+    replies.set(id, before.reply)
   }
-
-  private async topic(): Promise<TopicState> {
-    const { broker, topics } = this.context
-    const found = broker.topicByName(keyTopic)
-    if (found !== undefined) return found
-    const config = { 'retention.ms': String(keyLifetimeMs) }
-    await broker.propose({
-      type: 'createTopic',
+  const fresh = [...added.values()]
+  if (fresh.length > 0) {
+    const hasHeaders = context.broker.levels.has(integrityLevel)
+    const records = fresh.flatMap(write => write.records)
+    for (const write of fresh) records.push(markerRecord(write, hasHeaders))
+    const expect = [...new Set(fresh.map(({ markers }) => markers))].map(({ partition, next }) => ({
       topic: keyTopic,
-      partitions: keyPartitions,
-      config,
-      ifNotExists: true,
-    })
-    return topics.find(keyTopic)
+      partition,
+      offset: next,
+    }))
+    const request = { records, markerTopic: keyTopic, expect }
+    const { offsets, ...appended } = await publish(context, request, caller)
+    let at = 0
+    for (const { id, markers, topic, bodyHash, recordsHash, records } of fresh) {
+      const reply = { ...appended, offsets: offsets.slice(at, at + records.length) }
+      at += records.length
+      replies.set(id, reply)
+      const entry = { offset: markers.next++, topic, bodyHash, recordsHash, reply }
+      setRecent(markers.keys, id, entry, keysPerPartitionMax)
+    }
   }
+  return writes.map(write => ({
+    reply: replies.get(write.id),
+    replayed: added.get(write.id) !== write,
+  }))
+}
+
+/** Two HTTP requests are compared by their bodies, and other writes by their records. @throws IDEMPOTENCY_KEY_REUSED */
+function checkRetry(first: Fingerprint, { topic, bodyHash, recordsHash }: HashedWrite): void {
+  const isSameTopic = (first.topic ?? topic) === topic
+  const isSameBody =
+    first.bodyHash === bodyHash || first.bodyHash === recordsHash || first.recordsHash === bodyHash
+  if (isSameTopic && isSameBody) return
+  throw new LogloomError(
+    'IDEMPOTENCY_KEY_REUSED',
+    'the Idempotency-Key was used for a request ' +
+      (isSameTopic ? 'with a different body' : `to topic ${first.topic}`),
+  )
+}
+
+function markerRecord(write: HashedWrite, hasHeaders: boolean): PublishedRecord {
+  const { id, markers, topic, bodyHash, recordsHash } = write
+  const marker = { topic: keyTopic, partition: markers.partition, key: id, value: bodyHash }
+  if (!hasHeaders) return marker
+  return { ...marker, headers: recordsHash ? { topic, records: recordsHash } : { topic } }
+}
+
+/** Reads the markers that other brokers have written. */
+async function catchUp(
+  { broker, topics }: ServiceContext,
+  topic: TopicState,
+  markers: MarkerPartition,
+): Promise<void> {
+  const { partition } = markers
+  const state = topics.partition(topic, partition)
+  // Lost offsets do not count toward the limit.
+  const oldest = Math.max(state.start, broker.shiftOffset(state, state.next, -keysPerPartitionMax))
+  if (markers.topicId !== topic.id || markers.next < oldest) markers.next = oldest
+  markers.topicId = topic.id
+  while (markers.next < state.next) {
+    const range = { topicId: topic.id, partition, from: markers.next, bytesMax: readBytes }
+    // Read past the last stable offset, because the next marker is expected at the very end.
+    const result = await readPage(broker, { ...range, uncommitted: true })
+    const format = readFormat({ format: 'records' })
+    const { items, next } = await formatItems(result, markers.next, format)
+    for (const item of items) {
+      const { offset = 0, key, value, headers } = item as StoredMarker
+      if (!key || !value) continue
+      const entry = {
+        offset,
+        topic: headers?.topic && text(headers.topic),
+        bodyHash: text(value),
+        recordsHash: headers?.records && text(headers.records),
+        reply: undefined,
+      }
+      setRecent(markers.keys, text(key), entry, keysPerPartitionMax)
+    }
+    markers.next = next
+  }
+}
+
+async function markerTopic({ broker, topics }: ServiceContext): Promise<TopicState> {
+  const found = broker.topicByName(keyTopic)
+  if (found !== undefined) return found
+  const config = { 'retention.ms': String(keyLifetimeMs) }
+  await broker.propose({
+    type: 'createTopic',
+    topic: keyTopic,
+    partitions: keyPartitions,
+    config,
+    ifNotExists: true,
+  })
+  return topics.find(keyTopic)
 }
 
 function writeLost(topic: string): LogloomError {
@@ -223,5 +318,20 @@ function writeLost(topic: string): LogloomError {
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
 function hash(of: string | Uint8Array): string {
-  return createHash('sha256').update(of).digest('hex').slice(0, 32)
+  return createHash('sha256').update(of).digest().toString('hex', 0, 16)
+}
+
+/** The same for text and its UTF-8 bytes. Markers store it, so it MUST NOT change. */
+function hashRecords(records: readonly PublishedRecord[]): string {
+  const sha = createHash('sha256')
+  for (const { key, value, headers = [], partition, timestamp } of records) {
+    const pairs = Array.isArray(headers) ? headers : Object.entries(headers)
+    const parts = [key, value, ...pairs.flat()] as (string | Uint8Array | null | undefined)[]
+    const lengths = parts.map(part =>
+      (part ?? null) === null ? -1 : Buffer.byteLength(part ?? ''),
+    )
+    sha.update(`${partition ?? -1} ${timestamp ?? -1} ${lengths.join()}\n`)
+    for (const part of parts) if (part) sha.update(part)
+  }
+  return sha.digest().toString('hex', 0, 16)
 }

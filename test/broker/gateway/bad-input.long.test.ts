@@ -88,6 +88,7 @@ const valid: Readonly<Record<string, () => Frame>> = {
   produce: () => ({ topic: 'bad', partition: 0, batch: rawBatch([{ value: 'v' }]) }),
   produceMany: () => ({ topics: [{ topic: 'bad', to: [0] }], batches: rawBatch([{ value: 'v' }]) }),
   publish: () => ({ records: [{ topic: 'bad', value: 'v' }] }),
+  publishIdempotent: () => ({ records: [{ topic: 'bad', value: 'v', idempotencyKey: 'k' }] }),
   initProducer: () => ({ producerId: 1, producerEpoch: 0 }),
   fetch: () => ({ topic: 'bad', partition: 0, from: 'beginning', maxWaitMs: 0 }),
   subscribe: () => ({ topic: 'bad', partition: 0, from: 'beginning', credit: 0 }),
@@ -210,6 +211,7 @@ const required: Readonly<Record<string, readonly string[]>> = {
   produce: ['topic', 'partition', 'batch'],
   produceMany: ['topics', 'batches'],
   publish: ['records'],
+  publishIdempotent: ['records'],
   initProducer: [],
   fetch: ['topic', 'partition', 'from'],
   subscribe: ['topic', 'partition', 'from', 'credit'],
@@ -783,6 +785,7 @@ describe('a thousand random messages', () => {
       produce: { topic: 'any', partition: 0, batch: any },
       produceMany: { topics: [{ topic: 'any', to: [0] }], batches: any },
       publish: { records: [{ topic: 'any', value: 'v' }] },
+      publishIdempotent: { records: [{ topic: 'any', value: 'v', idempotencyKey: 'k' }] },
     }
     const seeds = covered
       .filter(op => !['deleteTopic', 'alterTopic', 'trimLog'].includes(op))

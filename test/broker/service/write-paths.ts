@@ -190,6 +190,21 @@ export const paths: Readonly<Record<string, WritePath>> = {
         markerTopic: write.topic,
       }),
   },
+  publishIdempotent: {
+    fields: recordFields,
+    send: (writer, write) =>
+      call(writer, 'publishIdempotent', {
+        records: [
+          {
+            topic: write.topic,
+            idempotencyKey: randomUUID(),
+            ...recordOf(write),
+            headers: [],
+            traceHeaders: headerPairs(write),
+          },
+        ],
+      }),
+  },
   'commit, rows': {
     fields: ['key'],
     only: 'table',

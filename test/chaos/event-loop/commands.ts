@@ -114,6 +114,18 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       },
     },
   ],
+  publishIdempotent: [
+    {
+      what: 'records to as many topics',
+      fields: () => ({
+        records: Array.from({ length: 500 }, (_, i) => ({
+          topic: `t${i}`,
+          value: 'v',
+          idempotencyKey: `${i}`,
+        })),
+      }),
+    },
+  ],
   publish: [
     {
       what: 'records to as many topics',

@@ -68,6 +68,7 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
   const failedJobs = { all: true, from: undefined }
   return {
     publish: { records: [{ topic, key: 'k', value, headers: { a: 'b' } }] },
+    publishIdempotent: { records: [{ topic, value, idempotencyKey: 'k', headers: [['a', 'b']] }] },
     produceMany: { topics: [{ topic, to: [0] }], batches: batch },
     fetch: { format: 'records' },
     fetchMany: {

@@ -115,6 +115,11 @@ export const rows: readonly Row[] = [
     ],
     fields: n => ({ topics: [{ topic: n.topic, to: [0] }], batches: batch }),
   },
+  {
+    op: 'publishIdempotent',
+    needs: topic('write'),
+    fields: n => ({ records: [{ ...record(n), idempotencyKey: n.topic }] }),
+  },
   { op: 'publish', needs: topic('write'), fields: n => ({ records: [record(n)] }) },
   {
     op: 'publish',
