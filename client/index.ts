@@ -40,6 +40,7 @@ export type {
   ConnectionDescription,
   TransactionDescription,
 } from '../wire/responses/broker.ts'
+export type { FailureKind, GroupFailure } from '../wire/responses/group-failures.ts'
 export type {
   CommittedOffset,
   GroupDescription,
@@ -135,7 +136,7 @@ export type { ClientOptions } from './connection/open-connection.ts'
 export type { ClientStatus } from './connection/status.ts'
 export type { Consumer } from './consumer/consumer.ts'
 export type { ConsumerListener } from './consumer/consumer-events.ts'
-export type { ConsumerOptions } from './consumer/consumer-options.ts'
+export type { ConsumerErrorInfo, ConsumerOptions } from './consumer/consumer-options.ts'
 export type { GroupBatch, GroupRecord, OffsetToCommit } from './consumer/group-record.ts'
 export type { GiveUp, Handler, RunOptions } from './consumer/runner.ts'
 export type { Job } from './jobs/job.ts'

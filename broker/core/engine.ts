@@ -16,6 +16,7 @@ import {
 import { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
 import { Checkpointer } from './engine/checkpoints/checkpointer.ts'
 import { LogTrimmer } from './engine/checkpoints/log-trimmer.ts'
+import { ExpiryFindings } from './engine/expiry-findings.ts'
 import { GroupWatch } from './engine/group-watch.ts'
 import { HashChecks, hashCheckEvery } from './engine/hash-checks.ts'
 import { isUnavailable } from './engine/healer.ts'
@@ -90,6 +91,7 @@ export class Engine {
   readonly barrier: ReadBarrier
   readonly memberWatch: MemberWatch
   readonly shareWatch = new GroupWatch()
+  readonly expiry = new ExpiryFindings()
   readonly hashes: HashChecks
   readonly listeners = new Map<PartitionState, Set<() => void>>()
   readonly corruptRanges = new Map<number, string>()

@@ -27,6 +27,7 @@ export function findingsOf(engine: Engine): readonly Finding[] {
     ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
     ...engine.maintenance.tierFindings(),
     ...transactionFindings(machine, clockGuard.now),
+    ...engine.expiry.findings(machine, () => clockGuard.now),
     ...corruptionFindings(engine.corruptRanges),
     ...(options.findings?.() ?? []),
     ...(engine.mirroring.isBlocking ? [] : stallFindings(engine.applier, engine.proposer)),

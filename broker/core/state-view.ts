@@ -3,7 +3,7 @@
 import { missingEndOf } from '../../loglets/chain.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
-import { lagRecords, oldestUnread } from './engine/group-lag.ts'
+import { expiredRecords, expiredUnread, lagRecords, oldestUnread } from './engine/group-lag.ts'
 import { type PastResult, pastResult } from './engine/read/past-read.ts'
 import type { PlannedReads } from './engine/read/planned-reads.ts'
 import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from './engine/read/reader.ts'
@@ -405,6 +405,29 @@ export class StateView {
   /** Number of records at or after `offset`. Unlike `lagMs`, it usually needs no index lookup. */
   lagRecords(topicId: number, partition: number, offset: number): number {
     return lagRecords(this.machine.topics, this.reader.partition(topicId, partition), offset)
+  }
+
+  /** Number of records at or after `offset` that retention or a trim has deleted. */
+  expiredRecords(topicId: number, partition: number, offset: number): number {
+    return expiredRecords(this.machine.topics, this.reader.partition(topicId, partition), offset)
+  }
+
+  /** Number of records that were deleted before the group read them, and that it has not skipped yet. */
+  expiredUnread(group: Group, topicId: number, partition: number): number {
+    const state = this.reader.partition(topicId, partition)
+    return expiredUnread(this.machine.topics, group, state, this.engine.clockGuard.now)
+  }
+
+  /** The consumer groups with offsets or partitions of the topic, and the share groups that subscribe to it. */
+  groupsOn(topic: TopicState): {
+    readonly groups: readonly Group[]
+    readonly shareGroups: readonly ShareGroup[]
+  } {
+    const { groups, shares } = this.machine
+    return {
+      groups: groups.registry.onTopic(topic),
+      shareGroups: shares.registry.onTopic(topic.id),
+    }
   }
 
   stateHash(): { readonly hash: string; readonly applied: number; readonly version: number } {

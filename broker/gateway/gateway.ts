@@ -28,7 +28,9 @@ import { chosenProtocol, offeredToken } from '../core/security/subprotocol.ts'
 import { SnapshotImageCache } from '../core/snapshot/image-cache.ts'
 import { createTopic } from '../service/admin/topic-admin.ts'
 import type { ServiceContext } from '../service/context.ts'
+import { CrashLoops } from '../service/groups/crash-loops.ts'
 import { DisconnectedMembers } from '../service/groups/disconnected-members.ts'
+import { serveFailures } from '../service/groups/failure-reports.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { FilteredReads } from '../service/read/filter/filtered-reads.ts'
@@ -95,6 +97,7 @@ export class Gateway {
   readonly services: Services
   readonly handover: Handover
   readonly keyIndexes: KeyIndexes
+  private readonly stopServingFailures: () => void
   /** The bound ports of the applications' listeners, by setting. */
   readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
   private readonly operations: ReadonlyMap<string, SessionOperation>
@@ -195,6 +198,7 @@ export class Gateway {
       workerDisconnects: new DisconnectReporter({ broker, cluster, nodes, workers: shareWorkers }),
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),
+      crashLoops: new CrashLoops(),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
       load: this.load,
       brokers: options.brokers ?? (() => []),
@@ -228,6 +232,7 @@ export class Gateway {
         )
       },
     }
+    this.stopServingFailures = serveFailures(this.context)
     this.services = startApplications(options.applications ?? [], this.context)
     this.operations = new Map(Object.entries(this.services.operations))
     this.httpConnections = new HttpConnections(this.context)
@@ -387,6 +392,7 @@ export class Gateway {
     for (const cancel of this.intervals) cancel()
     this.unwatch()
     this.stopListening()
+    this.stopServingFailures()
     this.context.shareWorkers.close()
     this.context.workerDisconnects.close()
     this.denials.flush()

@@ -49,6 +49,22 @@ export function groupMetrics(families: Families, options: MetricSources): void {
     () => topicLag(options, groups(), 'seconds'),
   )
   families.gauge(
+    'logloom_consumer_group_expired_records',
+    'Unread records that retention or a trim has deleted, until the group skips them',
+    ['group'],
+    () => perGroup(groups(), group => countExpired(broker, group)),
+  )
+  families.counter(
+    'logloom_group_failures_total',
+    'Failures of consumer groups, queues and jobs that this broker has counted',
+    ['group', 'type', 'kind'],
+    function* () {
+      for (const [name, { type, byKind }] of Array.from(gateway.groupFailures.groups))
+        for (const { kind, count } of byKind.values())
+          yield [{ group: groupLabel(name), type, kind }, count]
+    },
+  )
+  families.gauge(
     'logloom_consumer_group_partition_lag_records',
     'Records after the committed offset, per partition',
     ['group', 'topic', 'partition'],
@@ -210,6 +226,17 @@ function* countStalled(broker: BrokerCore, group: Group): Steps<number> {
     }
   }
   return stalled.size
+}
+
+function* countExpired(broker: BrokerCore, group: Group): Steps<number> {
+  let sum = 0
+  for (const { id } of groupTopics(broker, group)) {
+    for (const [partition] of committedOffsets(broker, group, id)) {
+      sum += broker.expiredUnread(group, id, partition)
+      yield
+    }
+  }
+  return sum
 }
 
 function* countHolders(group: ShareGroup): Steps<number> {

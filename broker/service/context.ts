@@ -26,6 +26,7 @@ import type { SnapshotImageCache } from '../core/snapshot/image-cache.ts'
 import type { ApplicationContext } from './application-context.ts'
 import type { ClientBalancer } from './balance/client-balancer.ts'
 import type { Call, Caller } from './caller.ts'
+import type { CrashLoops } from './groups/crash-loops.ts'
 import type { DisconnectedMembers } from './groups/disconnected-members.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
@@ -152,6 +153,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly workerDisconnects: DisconnectReporter
   readonly joins: JoinBatcher
   readonly disconnectedMembers: DisconnectedMembers
+  readonly crashLoops: CrashLoops
   readonly snapshots: SnapshotImageCache
   readonly load: LoadControl
   /** The brokers that clients can use, including this one; empty for a standalone broker. */

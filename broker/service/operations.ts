@@ -19,6 +19,7 @@ import * as snapshots from './admin/snapshots.ts'
 import * as topicAdmin from './admin/topic-admin.ts'
 import type { Caller, MemberCaller } from './caller.ts'
 import type { Handler, ServiceContext } from './context.ts'
+import { describeFailures, reportFailures } from './groups/failure-reports.ts'
 import { describeGroup, listGroups, resetOffsets } from './groups/group-admin.ts'
 import * as groups from './groups/groups.ts'
 import {
@@ -157,6 +158,8 @@ export const operations: Operations = {
   shareFetch: { api: 'fetch', rule: mayShareConsume, handle: shareFetch },
   shareAcknowledge: { api: 'group', rule: mayAcknowledge, handle: shareAcknowledge },
   leaveShareGroup: { api: 'group', rule: group('read'), handle: leaveShareGroup },
+  reportFailures: { api: 'group', rule: group('read'), handle: reportFailures },
+  describeFailures: admin(group('describe'), describeFailures),
   listGroups: listing(rows.allGroupRows, admin(anyPrincipal, listGroups)),
   describeGroup: listing(ofGroup, admin(group('describe'), describeGroup)),
   resetOffsets: listing(

@@ -2,6 +2,8 @@
 // authorization, audit, admission control and the handlers work on them.
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
+import type { FailureCount } from '../../wire/responses/group-failures.ts'
+import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
 import type { DecodeOutput, EncodedRecord, SchemaId } from '../../wire/schemas.ts'
 import type { SweptRange } from '../../wire/sweep.ts'
@@ -279,6 +281,8 @@ export interface Requests {
     }
   readonly listGroups: { readonly topic?: string | undefined }
   readonly describeGroup: GroupRef
+  readonly reportFailures: GroupRef & { readonly failures: readonly Unbranded<FailureCount>[] }
+  readonly describeFailures: GroupRef
   readonly resetOffsets: ResetOffsetsRequest
   readonly deleteGroup: GroupRef
   readonly describeLog: NoParams

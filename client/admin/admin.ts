@@ -15,6 +15,7 @@ import type {
   ConnectionDescription,
   TransactionDescription,
 } from '../../wire/responses/broker.ts'
+import type { GroupFailure } from '../../wire/responses/group-failures.ts'
 import type {
   CommittedOffset,
   GroupDescription,
@@ -483,6 +484,14 @@ export class Admin {
     if (found.type === type) return found as R
     const message = `${group} is a ${found.type} group`
     throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', message, { group, kind: found.type })
+  }
+
+  /** The failures of a consumer group, a queue or job workers since the brokers started, by kind and newest first. */
+  describeFailures(
+    group: string,
+    options: AdminOptions = {},
+  ): Promise<{ readonly failures: readonly GroupFailure[] }> {
+    return this.#query('describeFailures', { group }, options)
   }
 
   /** Returns a group's committed offsets. The list is empty if the group does not exist. */

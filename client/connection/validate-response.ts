@@ -153,6 +153,16 @@ export function expiredOf(response: Frame): readonly ExpiredRecords[] {
   return rows as unknown as readonly ExpiredRecords[]
 }
 
+/** The record that a `shareFetch` does not get because its topic is paused, if any. @throws BAD_FRAME */
+export function pausedOf(
+  response: Frame,
+): { topic: string; partition: number; offset: number } | undefined {
+  const row = response['paused'] as Frame | undefined
+  if (row === undefined) return undefined
+  if (typeof row?.['topic'] !== 'string') throw badField('paused', 'a map with a topic')
+  return { topic: row['topic'], partition: uintOf(row, 'partition'), offset: uintOf(row, 'offset') }
+}
+
 /** Undefined unless the record of a `shareFetch` is a suspect. @throws BAD_FRAME */
 export function suspectOf(response: Frame): Suspect | undefined {
   const { suspect } = response

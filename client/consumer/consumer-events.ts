@@ -1,13 +1,23 @@
-// Consumer events. An exception in a listener does not affect the consumer or other listeners.
+// Consumer events. A listener's exception becomes a warning, and does not affect other listeners.
+//
+// Rebalance listeners may be async. An event then waits for the listeners of the earlier ones, up to a timeout.
 
+import { callHandler } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { type ClientClock, sleep } from '../base/clock.ts'
 import type { TopicPartition } from '../base/positions.ts'
+import { describeError } from './failure-reporter.ts'
 import type { OwnedPartition } from './group-member.ts'
+import type { GroupReporter } from './group-reporter.ts'
 
 /** The events of {@link Consumer.on}, with the listener type of each. */
 export interface ConsumerListener {
-  /** Partitions were assigned to this member. */
+  /** Partitions were assigned to this member. They are read once an async listener has finished. */
   readonly assigned: (partitions: readonly OwnedPartition[]) => void
-  /** Partitions are being revoked. They are committed and released once their in-flight work has finished. */
+  /**
+   * Partitions are being revoked. They are committed and released once their in-flight work and an async listener have
+   * finished.
+   */
   readonly revoked: (partitions: readonly OwnedPartition[]) => void
   /** Partitions were reassigned to another member before this one released them. */
   readonly lost: (partitions: readonly OwnedPartition[]) => void
@@ -19,12 +29,40 @@ export interface ConsumerListener {
   ) => void
 }
 
+type EventType = keyof ConsumerListener
+type Rebalance = 'assigned' | 'revoked' | 'lost'
+
+/** Settles after async listeners, with the reason of the first that has rejected. Undefined if there is no wait. */
+export type Listening = Promise<{ readonly error: unknown } | undefined> | undefined
+
+const eventTypes: readonly EventType[] = ['assigned', 'revoked', 'lost', 'lag', 'stalled']
+/** The rest of the rebalance timeout is for the commit and the release. */
+const timeoutShare = 0.9
+
 export class ConsumerEvents {
   /** True once an assignment has arrived, even an empty one. */
   hasAssignment = false
-  readonly #listeners = new Map<keyof ConsumerListener, Set<(value: never) => void>>()
+  /** The latest rebalance event, until its listeners have finished. */
+  pending: Listening
+  readonly #listeners = new Map<EventType, Set<(value: never) => unknown>>()
+  readonly #clock: ClientClock
+  readonly #reporter: GroupReporter
+  readonly #timeoutMs: number
+  readonly #closed = new AbortController()
 
-  on<T extends keyof ConsumerListener>(type: T, listener: ConsumerListener[T]): () => void {
+  constructor(clock: ClientClock, reporter: GroupReporter, rebalanceTimeoutMs: number) {
+    this.#clock = clock
+    this.#reporter = reporter
+    this.#timeoutMs = Math.floor(rebalanceTimeoutMs * timeoutShare)
+  }
+
+  on<T extends EventType>(type: T, listener: ConsumerListener[T]): () => void {
+    if (!eventTypes.includes(type))
+      warnOnce(
+        'consumer.on',
+        type,
+        () => `a consumer has no event ${type}: its events are ${eventTypes.join(', ')}`,
+      )
     const set = this.#listeners.get(type) ?? new Set()
     this.#listeners.set(type, set)
     set.add(listener)
@@ -34,21 +72,23 @@ export class ConsumerEvents {
   }
 
   /** True if the event has a listener. */
-  has(type: keyof ConsumerListener): boolean {
+  has(type: EventType): boolean {
     return (this.#listeners.get(type)?.size ?? 0) > 0
   }
 
-  assigned(partitions: readonly OwnedPartition[]): void {
-    this.hasAssignment = true
-    if (partitions.length > 0) this.#emit('assigned', partitions.map(plain))
-  }
-
-  revoked(partitions: readonly OwnedPartition[]): void {
-    this.#emit('revoked', partitions.map(plain))
-  }
-
-  lost(partitions: readonly OwnedPartition[]): void {
-    this.#emit('lost', partitions.map(plain))
+  /** `partitions` is called when the event is emitted, which may be later. */
+  rebalance(type: Rebalance, partitions: () => readonly OwnedPartition[]): Listening {
+    const emit = (): Listening => {
+      const value = this.#closed.signal.aborted ? [] : partitions().map(plain)
+      const running = value.length > 0 ? this.#emit(type, value) : []
+      return running.length > 0 ? this.#waitFor(type, running) : undefined
+    }
+    const pending = this.pending === undefined ? emit() : this.pending.then(emit)
+    this.pending = pending
+    void pending?.then(() => {
+      if (this.pending === pending) this.pending = undefined
+    })
+    return pending
   }
 
   lag({ topic, partition }: OwnedPartition, records: number): void {
@@ -59,16 +99,56 @@ export class ConsumerEvents {
     this.#emit('stalled', { topic, partition, position, end })
   }
 
-  #emit<T extends keyof ConsumerListener>(
+  /** Ends the waits. */
+  close(): void {
+    this.#closed.abort()
+  }
+
+  async #waitFor(
+    type: Rebalance,
+    running: readonly NonNullable<Listening>[],
+  ): NonNullable<Listening> {
+    const ended = new AbortController()
+    let failure: Awaited<Listening>
+    void Promise.all(running).then(results => {
+      failure = results.find(result => result !== undefined)
+      ended.abort()
+    })
+    await sleep(this.#clock, this.#timeoutMs, ended.signal, this.#closed.signal)
+    if (!ended.signal.aborted && !this.#closed.signal.aborted)
+      this.#reporter.warn(
+        `${type} timeout`,
+        () =>
+          `a listener of ${type} has not finished within ${this.#timeoutMs} ms, so the consumer continues without ` +
+          'it: raise rebalanceTimeoutMs',
+      )
+    return failure
+  }
+
+  /** @returns the results of the async listeners */
+  #emit<T extends EventType>(
     type: T,
     value: Parameters<ConsumerListener[T]>[0],
-  ): void {
-    for (const listener of this.#listeners.get(type) ?? [])
-      try {
-        ;(listener as (value: unknown) => void)(value)
-      } catch {
-        // A listener's exception must not affect the consumer.
+  ): readonly NonNullable<Listening>[] {
+    const running: NonNullable<Listening>[] = []
+    for (const listener of this.#listeners.get(type) ?? []) {
+      let isAsync = false
+      const call = (): unknown => {
+        const result = listener(value as never)
+        isAsync = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
+        return result
       }
+      // As in a handler, a `close` must not wait for its caller.
+      const result = callHandler(call, undefined).then(
+        () => undefined,
+        (error: unknown) => {
+          this.#reporter.warn(type, () => `a listener of ${type} threw ${describeError(error)}`)
+          return { error }
+        },
+      )
+      if (isAsync) running.push(result)
+    }
+    return running
   }
 }
 

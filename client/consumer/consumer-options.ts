@@ -3,6 +3,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
+import type { PartitionOffset } from '../base/positions.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -13,6 +14,14 @@ import { checkDeadLetterTopic } from './dead-letter.ts'
 /** The longest session timeout that brokers accept, in ms. */
 const sessionTimeoutMsMax = 1_800_000
 const rebalanceTimeoutMsMax = 3_600_000
+
+/** The record of a failed attempt, and what happens to it. */
+export interface ConsumerErrorInfo extends PartitionOffset {
+  /** This member's attempts at the record so far. */
+  readonly deliveryCount: number
+  /** `stopped` means that the consumer ends with an error, and that the record is delivered again at its next start. */
+  readonly outcome: 'retry' | 'deadLetter' | 'stopped'
+}
 
 /** Options of {@link Client.consumer}. Either `topics` or `pattern` is required. */
 export interface ConsumerOptions extends DecodeOptions {
@@ -31,7 +40,7 @@ export interface ConsumerOptions extends DecodeOptions {
   readonly assignor?: 'sticky' | 'range' | 'roundrobin' | undefined
   /** How long the member may be disconnected before the group removes it, in ms. Default: 45000. */
   readonly sessionTimeoutMs?: number | undefined
-  /** How long in-flight work may continue on a partition that is being revoked, in ms. Default: 300000. */
+  /** How long in-flight work and listeners may take in a rebalance, in ms. Default: 300000. */
   readonly rebalanceTimeoutMs?: number | undefined
   /**
    * Where to start in a partition that has no committed offset. `beginning` and `end` are aliases of `earliest` and
@@ -60,8 +69,16 @@ export interface ConsumerOptions extends DecodeOptions {
   readonly onLost?: OnLost | undefined
   /** Called for each range of offsets that the consumer skips. */
   readonly onGap?: ((gap: ReadGap) => void) | undefined
-  /** Emits `stalled` if a partition has records but delivers none for this long, in ms. Default: 30000. */
+  /**
+   * Emits `stalled` if a partition has records but delivers none for this long, in ms. A handler or a pause that lasts
+   * this long causes a warning. Default: 30000.
+   */
   readonly stalledAfterMs?: number | undefined
+  /**
+   * Called when a handler throws, and for each record that is dead-lettered or stops the consumer. Default: a
+   * rate-limited warning.
+   */
+  readonly onError?: ((error: unknown, info: ConsumerErrorInfo) => unknown) | undefined
 }
 
 export const consumerOptions: KnownOptions<ConsumerOptions> = {
@@ -85,6 +102,7 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     onCorrupt: errorOrSkip,
     onGap: true,
     stalledAfterMs: true,
+    onError: true,
   },
   critical: ['groupId', 'topics'],
   unsupported: [noFilters, [/^(partitions?|until|asof)$/i, 'use client.read']],
@@ -106,6 +124,7 @@ export interface ConsumerSettings {
   readonly autoCommitIntervalMs: number
   readonly maxBytes: number
   readonly stalledAfterMs: number
+  readonly onError?: ConsumerOptions['onError']
   readonly onInvalid: OnInvalid | { readonly deadLetter: string } | undefined
   readonly read: Pick<
     ConsumerOptions,
@@ -127,6 +146,8 @@ export function consumerSettings(o: ConsumerOptions, commitTimeoutMs?: number): 
       ? { deadLetter: unwrapTopic(o.onInvalid.deadLetter) }
       : o.onInvalid
   if (typeof onInvalid === 'object') checkDeadLetterTopic(onInvalid.deadLetter, names)
+  if (o.onError !== undefined && typeof o.onError !== 'function')
+    throw invalidRequest('onError must be a function', { field: 'onError' })
   const { as, keyAs, onLost, onTrimmed, onCorrupt, onGap } = o
   return {
     groupId: o.groupId,
@@ -154,6 +175,7 @@ export function consumerSettings(o: ConsumerOptions, commitTimeoutMs?: number): 
     autoCommitIntervalMs: numberOption('autoCommitIntervalMs', o.autoCommitIntervalMs, 5000, 1),
     maxBytes: numberOption('maxBytes', o.maxBytes, 4 << 20, 1),
     stalledAfterMs: numberOption('stalledAfterMs', o.stalledAfterMs, 30_000, 1),
+    onError: o.onError,
     onInvalid,
     read: withoutUndefined({ as, keyAs, onLost, onTrimmed, onCorrupt, onGap }),
   }

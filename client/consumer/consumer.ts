@@ -6,6 +6,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
@@ -53,6 +54,7 @@ import {
   originOf,
   type TakenBatch,
 } from './group-record.ts'
+import { GroupReporter } from './group-reporter.ts'
 import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
@@ -75,7 +77,10 @@ export class Consumer<V = string, K = string> {
   readonly #settings: ConsumerSettings
   readonly #onClosed: (consumer: Consumer<never, never>) => void
   readonly #held = new Map<string, HeldPartition>()
-  readonly #events = new ConsumerEvents()
+  readonly #events: ConsumerEvents
+  readonly #reporter: GroupReporter
+  /** Topics whose partitions are paused when they are assigned. */
+  readonly #pausedTopics = new Set<string>()
   readonly #typed: ReadonlyMap<string, ReadableTopic>
   #member: GroupMember | undefined
   /** Topics with no assigned partition that have already been checked for existence. */
@@ -93,7 +98,9 @@ export class Consumer<V = string, K = string> {
   readonly #resumes = new Map<string, ResumedFrom>()
   #failure: Error | undefined
   #claimed = false
-  #runner: { readonly isByKey: boolean } | undefined
+  #runner: Pick<Runner<V, K>, 'isByKey' | 'running'> | undefined
+  /** The first record that the loop's body has. */
+  #inBody: GroupRecord<V, K> | undefined
   #cancelTick: (() => void) | undefined
   #closing: Promise<void> | undefined
   #drained: Promise<void> = Promise.resolve()
@@ -108,7 +115,9 @@ export class Consumer<V = string, K = string> {
     onClosed: (consumer: Consumer<never, never>) => void,
   ) {
     this.#connection = connection
-    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings, connection)
+    this.#reporter = new GroupReporter(connection, settings)
+    this.#events = new ConsumerEvents(connection.clock, this.#reporter, settings.rebalanceTimeoutMs)
+    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings, connection, this.#reporter)
     this.#settings = settings
     this.#onClosed = onClosed
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
@@ -135,7 +144,11 @@ export class Consumer<V = string, K = string> {
     return this.#matching(topic, partition)[0]?.position
   }
 
-  /** Adds an event listener. @returns a function that removes it */
+  /**
+   * Adds an event listener. A rebalance waits for async listeners of `assigned`, `revoked` and `lost`, for most of
+   * `rebalanceTimeoutMs`. If one of `assigned` rejects, the consumer stops with that error.
+   * @returns a function that removes it
+   */
   on<T extends keyof ConsumerListener>(type: T, listener: ConsumerListener[T]): () => void {
     return this.#events.on(type, listener)
   }
@@ -211,7 +224,9 @@ export class Consumer<V = string, K = string> {
           const records = recordsOf<V, K>(item)
           endSpan = tracing?.startProcess({ group, records, isSingle })
           this.#body.begin()
+          this.#inBody = records[0]
           yield item
+          this.#inBody = undefined
           endSpan?.()
           endSpan = undefined
           for (const { offset } of records) held.finish(offset, seekEpoch)
@@ -291,6 +306,7 @@ export class Consumer<V = string, K = string> {
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
     const runner = new Runner<V, K>(traced, options, {
       onFailure,
+      reporter: this.#reporter,
       changed: this.#changed,
       ready: this.#ready,
       take: held => this.#takeWhole(held),
@@ -350,14 +366,28 @@ export class Consumer<V = string, K = string> {
 
   /**
    * Pauses delivery from a topic or one of its partitions until {@link resume} is called. The partitions stay assigned,
-   * in-flight work finishes, and a batch that {@link batches} has already yielded is not cut short.
+   * running handlers finish, retries wait, and a batch that {@link batches} has already yielded is not cut short. The
+   * pause of a topic also applies to partitions that are assigned later.
    */
   pause(topic: TopicOrName, partition?: number): void {
-    for (const held of this.#matching(topic, partition)) held.paused = true
+    const matching = this.#matching(topic, partition)
+    for (const held of matching) held.paused = true
+    const name = unwrapTopic(topic)
+    const isRead = this.#typed.has(name) || this.#settings.pattern !== undefined
+    if (partition === undefined && isRead) this.#pausedTopics.add(name)
+    else if (matching.length === 0 && this.#closing === undefined) {
+      const what = partition === undefined ? name : `${name}[${partition}]`
+      warnOnce(
+        'pause',
+        name,
+        () => `pause has no effect, because this member is not assigned ${what}`,
+      )
+    }
   }
 
   /** Resumes delivery after {@link pause}, starting with the next undelivered record. */
   resume(topic: TopicOrName, partition?: number): void {
+    this.#pausedTopics.delete(unwrapTopic(topic))
     for (const held of this.#matching(topic, partition)) {
       held.paused = false
       this.#ready.add(held)
@@ -424,13 +454,20 @@ export class Consumer<V = string, K = string> {
     this.#stop.abort()
     this.#changed.notify()
     for (const held of this.#held.values()) held.stop()
-    // Let running handlers and the loop body finish.
-    await deadline.wait(Promise.all([this.#drained, this.#body.ended(hasTimeout)]), deadline.work)
+    // Let running handlers, the loop body and listeners finish.
+    const work = [
+      this.#drained,
+      this.#body.ended(hasTimeout),
+      Promise.resolve(this.#events.pending),
+    ]
+    await deadline.wait(Promise.all(work), deadline.work)
+    this.#events.close()
     const all = [...this.#held.values()]
     const reason = closedError('consumer')
     for (const held of all) held.abort.abort(reason)
     // Commit even if reading a partition failed. Partitions lost with the membership are no longer in the list.
     if (this.#settings.autoCommit) await deadline.wait(this.#committer.commitProcessed(all))
+    this.#reporter.close()
     await this.#member?.close(deadline)
     deadline.end()
     this.#body.end()
@@ -455,6 +492,7 @@ export class Consumer<V = string, K = string> {
     this.#member = new GroupMember(this.#connection, this.#settings, {
       onAssignment: assignment => this.#assign(assignment),
       onLost: error => this.#lose([...this.#held.values()], error),
+      onCrashes: warning => this.#reporter.warn('crashed', () => warning),
       onCommitted: offsets => {
         for (const entry of offsets) {
           const held = this.#held.get(partitionKey(entry))
@@ -517,16 +555,29 @@ export class Consumer<V = string, K = string> {
     const nowMs = this.#connection.clock.nowMs()
     const fresh = partitions.map(entry => {
       const held = new HeldPartition(entry, nowMs, () => this.#onProgress(held))
+      held.isPreparing = true
+      held.paused = this.#pausedTopics.has(held.topic)
       this.#held.set(partitionKey(entry), held)
       return held
     })
-    this.#events.assigned(fresh)
-    for (const held of fresh) this.#begin(held)
+    this.#events.hasAssignment = true
+    const stillHeld = (): readonly HeldPartition[] => fresh.filter(held => this.#holds(held))
+    const begin = (failure?: { readonly error: unknown }): void => {
+      // The listener may have been about to seek, or to load the partitions' state.
+      if (failure !== undefined && stillHeld().length > 0) return this.#fail(failure.error as Error)
+      for (const held of fresh) {
+        held.isPreparing = false
+        this.#begin(held)
+      }
+    }
+    const listening = this.#events.rebalance('assigned', stillHeld)
+    if (listening === undefined) begin()
+    else void listening.then(begin)
   }
 
-  /** Starts reading, unless a listener has already called `seek` or the partition has been stopped. */
+  /** Starts reading, unless that has happened, a listener is running, or the partition has been stopped. */
   #begin(held: HeldPartition): void {
-    if (!held.isStarted) this.#read(held, held.position)
+    if (!held.isStarted && !held.isPreparing) this.#read(held, held.position)
   }
 
   /** Reports a `waiting` status for subscribed topics that do not exist yet. */
@@ -553,7 +604,8 @@ export class Consumer<V = string, K = string> {
       held.stop()
       held.abort.abort(staleGeneration('the partition is being revoked'))
     }
-    this.#events.revoked(revoked)
+    const listening = this.#events.rebalance('revoked', () => revoked)
+    if (listening !== undefined) await listening
     await Promise.all(revoked.map(held => held.idle()))
     const still = revoked.filter(held => this.#holds(held))
     if (this.#settings.autoCommit) await this.#committer.commitProcessed(still).catch(() => {})
@@ -570,6 +622,7 @@ export class Consumer<V = string, K = string> {
 
   #lose(lost: readonly HeldPartition[], error: LogloomError): void {
     const { timeline } = error.details
+    if (timeline === undefined && this.#closing === undefined) void this.#reporter.onLost(lost)
     for (const held of lost) {
       const offset = held.committed ?? held.position
       if (timeline !== undefined && offset !== undefined)
@@ -578,12 +631,12 @@ export class Consumer<V = string, K = string> {
       held.stop()
       held.abort.abort(error)
     }
-    if (lost.length > 0) this.#events.lost(lost)
+    void this.#events.rebalance('lost', () => lost)
     this.#changed.notify()
   }
 
   #fail(error: Error): void {
-    if (this.#closing === undefined) this.#failure ??= error
+    if (this.#closing === undefined) this.#failure ??= error ?? new Error(String(error))
     this.#changed.notify()
   }
 
@@ -611,7 +664,7 @@ export class Consumer<V = string, K = string> {
       from,
       set: this.#set,
       window: this.#window(this.#held.size),
-      settings: readSettings([topic], { onInvalid, ...read }),
+      settings: { ...readSettings([topic], { onInvalid, ...read }), onGap: this.#reporter.onGap },
       decoder: decoderOf(this.#typed.get(topic) ?? topic, read),
       keepsBytes: () => this.#deadLetterPolicy.needsBytes,
       onStart: start => {
@@ -642,7 +695,8 @@ export class Consumer<V = string, K = string> {
       await held.idle()
       if (held.stateOf(seekEpoch) === 'over') return
     }
-    this.#fail(error)
+    if (this.#failure === undefined && this.#closing === undefined)
+      this.#fail(this.#reporter.onReadError(held, error))
   }
 
   /** A partition's share of the bytes that are queued and in flight. */
@@ -750,7 +804,7 @@ export class Consumer<V = string, K = string> {
     return this.#member
   }
 
-  /** Periodically auto-commits and checks for stalled partitions. */
+  /** Periodically auto-commits and checks for hung handlers and for paused and stalled partitions. */
   #tick(): void {
     const { clock } = this.#connection
     const { autoCommit, autoCommitIntervalMs, stalledAfterMs } = this.#settings
@@ -760,6 +814,8 @@ export class Consumer<V = string, K = string> {
       // A rejection means that the partition moved, which a push reports. Other failures are retried on the next tick.
       if (autoCommit) this.#committer.commitProcessed(due).catch(() => {})
       else for (const held of due) this.#commitAtEpochEnd(held)
+      const inBody = this.#inBody === undefined ? [] : [this.#inBody]
+      this.#reporter.check(this.#runner?.running ?? inBody, this.#held.values())
       // The check costs requests, and its only result is an event.
       if (this.#events.has('stalled'))
         void this.#stallCheck.run([...this.#held.values()].filter(({ revoking }) => !revoking))

@@ -13,6 +13,7 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
+import type { GroupReporter } from './group-reporter.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
@@ -20,6 +21,7 @@ export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
   readonly #settings: ConsumerSettings
   readonly #connection: Connection
+  readonly #reporter: GroupReporter
   /** True from a warning until a dead letter is written. */
   #hasWarned = false
   /** This consumer's dead-letter topics. */
@@ -29,7 +31,13 @@ export class DeadLetterPolicy {
   /** True if that handler writes the stored bytes of records to a topic. */
   needsBytes = false
 
-  constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
+  constructor(
+    deadLetters: DeadLetters,
+    settings: ConsumerSettings,
+    connection: Connection,
+    reporter: GroupReporter,
+  ) {
+    this.#reporter = reporter
     this.#connection = connection
     this.#deadLetters = deadLetters
     this.#settings = settings
@@ -49,6 +57,7 @@ export class DeadLetterPolicy {
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
     this.needsBytes = true
+    this.#reporter.deadLetterTopic = deadLetter
     const { groupId: group } = this.#settings
     return async (record, error) => {
       const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(record)
@@ -62,15 +71,18 @@ export class DeadLetterPolicy {
   forReader(abort: AbortController, stored: () => StoredBatches | undefined): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
     if (typeof onInvalid === 'object')
-      return (record, error) =>
-        this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
+      return async (record, error) => {
+        await this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
+        this.#reporter.reportOutcome(record, error, 'deadLetter', undefined, onInvalid.deadLetter)
+      }
     if (onInvalid !== undefined) return onInvalid
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
       await this.onFailure(new ConsumerRecord(record, abort.signal, { stored: stored() }), error)
+      this.#reporter.reportOutcome(record, error, 'deadLetter')
     }
   }
 

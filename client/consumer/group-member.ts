@@ -68,6 +68,8 @@ export interface GroupMemberEvents {
   readonly onAssignment: (assignment: Assignment) => void
   /** The membership has ended and its partitions are lost. The member rejoins unless `error` is fatal. */
   readonly onLost: (error: LogloomError) => void
+  /** Earlier members have exited at the same offsets. */
+  readonly onCrashes: (warning: string) => void
   /** The member has failed permanently. */
   readonly onFailed: (error: LogloomError) => void
 }
@@ -288,6 +290,7 @@ export class GroupMember {
           timeoutMs: requestTimeoutMs,
         })
         checkAssignment(response)
+        if (typeof response['crashes'] === 'string') this.#events.onCrashes(response['crashes'])
         sequencer.onResponse(response)
         return
       } catch (error) {

@@ -26,6 +26,8 @@ export class HeldPartition implements OwnedPartition {
   revoking = false
   /** Set if the partition was reassigned to this member during revocation. Reading restarts once it is idle. */
   regained: AssignedPartition | undefined
+  /** True until the `assigned` listeners have finished. Reading waits for that. */
+  isPreparing = false
   /** The committed offset, as far as this member knows. */
   committed: number | undefined
   /** When the reader last delivered a batch, in ms. */
@@ -119,6 +121,16 @@ export class HeldPartition implements OwnedPartition {
   /** True if {@link take} would make progress. */
   get hasBuffered(): boolean {
     return this.#rest !== undefined || this.#reader?.isReadable === true
+  }
+
+  /** Undefined until the broker has responded to the read. */
+  get topicId(): number | undefined {
+    return this.#reader?.topicId
+  }
+
+  /** True if it is paused, and nothing will resume it. */
+  get isPausedForGood(): boolean {
+    return this.#paused && this.#isStopped
   }
 
   /** The size of the records that have not been taken yet. */

@@ -96,6 +96,10 @@ export class PartitionReader {
     return (this.#feed.head ?? Number.POSITIVE_INFINITY) < this.#gate.limit
   }
 
+  get topicId(): number | undefined {
+    return this.#feed.topicId
+  }
+
   get bufferedBytes(): number {
     return this.#feed.queuedBytes + (this.#decoded?.bytes ?? 0)
   }

@@ -1,7 +1,8 @@
 // The unfinished records of one partition in `consumer.run`, and which of them may start.
 //
-// Records with the same key start one at a time, in offset order; without ordering by key, all records do. An instance
-// outlives assignments and seeks, so a record also waits for a handler that was started before them.
+// Records with the same key start one at a time, in offset order; without ordering by key, all records do. Keyless
+// records count as one key, unless they are unordered. An instance outlives assignments and seeks, so a record also
+// waits for a handler that was started before them.
 
 import type { GroupRecord, TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
@@ -17,7 +18,12 @@ export interface Task {
   successor: Task | undefined
   /** The number of handler calls that have failed. */
   failures: number
+  /** Its index among the running handlers, while it is one. */
+  slot: number
 }
+
+/** Which records of a partition start one at a time: all, those of a key or without one, or only those of a key. */
+export type Ordering = 'partition' | 'key' | 'keyed'
 
 /** The unfinished records of a key, as a linked list. */
 interface KeyQueue {
@@ -31,6 +37,8 @@ export interface Usage {
   records: number
   bytes: number
   partitions: number
+  /** True once a keyless record has waited for another one, although other keys could run. */
+  hasKeylessWaited: boolean
 }
 
 /** The failures of all partitions of a topic. */
@@ -69,7 +77,7 @@ export class PartitionTasks {
   isLookaheadDelayed = false
   readonly topic: TopicFailures
   readonly #usage: Usage
-  readonly #isByKey: boolean
+  readonly #ordering: Ordering
   readonly #keyless: KeyQueue = { key: undefined, head: undefined, tail: undefined }
   readonly #keys = new Map<string, KeyQueue>()
   /** Records whose predecessor has finished. */
@@ -81,10 +89,10 @@ export class PartitionTasks {
   /** The seek epoch of the records that have not started. */
   #seekEpoch = 0
 
-  constructor(held: HeldPartition, isByKey: boolean, usage: Usage, topic: TopicFailures) {
+  constructor(held: HeldPartition, ordering: Ordering, usage: Usage, topic: TopicFailures) {
     this.topic = topic
     this.held = held
-    this.#isByKey = isByKey
+    this.#ordering = ordering
     this.#usage = usage
   }
 
@@ -93,13 +101,18 @@ export class PartitionTasks {
     return this.#runnable.length > 0 || (this.#batch !== undefined && this.#canScan)
   }
 
+  /** True if a record's backoff has ended, and no pause holds it back. */
+  get hasRetry(): boolean {
+    return this.retries.length > 0 && !this.held.paused
+  }
+
   /** True if another batch could have a record that may start now. */
   get needsBatch(): boolean {
     return this.#batch === undefined && this.#canScan
   }
 
   get #canScan(): boolean {
-    return this.#isByKey || this.#keyless.head === undefined
+    return this.#ordering !== 'partition' || this.#keyless.head === undefined
   }
 
   /** Requires {@link needsBatch}. */
@@ -135,11 +148,13 @@ export class PartitionTasks {
         queue,
         successor: undefined,
         failures: 0,
+        slot: 0,
       }
       if (queue.tail === undefined) queue.head = task
       else queue.tail.successor = task
       queue.tail = task
       if (queue.head === task) return task
+      if (queue === this.#keyless) this.#usage.hasKeylessWaited = true
     }
     return undefined
   }
@@ -196,7 +211,9 @@ export class PartitionTasks {
   }
 
   #queueFor(recordKey: unknown): KeyQueue {
-    if (!this.#isByKey || recordKey === null) return this.#keyless
+    if (recordKey === null && this.#ordering === 'keyed')
+      return { key: undefined, head: undefined, tail: undefined }
+    if (this.#ordering === 'partition' || recordKey === null) return this.#keyless
     // If a string equals the text of a binary key, the two only run sequentially.
     const key = recordKey instanceof Uint8Array ? `/${recordKey.join()}` : (recordKey as string)
     let queue = this.#keys.get(key)
@@ -208,5 +225,6 @@ export class PartitionTasks {
   }
 }
 
-/** Retries are in-flight work, so they continue during a pause and a graceful close. */
-export const mayRetry = ({ record }: Task): boolean => !record.signal.aborted
+/** Retries are in-flight work, so they continue during a graceful close, unless their partition is paused. */
+export const mayRetry = ({ record, held }: Task): boolean =>
+  !record.signal.aborted && !held.isPausedForGood

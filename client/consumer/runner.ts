@@ -7,6 +7,7 @@
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { callHandler } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { isTransient } from '../base/failures.ts'
@@ -15,6 +16,7 @@ import { Notifier } from '../base/notifier.ts'
 import type { TopicOrName } from '../base/topic.ts'
 import { clampedOption } from '../base/validate-number.ts'
 import type { GroupRecord, TakenBatch } from './group-record.ts'
+import type { GroupReporter } from './group-reporter.ts'
 import type { HeldPartition } from './held-partition.ts'
 import { mayRetry, type PartitionTasks, type Task } from './partition-tasks.ts'
 import { TaskScheduler } from './task-scheduler.ts'
@@ -22,8 +24,8 @@ import { TaskScheduler } from './task-scheduler.ts'
 /** Processes one record for {@link Consumer.run}. It may be async; throwing marks the attempt as failed. */
 export type Handler<V, K> = (record: GroupRecord<V, K>) => unknown
 
-/** Options of {@link Consumer.run}. For a variable with `maxRetries`, use `RunOptions<{ maxRetries: number }>`. */
-export interface RunOptions<Retry = { readonly attempts: number }> {
+/** Options of {@link Consumer.run}. */
+export interface RunOptions<Retry = unknown> {
   /** The maximum number of handlers running in parallel. Default: 1. */
   readonly concurrency?: number | undefined
   /**
@@ -31,7 +33,12 @@ export interface RunOptions<Retry = { readonly attempts: number }> {
    * GroupRecord.commit} and transactions require `partition`.
    */
   readonly order?: 'key' | 'partition' | undefined
-  /** Retries a failed handler, with jittered exponential backoff. Default: no retries. */
+  /**
+   * Whether a partition's records without a key are handled one at a time, in order, or in parallel up to
+   * `concurrency`. Default: `ordered`, with a warning if that leaves handlers idle.
+   */
+  readonly keyless?: 'ordered' | 'parallel' | undefined
+  /** Retries a failed handler, with jittered exponential backoff. A pause holds retries back. Default: no retries. */
   readonly retry?: (RetryOptions & Retry) | undefined
   /**
    * A topic or function for records whose handler still fails after all retries. They then count as processed. Default:
@@ -66,7 +73,13 @@ export const runRetryOptions: KnownOptions<RetryOptions> = {
 
 export const runOptions: KnownOptions<RunOptions> = {
   call: 'consumer.run',
-  names: { concurrency: true, order: ['key', 'partition'], retry: true, deadLetter: true },
+  names: {
+    concurrency: true,
+    order: ['key', 'partition'],
+    keyless: ['ordered', 'parallel'],
+    retry: true,
+    deadLetter: true,
+  },
   aliases: { retries: 'retry', partitionsconsumedconcurrently: 'concurrency' },
 }
 
@@ -75,6 +88,7 @@ export type GiveUp = (record: GroupRecord<unknown, unknown>, error: unknown) => 
 
 export interface RunnerContext {
   readonly onFailure: GiveUp | undefined
+  readonly reporter: GroupReporter
   /** Partitions that may have a batch. The runner empties it. */
   readonly ready: Set<HeldPartition>
   /** The partition's next batch, if there is one now. */
@@ -105,7 +119,10 @@ export class Runner<V, K> {
   readonly #deadLetterNeedsSlot: boolean
   readonly #scheduler: TaskScheduler
   readonly #yieldIfNeeded: YieldCheck
-  #running = 0
+  /** The records that occupy a handler slot, in no order. */
+  readonly #running: Task[] = []
+  /** True until the warning about keyless records, unless the application has chosen their order. */
+  #warnsOfKeyless: boolean
   /** The dead letters in flight. */
   #deadLetters = 0
   /** True while no handler starts, so that the event loop can run. */
@@ -123,7 +140,18 @@ export class Runner<V, K> {
     this.#concurrency = Math.floor(clampedOption('concurrency', options.concurrency, 1, 1))
     // With a concurrency of 1, keep partition order, because a manual commit covers all earlier records.
     this.isByKey = this.#concurrency > 1 && options.order !== 'partition'
+    this.#warnsOfKeyless = this.isByKey && options.keyless === undefined
+    const isParallel = options.keyless === 'parallel'
+    if (isParallel && options.order === 'partition')
+      throw invalidRequest(
+        "keyless: 'parallel' contradicts order: 'partition': remove one of them",
+        { field: 'keyless' },
+      )
+    if (isParallel && options.concurrency === undefined)
+      warnNoEffect("keyless: 'parallel'", 'concurrency')
     const { maxRetries, attempts, backoffMs, maxBackoffMs } = options.retry ?? {}
+    if (options.retry !== undefined && (maxRetries ?? attempts) === undefined)
+      warnNoEffect('retry', 'retry.maxRetries')
     if (maxRetries !== undefined && attempts !== undefined) {
       throw invalidRequest('retry has both maxRetries and its old name attempts: remove attempts')
     }
@@ -140,7 +168,7 @@ export class Runner<V, K> {
     this.#deadLetterNeedsSlot = typeof options.deadLetter === 'function'
     this.#scheduler = new TaskScheduler({
       concurrency: this.#concurrency,
-      isByKey: this.isByKey,
+      ordering: this.isByKey ? (isParallel ? 'keyed' : 'key') : 'partition',
       maxBytes: context.maxBytes,
       clock: context.clock,
       signal: context.signal,
@@ -153,6 +181,11 @@ export class Runner<V, K> {
   /** True while handlers are very fast. */
   get isFast(): boolean {
     return this.#scheduler.isFast
+  }
+
+  /** The records whose handlers are running. */
+  get running(): readonly Task['record'][] {
+    return this.#running.map(({ record }) => record)
   }
 
   /** Resolves when the input has ended and all handlers have finished. Rejects as soon as one record fails. */
@@ -184,9 +217,10 @@ export class Runner<V, K> {
         for (const held of ready) scheduler.onReadable(held)
         ready.clear()
       }
-      if (this.#running >= this.#concurrency || this.#isYielding) break
+      if (this.#running.length >= this.#concurrency || this.#isYielding) break
       const picked = scheduler.pick()
       if (picked === undefined) {
+        if (this.#warnsOfKeyless && scheduler.usage.hasKeylessWaited) this.#warnOfKeyless()
         onStarved()
         break
       }
@@ -198,8 +232,18 @@ export class Runner<V, K> {
     if (signal.aborted) changed.notify()
   }
 
+  #warnOfKeyless(): void {
+    this.#warnsOfKeyless = false
+    this.#context.reporter.warn(
+      'keyless',
+      () =>
+        `concurrency ${this.#concurrency} leaves handlers idle, because a partition's records without a key run one ` +
+        "at a time: set keyless: 'parallel' if their order does not matter, or else keyless: 'ordered'",
+    )
+  }
+
   #start(tasks: PartitionTasks, task: Task): void {
-    this.#running++
+    task.slot = this.#running.push(task) - 1
     tasks.running++
     void callHandler(
       this.#handler,
@@ -218,9 +262,17 @@ export class Runner<V, K> {
     })
   }
 
-  #onHandled(tasks: PartitionTasks, task: Task): void {
-    this.#running--
+  #freeSlot(tasks: PartitionTasks, task: Task): void {
+    const last = this.#running.pop() as Task
+    if (last !== task) {
+      last.slot = task.slot
+      this.#running[task.slot] = last
+    }
     tasks.running--
+  }
+
+  #onHandled(tasks: PartitionTasks, task: Task): void {
+    this.#freeSlot(tasks, task)
     tasks.topic.inRow = 0
     tasks.settle(task, true)
     this.#reuseSlot(tasks)
@@ -232,13 +284,14 @@ export class Runner<V, K> {
       this.#interrupted.push(tasks)
       return
     }
-    const next = this.#running < this.#concurrency ? this.#scheduler.reuseSlot(tasks) : undefined
+    const next =
+      this.#running.length < this.#concurrency ? this.#scheduler.reuseSlot(tasks) : undefined
     if (next === undefined) {
       this.#offer(tasks)
       return
     }
     this.#start(tasks, next)
-    if (this.#running < this.#concurrency && this.#scheduler.offer(tasks)) this.#schedule()
+    if (this.#running.length < this.#concurrency && this.#scheduler.offer(tasks)) this.#schedule()
   }
 
   #offer(tasks: PartitionTasks): void {
@@ -251,10 +304,10 @@ export class Runner<V, K> {
     const { clock } = this.#context
     const retry = task.failures++
     const finishing = retry < this.#maxRetries ? undefined : this.#deadLetter(task, error)
+    if (finishing === undefined && mayRetry(task)) this.#report(task, error, 'retry')
     const keepsSlot = this.#deadLetterNeedsSlot || this.#deadLetters > this.#concurrency
     if (finishing !== undefined && keepsSlot) await finishing
-    this.#running--
-    tasks.running--
+    this.#freeSlot(tasks, task)
     tasks.failing++
     tasks.topic.failing++
     if (retry === 0) tasks.topic.inRow++
@@ -272,17 +325,20 @@ export class Runner<V, K> {
   }
 
   /** Ends the run if that is impossible. Never rejects. @returns whether the record is finished */
-  async #deadLetter({ record }: Task, error: unknown): Promise<boolean> {
+  async #deadLetter(task: Task, error: unknown): Promise<boolean> {
+    const { record } = task
     const { changed, onFailure } = this.#context
     if (record.signal.aborted) return false
     this.#deadLetters++
     try {
       if (onFailure === undefined) throw error
       await onFailure(record, error)
+      this.#report(task, error, 'deadLetter')
       return true
     } catch (last) {
       // The partition's next owner receives the record again.
       if (record.signal.aborted && isTransient(last)) return false
+      this.#report(task, last, 'stopped')
       this.#failure ??= { error: last }
       changed.notify()
       return false
@@ -290,4 +346,20 @@ export class Runner<V, K> {
       this.#deadLetters--
     }
   }
+
+  #report(
+    { record, failures }: Task,
+    error: unknown,
+    outcome: 'retry' | 'deadLetter' | 'stopped',
+  ): void {
+    this.#context.reporter.reportOutcome(record, error, outcome, [failures, this.#maxRetries + 1])
+  }
+}
+
+function warnNoEffect(option: string, needed: string): void {
+  warnOnce(
+    runOptions.call,
+    option,
+    () => `${runOptions.call}: ${option} has no effect without ${needed}`,
+  )
 }

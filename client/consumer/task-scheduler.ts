@@ -13,6 +13,7 @@ import type { TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
 import {
   mayRetry,
+  type Ordering,
   PartitionTasks,
   type Task,
   type TopicFailures,
@@ -21,7 +22,7 @@ import {
 
 export interface SchedulerOptions {
   readonly concurrency: number
-  readonly isByKey: boolean
+  readonly ordering: Ordering
   /** Bounds the records that wait for their keys. */
   readonly maxBytes: number
   readonly clock: ClientClock
@@ -51,7 +52,7 @@ const probeBackoff = { baseMs: 500, maxMs: 30_000 }
 const fastRecordsMin = 256
 
 export class TaskScheduler {
-  readonly usage: Usage = { records: 0, bytes: 0, partitions: 0 }
+  readonly usage: Usage = { records: 0, bytes: 0, partitions: 0, hasKeylessWaited: false }
   readonly #options: SchedulerOptions
   readonly #recordsMax: number
   readonly #topics = new Map<string, TopicFailures>()
@@ -90,7 +91,7 @@ export class TaskScheduler {
         isProbing: false,
         hasProbe: false,
       }))
-      tasks ??= new PartitionTasks(held, this.#options.isByKey, this.usage, topic)
+      tasks ??= new PartitionTasks(held, this.#options.ordering, this.usage, topic)
       tasks.dropStale()
       tasks.held = held
       this.#partitions.set(held.key, tasks)
@@ -101,7 +102,7 @@ export class TaskScheduler {
 
   /** Queues a partition for a slot. @returns false if it has no record to start */
   offer(tasks: PartitionTasks): boolean {
-    if (!tasks.mayHaveNext && tasks.retries.length === 0 && !this.#mayTake(tasks)) return false
+    if (!tasks.mayHaveNext && !tasks.hasRetry && !this.#mayTake(tasks)) return false
     if (tasks.running > 0) this.#busy.add(tasks)
     else {
       this.#busy.delete(tasks)
@@ -169,7 +170,7 @@ export class TaskScheduler {
 
   #next(tasks: PartitionTasks): Task | undefined {
     if (tasks.retries[0] !== undefined && !mayRetry(tasks.retries[0])) tasks.dropStale()
-    if (tasks.retries.length > 0) return tasks.retries.shift()
+    if (tasks.hasRetry) return tasks.retries.shift()
     const task = this.#mayStart(tasks) ? tasks.next() : undefined
     if (task !== undefined) tasks.topic.hasProbe = false
     return task

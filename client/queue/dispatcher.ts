@@ -64,13 +64,15 @@ export class Dispatcher {
   /** Runs the record alone; see isolation.ts. */
   pushSuspect(held: HeldRecord, expiredLocks: number): void {
     held.needsStartReport = false
-    const { topic, partition, offset } = held.raw
-    this.#options.reporter.warn(
-      'suspect',
-      () =>
-        `${topic}[${partition}] ${offset} has lost its worker ${expiredLocks} times. Such records run one at a time, ` +
-        'and may pause the others: see "Crashes" in docs/reference/sdk.md',
+    const { reporter } = this.#options
+    reporter.report(
+      'crashed',
+      held.raw,
+      `has lost its worker ${expiredLocks} times. Such records run one at a time, and may pause the others: see ` +
+        '"Crashes" in docs/reference/sdk.md',
     )
+    // It may crash this process too.
+    reporter.flush()
     const removed = new AbortController()
     held.onRemoved = () => removed.abort()
     this.#options.isolation.add({

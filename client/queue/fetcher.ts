@@ -11,7 +11,7 @@ import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
-import { deliveredOf } from '../connection/validate-response.ts'
+import { deliveredOf, pausedOf } from '../connection/validate-response.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { ackOf, rangesOf } from './ack-requests.ts'
 import type { Dispatcher } from './dispatcher.ts'
@@ -27,6 +27,7 @@ import {
   recordLockDurationMsMax,
   recordsPerFetchMax,
 } from './queue-options.ts'
+import type { QueueReporter } from './queue-reporter.ts'
 import type { Receiver } from './receiver.ts'
 
 const suspectPollMs = 1000
@@ -41,6 +42,7 @@ export interface FetcherOptions {
   readonly records: HeldRecords
   readonly dispatcher: Dispatcher
   readonly receiver: Receiver
+  readonly reporter: QueueReporter
   readonly isolation: Isolation
   readonly fullLog: FullLogRetries
   /** Aborts when the queue starts to close. */
@@ -219,7 +221,12 @@ export class Fetcher {
     if (signal.aborted) return
     this.#takeOver(link, response)
     this.#hasLevel25 = response['level'] !== undefined
-    this.#topics.unread(response['unread'])
+    const { reporter } = this.#options
+    for (const topic of this.#topics.unread(response['unread'])) {
+      reporter.count('topic-deleted', { topic, partition: 0, offset: 0 })
+      reporter.warnDeleted(topic)
+    }
+    reporter.onPaused(pausedOf(response), clock.nowMs())
     const rows = deliveredOf(response, maxRecords)
     const lockedMs = sentMs + Number(response['waitedMs'])
     const nowMs = clock.nowMs()

@@ -49,15 +49,16 @@ export class GroupTopics {
     this.#mayBeLost = true
   }
 
-  /** Handles a fetch response's list of topics that the group is not subscribed to. */
-  unread(names: unknown): void {
+  /** Handles a fetch response's list of topics that the group is not subscribed to. @returns those that are new */
+  unread(names: unknown): readonly string[] {
     this.#mayBeLost = false
-    if (!Array.isArray(names)) return
-    for (const name of this.names) {
-      if (!names.includes(name) || this.#pending.has(name)) continue
+    if (!Array.isArray(names)) return []
+    const deleted = this.names.filter(name => names.includes(name) && !this.#pending.has(name))
+    for (const name of deleted) {
       this.#pending.add(name)
       this.#late.add(name)
     }
+    return deleted
   }
 
   /**

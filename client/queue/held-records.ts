@@ -5,10 +5,10 @@ import type { ClientClock } from '../base/clock.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { ackOf, isLost, notHeld } from './ack-requests.ts'
-import type { FailureReporter } from './failure-reporter.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { Isolation } from './isolation.ts'
 import type { QueueSettings } from './queue-options.ts'
+import type { QueueReporter } from './queue-reporter.ts'
 
 /** A record that is settled within this time costs no request to report its start, in ms. */
 const reportStartAfterMs = 50
@@ -22,7 +22,7 @@ export interface HeldRecordsOptions {
   readonly settings: QueueSettings
   readonly acks: AckBatcher
   readonly isolation: Isolation
-  readonly reporter: FailureReporter
+  readonly reporter: QueueReporter
   readonly onRemoved: () => void
 }
 

@@ -14,13 +14,13 @@ import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
 import { isLost } from './ack-requests.ts'
 import { Dispatcher } from './dispatcher.ts'
-import { FailureReporter } from './failure-reporter.ts'
 import { Fetcher } from './fetcher.ts'
 import { FullLogRetries } from './full-log-retries.ts'
 import type { HeldRecord } from './held-record.ts'
 import { HeldRecords } from './held-records.ts'
 import { Isolation } from './isolation.ts'
 import type { RunSettings } from './queue-options.ts'
+import { QueueReporter } from './queue-reporter.ts'
 import { Receiver, type ReceiverOptions } from './receiver.ts'
 import { Settler } from './settler.ts'
 
@@ -42,7 +42,7 @@ export class QueueMember {
   readonly records: HeldRecords
   readonly dispatcher: Dispatcher
   readonly settler: Settler
-  readonly reporter: FailureReporter
+  readonly reporter: QueueReporter
   readonly #options: QueueMemberOptions
   #memberId: string = randomId() + processTag()
   readonly #stop = new AbortController()
@@ -73,7 +73,7 @@ export class QueueMember {
       tracing,
     })
     const isolation = Isolation.shared(clock)
-    const reporter = new FailureReporter(clock, settings)
+    const reporter = new QueueReporter(connection, settings)
     const wake = (): void => this.#fetcher.wake()
     const records = new HeldRecords({ clock, settings, acks, isolation, reporter, onRemoved: wake })
     const fullLog = new FullLogRetries(connection.clock, wake)
@@ -174,6 +174,7 @@ export class QueueMember {
     for (const held of records) if (!held.isSettled) held.lose(error)
     for (const held of dispatcher.running) held.abort(error)
     await deadline.wait(this.settler.flush())
+    this.reporter.flush()
     await deadline.wait(
       this.#leave({ group: this.#options.settings.group, memberId: this.#memberId }),
     )
@@ -221,6 +222,7 @@ export class QueueMember {
     for (const held of records) {
       if (held.isSettled || held.deadlineMs > nowMs) continue
       const error = this.#timeoutError(held)
+      this.reporter.count('hung', held.raw)
       // Settle it first, so that the handler cannot do so when its signal aborts.
       this.settler.failInBackground(held, error)
       held.abort(error)

@@ -9,12 +9,12 @@ import { gapOf, handleLostGap, warnLost } from '../reader/lost-records.ts'
 import type { ReadGap } from '../reader/read-options.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import type { FailureReporter } from './failure-reporter.ts'
 import { type Fetched, HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
 import { suspectLocksMin } from './isolation.ts'
 import type { QueueSettings } from './queue-options.ts'
 import type { recordsIn } from './queue-record.ts'
+import type { QueueReporter } from './queue-reporter.ts'
 import type { Settler } from './settler.ts'
 
 export interface ReceiverOptions {
@@ -24,7 +24,7 @@ export interface ReceiverOptions {
   readonly records: HeldRecords
   readonly dispatcher: Dispatcher
   readonly settler: Settler
-  readonly reporter: FailureReporter
+  readonly reporter: QueueReporter
   readonly recordsIn: typeof recordsIn
   readonly onReceived: () => void
 }
@@ -147,14 +147,7 @@ export class Receiver {
 
   #reportExpired({ topic, partition, offset, next, count }: ExpiredRecords): void {
     const { reporter, settings } = this.#options
-    if (settings.onGap !== undefined) {
-      settings.onGap({ topic, partition, type: 'trimmed', offset, next })
-      return
-    }
-    const range = `${topic}[${partition}] [${offset}, ${next})`
-    reporter.warn(
-      'expired',
-      () => `retention or a trim removed ${count} of the records in ${range} unfinished`,
-    )
+    reporter.reportExpired({ topic, partition, offset }, next, count, settings.onGap !== undefined)
+    settings.onGap?.({ topic, partition, type: 'trimmed', offset, next })
   }
 }

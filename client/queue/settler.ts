@@ -14,11 +14,11 @@ import { formatValue } from '../base/values.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
-import type { FailureReporter } from './failure-reporter.ts'
 import type { FullLogRetries } from './full-log-retries.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
 import { type QueueSettings, recordLockDurationMsMax, releaseDelayMsMax } from './queue-options.ts'
+import type { QueueReporter } from './queue-reporter.ts'
 
 export interface SettlerOptions {
   readonly clock: ClientClock
@@ -30,7 +30,7 @@ export interface SettlerOptions {
   readonly records: HeldRecords
   readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly fullLog: FullLogRetries
-  readonly reporter: FailureReporter
+  readonly reporter: QueueReporter
   /** True once nothing can be sent any more. */
   readonly isClosed: () => boolean
   /** Receives the errors of acknowledgments that nobody awaits. */
@@ -97,7 +97,7 @@ export class Settler {
     if (held.deferMs === undefined || held.isSettled) return
     // If it fails, the record is redelivered when its lock expires.
     this.#acknowledge(held, 'defer', held.deferMs).catch((error: unknown) =>
-      this.#options.reporter.report(held, error, 'retry'),
+      this.#options.reporter.reportOutcome(held, error, 'retry'),
     )
   }
 
@@ -122,7 +122,7 @@ export class Settler {
         held.fetched.hasIsolation ? 'deadLettered' : 'accept',
       )
     }
-    reporter.report(held, error, deadLetter === undefined ? 'dropped' : 'deadLetter')
+    reporter.reportOutcome(held, error, deadLetter === undefined ? 'dropped' : 'deadLetter')
   }
 
   /**
@@ -139,9 +139,9 @@ export class Settler {
         'release',
         Math.round(backoffMs(backoff, held.deliveryCount - 1)),
       )
-      reporter.report(held, error, 'retry')
+      reporter.reportOutcome(held, error, 'retry')
     } catch (cause) {
-      reporter.report(held, error, 'retry')
+      reporter.reportOutcome(held, error, 'retry')
       if (!isLast && asLogloomError(cause).code === 'LIMIT_EXCEEDED') {
         // A loop or an older broker has too many delayed records. This one is redelivered when its lock expires.
         records.lose(held, asLogloomError(cause))

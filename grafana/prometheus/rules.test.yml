@@ -426,6 +426,180 @@ tests:
               runbook_url: docs/guides/alerts.md#logloomqueuedeadletters
   - interval: 1m
     input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="retried"}'
+        values: '0+12x20'
+    alert_rule_test:
+      - alertname: LogloomHandlerFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'the handlers of g fail 0.2 times per second'
+              runbook_url: docs/guides/alerts.md#logloomhandlerfailing
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="hung"}'
+        values: '0+2x20'
+    alert_rule_test:
+      - alertname: LogloomHandlerHung
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'a handler or a process of g has stopped responding'
+              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+  # One slow record of a consumer group is no hang, but the timeout of a queue is.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="hung"}'
+        values: '_x12 1x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomHandlerHung
+        eval_time: 15m
+        exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="share",kind="hung"}'
+        values: '_x12 1x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomHandlerHung
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'a handler or a process of g has stopped responding'
+              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="reassigned"}'
+        values: '_x12 1x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomHandlerHung
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'a handler or a process of g has stopped responding'
+              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="stopped"}'
+        values: '_x12 1x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomConsumerStopped
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'a record stops or crashes the members of g'
+              runbook_url: docs/guides/alerts.md#logloomconsumerstopped
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="paused"}'
+        values: '0+2x40'
+    alert_rule_test:
+      - alertname: LogloomConsumerPaused
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'g has been paused for 30 minutes while records wait'
+              runbook_url: docs/guides/alerts.md#logloomconsumerpaused
+  # The first failures count on a broker that has just started, but not on one that has just been added to Prometheus.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="dead-lettered"}'
+        values: '_ 94x8'
+      - series: 'process_start_time_seconds{instance="a:1"}'
+        values: '0x20'
+    alert_rule_test:
+      - alertname: LogloomGroupDeadLetters
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'group g dead-lettered 94 records'
+              runbook_url: docs/guides/alerts.md#logloomgroupdeadletters
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="dead-lettered"}'
+        values: '_x12 94x8'
+      - series: 'process_start_time_seconds{instance="a:1"}'
+        values: '0x20'
+    alert_rule_test:
+      - alertname: LogloomGroupDeadLetters
+        eval_time: 15m
+        exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'logloom_consumer_group_expired_records{instance="a:1",group="g"}'
+        values: '99x20'
+    alert_rule_test:
+      - alertname: LogloomGroupRecordsExpired
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'retention removed 99 unread records of group g'
+              runbook_url: docs/guides/alerts.md#logloomgrouprecordsexpired
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="expired"}'
+        values: '_x12 99x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomGroupRecordsExpired
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'retention removed 99 unread records of group g'
+              runbook_url: docs/guides/alerts.md#logloomgrouprecordsexpired
+  - interval: 1m
+    input_series:
+      - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="topic-deleted"}'
+        values: '_x12 1x8'
+      - series: 'logloom_build_info{instance="a:1"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomConsumedTopicDeleted
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'g'
+            exp_annotations:
+              summary: 'a topic that g was reading has been deleted'
+              runbook_url: docs/guides/alerts.md#logloomconsumedtopicdeleted
+  - interval: 1m
+    input_series:
       - series: 'logloom_share_group_expired_total{instance="a:1",group="q"}'
         values: '0+1x20'
     alert_rule_test:
@@ -755,6 +929,27 @@ tests:
         eval_time: 25m
         exp_alerts: []
       - alertname: LogloomStalledMember
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomHandlerFailing
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomHandlerHung
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomConsumerStopped
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomConsumerPaused
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomGroupDeadLetters
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomGroupRecordsExpired
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomConsumedTopicDeleted
         eval_time: 25m
         exp_alerts: []
       - alertname: LogloomQueueGivesUp

@@ -286,6 +286,62 @@ groups:
         annotations:
           summary: '{{ $value }} members of group {{ $labels.group }} are stalled'
           runbook_url: docs/guides/alerts.md#logloomstalledmember
+      - alert: LogloomHandlerFailing
+        expr: 'sum by (job, group) (rate(logloom_group_failures_total{kind="retried"}[2m])) > 0.1'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the handlers of {{ $labels.group }} fail {{ printf "%.1f" $value }} times per second'
+          runbook_url: docs/guides/alerts.md#logloomhandlerfailing
+      - alert: LogloomHandlerHung
+        expr: 'sum by (job, group) ((logloom_group_failures_total{kind=~"hung", type="consumer"} unless logloom_group_failures_total{kind=~"hung", type="consumer"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"hung", type="consumer"}[10m])) >= 10 or sum by (job, group) ((logloom_group_failures_total{kind=~"hung", type="share"} unless logloom_group_failures_total{kind=~"hung", type="share"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"hung", type="share"}[10m])) > 0 or sum by (job, group) ((logloom_group_failures_total{kind=~"reassigned"} unless logloom_group_failures_total{kind=~"reassigned"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"reassigned"}[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a handler or a process of {{ $labels.group }} has stopped responding'
+          runbook_url: docs/guides/alerts.md#logloomhandlerhung
+      - alert: LogloomConsumerStopped
+        expr: 'sum by (job, group) ((logloom_group_failures_total{kind=~"stopped|crashed"} unless logloom_group_failures_total{kind=~"stopped|crashed"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"stopped|crashed"}[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a record stops or crashes the members of {{ $labels.group }}'
+          runbook_url: docs/guides/alerts.md#logloomconsumerstopped
+      - alert: LogloomConsumerPaused
+        expr: 'sum by (job, group) (rate(logloom_group_failures_total{kind="paused"}[5m])) > 0'
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.group }} has been paused for 30 minutes while records wait'
+          runbook_url: docs/guides/alerts.md#logloomconsumerpaused
+      - alert: LogloomGroupDeadLetters
+        expr: 'sum by (job, group) ((logloom_group_failures_total{kind=~"dead-lettered", type="consumer"} unless logloom_group_failures_total{kind=~"dead-lettered", type="consumer"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"dead-lettered", type="consumer"}[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'group {{ $labels.group }} dead-lettered {{ printf "%.0f" $value }} records'
+          runbook_url: docs/guides/alerts.md#logloomgroupdeadletters
+      - alert: LogloomGroupRecordsExpired
+        expr: 'max by (job, group) (logloom_consumer_group_expired_records) > 0 or sum by (job, group) ((logloom_group_failures_total{kind=~"expired", type="consumer"} unless logloom_group_failures_total{kind=~"expired", type="consumer"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"expired", type="consumer"}[10m])) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'retention removed {{ printf "%.0f" $value }} unread records of group {{ $labels.group }}'
+          runbook_url: docs/guides/alerts.md#logloomgrouprecordsexpired
+      - alert: LogloomConsumedTopicDeleted
+        expr: 'sum by (job, group) ((logloom_group_failures_total{kind=~"topic-deleted"} unless logloom_group_failures_total{kind=~"topic-deleted"} offset 10m) and on (job, instance) (logloom_build_info offset 10m or time() - process_start_time_seconds < 600) or increase(logloom_group_failures_total{kind=~"topic-deleted"}[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a topic that {{ $labels.group }} was reading has been deleted'
+          runbook_url: docs/guides/alerts.md#logloomconsumedtopicdeleted
       - alert: LogloomQueueGivesUp
         expr: 'sum by (job, group) ((logloom_share_group_archived_total unless logloom_share_group_archived_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_archived_total[10m])) > 0'
         for: 0m

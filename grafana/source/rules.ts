@@ -43,6 +43,17 @@ function queueIncrease(counter: string): string {
   return `sum by (job, group) (${newSeries(counter, '10m', stateReporter)} or increase(${counter}[10m]))`
 }
 
+/**
+ * The increase of a group's failures in 10 minutes. A series appears with its first failure, so a new one counts in
+ * full, unless Prometheus has only begun to scrape a broker that was already running.
+ */
+function failures(kinds: string, type?: 'consumer' | 'share'): string {
+  const series = `logloom_group_failures_total{kind=~"${kinds}"${type === undefined ? '' : `, type="${type}"`}}`
+  const wasWatched = '(logloom_build_info offset 10m or time() - process_start_time_seconds < 600)'
+  const first = `(${series} unless ${series} offset 10m) and on (job, instance) ${wasWatched}`
+  return `sum by (job, group) (${first} or increase(${series}[10m]))`
+}
+
 const jobsIn = (state: string, matchers = ''): string =>
   `max by (job, topic) (logloom_jobs{state="${state}"${matchers}})`
 /** Quick jobs can start and finish between two scrapes, so deliveries to the workers also count as activity. */
@@ -369,6 +380,64 @@ export const alerts: readonly Alert[] = [
     for: '5m',
     severity: 'warning',
     summary: '{{ $value }} members of group {{ $labels.group }} are stalled',
+  },
+  {
+    name: 'LogloomHandlerFailing',
+    value: 'sum by (job, group) (rate(logloom_group_failures_total{kind="retried"}[2m]))',
+    condition: '> 0.1',
+    for: '5m',
+    severity: 'warning',
+    summary: 'the handlers of {{ $labels.group }} fail {{ printf "%.1f" $value }} times per second',
+  },
+  {
+    name: 'LogloomHandlerHung',
+    // A consumer counts a hang every 30 s, and a queue once, after 5 minutes.
+    value: `${failures('hung', 'consumer')} >= 10 or ${failures('hung', 'share')} > 0 or ${failures('reassigned')}`,
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'a handler or a process of {{ $labels.group }} has stopped responding',
+  },
+  {
+    name: 'LogloomConsumerStopped',
+    value: failures('stopped|crashed'),
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'a record stops or crashes the members of {{ $labels.group }}',
+  },
+  {
+    name: 'LogloomConsumerPaused',
+    value: 'sum by (job, group) (rate(logloom_group_failures_total{kind="paused"}[5m]))',
+    condition: '> 0',
+    for: '30m',
+    severity: 'warning',
+    summary: '{{ $labels.group }} has been paused for 30 minutes while records wait',
+  },
+  {
+    name: 'LogloomGroupDeadLetters',
+    value: failures('dead-lettered', 'consumer'),
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'group {{ $labels.group }} dead-lettered {{ printf "%.0f" $value }} records',
+  },
+  {
+    name: 'LogloomGroupRecordsExpired',
+    value: `max by (job, group) (logloom_consumer_group_expired_records) > 0 or ${failures('expired', 'consumer')}`,
+    condition: '> 0',
+    for: '1m',
+    severity: 'warning',
+    summary:
+      'retention removed {{ printf "%.0f" $value }} unread records of group {{ $labels.group }}',
+  },
+  {
+    name: 'LogloomConsumedTopicDeleted',
+    value: failures('topic-deleted'),
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'a topic that {{ $labels.group }} was reading has been deleted',
   },
   {
     name: 'LogloomQueueGivesUp',

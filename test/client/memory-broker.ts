@@ -8,7 +8,7 @@ export interface MemoryBroker {
   /** The current test's broker. */
   readonly broker: () => RunningBroker
   /** Creates a client that is closed after the test. */
-  readonly client: () => Promise<Client>
+  readonly client: (url?: string) => Promise<Client>
 }
 
 /** Call this once at the top of a file. The broker detects disconnected group members quickly. */
@@ -24,8 +24,8 @@ export function useMemoryBroker(): MemoryBroker {
   })
   return {
     broker: () => broker,
-    client: async () => {
-      const made = await connect(broker.url)
+    client: async (url = broker.url) => {
+      const made = await connect(url)
       clients.push(made)
       return made
     },

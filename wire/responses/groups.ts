@@ -40,6 +40,8 @@ export interface GroupPartition extends TopicPartition {
   readonly lag: number | null
   /** Age of the first uncommitted record, from its append time, in ms. */
   readonly lagMs: number | null
+  /** Unread records that retention or a trim has deleted, until the group skips them. Absent from brokers up to 0.23.0. */
+  readonly expired?: number
   readonly memberId: string | null
   /** True while the partition is being revoked from the member. */
   readonly revoking: boolean

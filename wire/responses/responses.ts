@@ -14,6 +14,7 @@ import type {
   ConnectionDescription,
   TransactionDescription,
 } from './broker.ts'
+import type { GroupFailure } from './group-failures.ts'
 import type {
   CommittedOffset,
   Delivered,
@@ -97,6 +98,8 @@ export interface Responses {
   leaveShareGroup: { released: number }
   listGroups: { groups: readonly GroupListing[] }
   describeGroup: GroupDescription | ShareGroupDescription
+  reportFailures: Empty
+  describeFailures: { failures: readonly GroupFailure[] }
   resetOffsets: { group: string; offsets: readonly OffsetReset[] }
   deleteGroup: { group: string }
 

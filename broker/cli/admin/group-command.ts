@@ -4,13 +4,15 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type {
   Client,
   GroupDescription,
+  GroupFailure,
   OffsetReset,
   OffsetSpec,
   ShareGroupDescription,
 } from '../../../client/index.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -43,9 +45,11 @@ export function addGroupCommand(program: Command): void {
   add('list', 'list groups with their member count and lag', 'list', 'list --format json').action(
     (_, command: Command) => list(globalsOf(command)),
   )
-  add('describe <group>', "show a group's members, offsets and lag", 'describe billing').action(
-    (name: string, _, command: Command) => describe(name, globalsOf(command)),
-  )
+  add(
+    'describe <group>',
+    "show a group's members, offsets, lag and failures",
+    'describe billing',
+  ).action((name: string, _, command: Command) => describe(name, globalsOf(command)))
   add(
     'reset <group>',
     'reset the offsets of a group with no active members',
@@ -84,9 +88,53 @@ function list({ url, format }: GlobalOptions): Promise<void> {
 function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const group = await describeAny(client, name)
-    if (format === 'json') return writeJson(group)
-    return writeText(group.type === 'share' ? formatShareGroup(group) : formatGroup(group))
+    const failures = await failuresOf(client, name)
+    if (format === 'json') return writeJson({ ...group, failures })
+    const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
+    return writeText([text, ...formatFailures(failures), ...formatExpired(group)].join('\n'))
   })
+}
+
+/** An older broker counts none. */
+async function failuresOf(client: Client, name: string): Promise<readonly GroupFailure[]> {
+  try {
+    return (await client.admin().describeFailures(name)).failures
+  } catch (error) {
+    if (!hasCode(error, ['UNKNOWN_OP'])) throw error
+    return []
+  }
+}
+
+function formatFailures(failures: readonly GroupFailure[]): readonly string[] {
+  const rows = failures.map(f => [
+    f.kind,
+    f.count,
+    f.topic,
+    f.partition,
+    f.offset,
+    new Date(f.at).toISOString(),
+  ])
+  return rows.length === 0
+    ? []
+    : [formatTable(['FAILURE', 'COUNT', 'TOPIC', 'PARTITION', 'OFFSET', 'LATEST'], rows)]
+}
+
+/** A queue's table has a column for them. */
+function formatExpired(group: GroupDescription | ShareGroupDescription): readonly string[] {
+  const partitions =
+    group.type === 'share' ? [] : group.partitions.filter(p => (p.expired ?? 0) > 0)
+  if (partitions.length === 0) return []
+  const records = pluralize(
+    partitions.reduce((sum, p) => sum + (p.expired ?? 0), 0),
+    'unread record',
+  )
+  const where = formatList(partitions.map(p => `${p.topic}-${p.partition}`))
+  const command = printableLine(
+    shellCommand(['logloom', 'group', 'reset', group.group, '--to', 'shift:0']),
+  )
+  return [
+    `Retention or a trim has deleted ${records} of ${where}.\nTo skip them, stop the group and run: ${command}\n`,
+  ]
 }
 
 async function describeAny(
@@ -188,7 +236,8 @@ function reset(name: string, o: ResetOptions & GlobalOptions): Promise<void> {
     const preview = await admin.resetOffsets(name, { ...request, dryRun: true })
     if (typeof to === 'number') assertInRange(preview.offsets, to)
     const { offsets } = dryRun === true ? preview : await admin.resetOffsets(name, request)
-    if (typeof to === 'object' && 'shift' in to) warnIfClamped(offsets, to.shift, format)
+    if (typeof to === 'object' && 'shift' in to && to.shift !== 0)
+      warnIfClamped(offsets, to.shift, format)
     if (format === 'json') return writeJson({ group: name, offsets, dryRun: dryRun === true })
     const rows = offsets.map(each => [each.topic, each.partition, each.from, each.to])
     return writeText(formatTable(['TOPIC', 'PARTITION', 'FROM', 'TO'], rows))

@@ -3,11 +3,11 @@
 import { formatBottleneck, type LogAdvice } from '../../../wire/bottleneck.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { describeAdvice } from '../../../wire/text/log-advice.ts'
+import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { withBroker } from '../base/broker-client.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
-import { shellCommand } from '../base/shell-quote.ts'
 import { formatFields } from '../base/table.ts'
 
 /** `addressFlags` are the options that another command needs to reach the same broker. */

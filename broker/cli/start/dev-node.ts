@@ -6,9 +6,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { type Failure, formatFailureOf } from '../base/failure.ts'
 import { type Format, printStderr } from '../base/output.ts'
-import { shellCommand } from '../base/shell-quote.ts'
 import { nodeFlags } from './node-flags.ts'
 
 export interface DevNode {

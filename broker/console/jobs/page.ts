@@ -19,6 +19,7 @@ import {
 import { count } from '../format.ts'
 import { href, linkColumn, type Tab, tabs } from '../route.ts'
 import { polled, repeat, type View, type ViewContext } from '../view.ts'
+import { groupFailures } from '../views/group-failures.ts'
 import { failedJobsButtons, pauseButton, type QueueContext, removeButtons } from './actions.ts'
 import { jobList, scheduledLists } from './job-list.ts'
 import { jobSearch } from './job-search.ts'
@@ -112,6 +113,7 @@ function queueView(context: QueueContext, selected: string, id: string | undefin
     ),
     errors,
     summary,
+    groupFailures(context, workersGroupName(topic)),
     body,
   )
   repeat(context, 2000, errors, async () => {

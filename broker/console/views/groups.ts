@@ -17,6 +17,7 @@ import { jobQueueLink } from '../jobs/queue-link.ts'
 import { linkColumn } from '../route.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
 import { groupActions } from './group-actions.ts'
+import { groupFailures } from './group-failures.ts'
 
 type Member = GroupMemberDescription & { readonly assignment: string }
 type ShareMember = ShareGroupDescription['members'][number]
@@ -33,6 +34,7 @@ export const groupsView: View = (context, path) => {
       jobQueueLink(context, queue => name === workersGroupName(queue)),
       ...groupActions(context, name),
     ),
+    groupFailures(context, name),
     groupDetails(context, name),
   )
 }
@@ -109,6 +111,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
       numberColumn('Committed', p => p.offset),
       numberColumn('End', p => p.endOffset),
       numberColumn('Lag', p => p.lag),
+      numberColumn('Expired', p => p.expired ?? 0),
       numberColumn('Time lag', p => p.lagMs && p.lagMs / 1000, seconds),
       textColumn('Member', p => p.memberId && `${p.memberId}${p.revoking ? ' (revoking)' : ''}`),
     ],
@@ -125,6 +128,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
         ['Members', count(group.members.length)],
         ['Lag', count(sum(group.partitions, p => p.lag))],
         ['Time lag', seconds(lagMs / 1000)],
+        ['Expired', count(sum(group.partitions, p => p.expired ?? 0))],
         ['Assignor', group.assignor || '–'],
         ['Generation', count(group.generation)],
       ]),

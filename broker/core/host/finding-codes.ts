@@ -76,6 +76,13 @@ export const findingCodes = {
       'An open transaction blocks readers of committed records. If its client is gone, run `logloom transaction ' +
       'abort`, or wait for its timeout.',
   },
+  GROUP_RECORDS_EXPIRED: {
+    level: 'note',
+    runbook:
+      'Retention or a trim has deleted records before a consumer group or a queue read them, and the consumers of such ' +
+      "a group stop with `OFFSET_TRIMMED`. Stop the group's members, and skip the deleted records with `logloom group " +
+      'reset GROUP --to shift:0`. A queue skips them when a worker runs. Then raise the retention, or add consumers.',
+  },
 
   // The log
   LOG_UNAVAILABLE: {

@@ -7,6 +7,7 @@ import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
 import { WriteMeter } from './bottleneck/write-meter.ts'
 import { count } from './count.ts'
+import { GroupFailures } from './group-failures.ts'
 import type { LoadHistory } from './history/load-history.ts'
 import { LoadMeter } from './history/sample.ts'
 import type { LoadControl } from './load-control.ts'
@@ -143,8 +144,10 @@ export class GatewayStats {
   )
   readonly traffic = new Map<string, TopicTraffic>()
   readonly topicsMax: number
+  readonly groupFailures: GroupFailures
 
   constructor(topicsMax: number) {
+    this.groupFailures = new GroupFailures(topicsMax)
     this.topicsMax = topicsMax
   }
 

@@ -10,6 +10,7 @@ import {
   uint,
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { type FailureKind, failureKinds } from '../../../wire/responses/group-failures.ts'
 import type { CommitRequest, TopicPartitions } from '../../service/requests.ts'
 import { invalid, memberOf, offsetSpec, optStrings, type Parsers, rows } from './fields.ts'
 
@@ -36,6 +37,17 @@ export const groupParsers = {
     }))
     return { ...memberOf(frame), partitions }
   },
+  // A later release may report further kinds, which are ignored.
+  reportFailures: frame => ({
+    group: str(frame, 'group'),
+    failures: rows(frame, 'failures', row => ({
+      kind: str(row, 'kind') as FailureKind,
+      count: uint(row, 'count'),
+      topic: str(row, 'topic'),
+      partition: uint(row, 'partition'),
+      offset: uint(row, 'offset'),
+    })).filter(({ kind, count }) => failureKinds.includes(kind) && count > 0),
+  }),
   resetOffsets: frame => {
     const { to } = frame
     const isShift = typeof to === 'object' && to !== null && 'shift' in to

@@ -25,6 +25,7 @@ export const parsers: Parsers = {
   listTopics: noFields,
   fetchOffsets: groupOf,
   describeGroup: groupOf,
+  describeFailures: groupOf,
   deleteGroup: groupOf,
   describeLog: noFields,
   snapshot: noFields,

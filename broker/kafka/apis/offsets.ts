@@ -12,6 +12,7 @@ import { offsetMetadataLengthMax, offsetsPerCommitMax } from '../../core/state/g
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed, type Group, isConsumerGroup } from '../../core/state/groups/group.ts'
 import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch.ts'
+import { watchSkippedRecords } from '../../service/groups/failure-reports.ts'
 import { countCommit } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
@@ -107,6 +108,7 @@ export async function handleCommit(
     isStandalone || isUnstored
       ? { memberId: '', generation: -1 }
       : { memberId, generation: stored?.generation ?? generationId }
+  const onCommitted = watchSkippedRecords(context, group, rows)
   try {
     await propose({ group, term: groups.term, ...committer, offsets: rows })
   } catch (error) {
@@ -114,6 +116,7 @@ export async function handleCommit(
     return withGroupError(topics, codeOf(error))
   }
   countCommit(context, group)
+  onCommitted()
   return { topics }
 }
 

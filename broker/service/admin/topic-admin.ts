@@ -19,6 +19,7 @@ import {
 } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
+import { watchReadersOf } from '../groups/failure-reports.ts'
 import { acceptedOrThrow, noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import { asOfPosition } from '../read/as-of.ts'
 import type {
@@ -94,8 +95,10 @@ export const deleteTopic: OpHandler<'deleteTopic'> = async (context, request, ca
   const { topic: name } = request
   const prepare = (): Promise<number> => topicIdFor(context, request)
   return runOnLane(context, request, caller, prepare, async (producer, topicId) => {
+    const onDeleted = watchReadersOf(context, topicId)
     const decision = await context.broker.propose({ type: 'deleteTopic', ...producer, topicId })
     const accepted = acceptedOrThrow(withName(decision, name))
+    onDeleted()
     return resultOf<ServiceResponse<'deleteTopic'>>(accepted, {
       matching: { topic: name },
       required: ['topicId'],

@@ -250,6 +250,7 @@ function describePartition(
     endOffset: state.next,
     lag: offset === undefined ? null : broker.lagRecords(topicId, partition, offset),
     lagMs: offset === undefined ? null : broker.lagMs(topicId, partition, offset),
+    expired: broker.expiredUnread(group, topicId, partition),
     memberId: claim?.owner ?? owners.get(claimKey(topicId, partition))?.member.id ?? null,
     revoking: claim?.owner !== undefined && claim.owner !== claim.target,
     committedAt: commit?.committedAt ?? null,

@@ -58,7 +58,10 @@ export class Membership {
     this.options = options
     this.stops = [
       context.broker.onMember(options.group, options.memberId, () => this.pushChanges()),
-      caller.onClosing(() => this.detach()),
+      caller.onClosing(() => {
+        if (!this.ended) context.crashLoops.onDisconnect(context, options.group, options.memberId)
+        this.detach()
+      }),
     ]
     if (!options.notify) return
     const { group, memberId } = options

@@ -1,11 +1,12 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
 import { invalidRequest } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import { actionsLevel, shareLimitsLevel } from '../../core/state/feature-level.ts'
 import { type Isolation, isolations } from '../../core/state/share/commands.ts'
 import { expiredLocksMax } from '../../core/state/share/delivery.ts'
-import type { ShareGroup } from '../../core/state/share/share-group.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../core/state/share-limits.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
@@ -72,6 +73,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       ...(acquired.some(([topicId]) => broker.shareLimit(topicId)) && { limited: true }),
       ...(request.notify === true &&
         context.workerDisconnects.notify(lease, caller.address, acquired.length === 0)),
+      ...(request.notify === true && pausedField(context, name, topics)),
       records: await deliver(context, { group: name, memberId }, acquired, format, call),
     }
     // The wire field `unread` lists the requested topics that the group does not subscribe to.
@@ -124,6 +126,26 @@ function unsubscribedTopics(
 ): readonly string[] {
   const read = broker.shareGroup(group)?.topics
   return topics.filter(name => read?.has(broker.topicByName(name)?.id ?? -1) !== true)
+}
+
+/** Names the first unfinished record of a paused topic, if there is one. */
+function pausedField(
+  context: ServiceContext,
+  name: string,
+  names: readonly string[] | undefined,
+): Frame {
+  const { broker } = context
+  const group = broker.shareGroup(name)
+  if (group === undefined || names === undefined) return {}
+  for (const { id, name: topic, partitions } of subscribedTopics(context, group, names)) {
+    if (!broker.isSharePaused(id)) continue
+    for (const { partition } of partitions) {
+      const share = group.partitions.get(topicPartitionKey(id, partition))
+      if (share !== undefined && broker.shareLag(group, id, partition) > share.held)
+        return { paused: { topic, partition, offset: share.start } }
+    }
+  }
+  return {}
 }
 
 /** The group's topics, restricted to `names` if given. */

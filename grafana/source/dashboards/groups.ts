@@ -34,7 +34,7 @@ const noQueues = 'No queues'
 export const groups = baseDashboard(
   'logloom-groups',
   'Consumer groups',
-  'Lag, membership, transactions, jobs and queues.',
+  'Lag, failures, membership, transactions, jobs and queues.',
 )
   .withVariable(labelFilter('group', members))
   .withVariable(topicFilter())
@@ -66,6 +66,33 @@ export const groups = baseDashboard(
         },
       ],
     ),
+  )
+
+  .withRow(new RowBuilder('Failures'))
+  .withPanel(
+    graph(
+      'Failures',
+      'Of groups, queues and jobs. `logloom group describe` names the records.',
+      'ops',
+      {
+        '{{group}} {{kind}}': rateFromZero(
+          ofCluster('logloom_group_failures_total', selected),
+          'group, kind',
+        ),
+      },
+    )
+      .noValue('No failures')
+      .span(12),
+  )
+  .withPanel(
+    eventGraph(
+      'Expired records',
+      'Deleted before the group read them, and not skipped yet.',
+      'short',
+      {
+        '{{group}}': byGroup('logloom_consumer_group_expired_records'),
+      },
+    ).span(12),
   )
 
   .withRow(

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
-import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
+import { shellCommand } from '../../../../wire/text/shell-quote.ts'
 import {
   type BrokerUnderTest,
   cliPath,

@@ -5,8 +5,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
 import type { Jobs } from '../../../../client/index.ts'
+import { shellCommand } from '../../../../wire/text/shell-quote.ts'
 import { useMemoryBroker } from '../../../client/memory-broker.ts'
 import {
   type CommandResult,

@@ -9,10 +9,10 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
 import { UsageError } from '../../../../broker/cli/base/exit-codes.ts'
-import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
 import { sql as sqlCommand } from '../../../../broker/cli/sql/sql.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
+import { shellCommand } from '../../../../wire/text/shell-quote.ts'
 import {
   type CommandOptions,
   cliPath,

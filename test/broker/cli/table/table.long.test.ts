@@ -7,8 +7,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
 import type { Table } from '../../../../client/index.ts'
+import { shellCommand } from '../../../../wire/text/shell-quote.ts'
 import { useMemoryBroker } from '../../../client/memory-broker.ts'
 import {
   type CommandOptions,

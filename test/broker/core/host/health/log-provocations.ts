@@ -68,6 +68,13 @@ export const logProvocations = {
     return { url: cluster.urls[0] as string }
   }),
 
+  GROUP_RECORDS_EXPIRED: onStandalone(async setup => {
+    const { broker } = setup
+    await setup.write()
+    await broker.propose({ type: 'resetOffsets', group: 'billing', offsets: [[1, 0, 0]] })
+    await broker.propose({ type: 'deleteRecords', topicId: 1, partition: 0, before: 1 })
+  }),
+
   TRANSACTION_BLOCKING: onStandalone(async ({ broker }) => {
     const transactionalId = 'abandoned'
     const decision = await broker.propose({

@@ -1,0 +1,133 @@
+// Counts the failures of consumer groups and share groups, and collects the counts of all brokers (protocol.md 10.5).
+//
+// Only members know that a handler has failed, so they report it. A report has no error message, because a message may
+// quote a record that those who describe the group may not read. The broker itself counts what members cannot report.
+
+import type { FailureCount, GroupFailure } from '../../../wire/responses/group-failures.ts'
+import type { Unbranded } from '../../../wire/responses/responses.ts'
+import { checkTopicName } from '../../../wire/topic-name.ts'
+import type { ClassicOffset } from '../../core/state/groups/commands.ts'
+import { committed } from '../../core/state/groups/group.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
+import { callBrokers } from '../share/call-brokers.ts'
+import { checkGroupName } from '../validation.ts'
+import { checkStoredGroupName } from './groups.ts'
+
+type Failure = Unbranded<GroupFailure>
+type Counter = Pick<ServiceContext, 'broker' | 'stats'>
+
+const verb = 'group.failures'
+
+/** A failure of a group that does not exist is ignored. */
+export function countFailure(
+  { broker, stats }: Counter,
+  group: string,
+  failure: Unbranded<FailureCount>,
+): void {
+  const type = broker.shareGroup(group) === undefined ? 'consumer' : 'share'
+  if (type === 'share' || broker.group(group) !== undefined)
+    stats.groupFailures.add(group, type, failure, broker.now)
+}
+
+export const reportFailures: OpHandler<'reportFailures'> = (context, request) => {
+  const group = checkGroupName(request.group)
+  for (const { topic } of request.failures) checkTopicName(topic)
+  for (const failure of request.failures) countFailure(context, group, failure)
+  return {}
+}
+
+/** Omits a failure whose latest record is in a topic that the caller may not describe. */
+export const describeFailures: OpHandler<'describeFailures'> = async (context, request, caller) => {
+  const group = checkStoredGroupName(context, request.group)
+  const replies = await callBrokers(context, verb, { group })
+  // A broker that is down, or runs an earlier release, has no counts.
+  const remote = replies.flatMap(reply =>
+    reply.status === 'fulfilled' ? ((reply.value?.['failures'] ?? []) as readonly Failure[]) : [],
+  )
+  const byKind = new Map<string, Failure>()
+  for (const failure of [...localFailures(context, group), ...remote].sort((a, b) => a.at - b.at)) {
+    const count = failure.count + (byKind.get(failure.kind)?.count ?? 0)
+    byKind.set(failure.kind, { ...failure, count })
+  }
+  const failures = [...byKind.values()].filter(
+    ({ topic }) => caller.access?.mayDescribe('topic', topic) !== false,
+  )
+  return { failures: failures.sort((a, b) => b.at - a.at) }
+}
+
+/** Responds to the other brokers. @returns a function that ends this */
+export function serveFailures(context: ServiceContext): () => void {
+  const stop = context.cluster?.net.handle(verb, async (_, { group }) => ({
+    failures: localFailures(context, String(group)),
+  }))
+  return stop ?? (() => {})
+}
+
+function localFailures({ stats }: Counter, group: string): readonly Failure[] {
+  return [...(stats.groupFailures.groups.get(group)?.byKind.values() ?? [])]
+}
+
+/**
+ * For a Kafka client's commit. Such a client resets its position without a report, and never says how far it had read,
+ * so the count includes records that it had processed but not committed.
+ * @returns a function to call once the commit has succeeded
+ */
+export function watchSkippedRecords(
+  context: Counter,
+  name: string,
+  offsets: readonly ClassicOffset[],
+): () => void {
+  const { broker } = context
+  const group = broker.group(name)
+  const skipped: Unbranded<FailureCount>[] = []
+  for (const [topicId, partition, next] of offsets) {
+    const offset = group && committed(group, topicId, partition)?.offset
+    const topic = broker.topicById(topicId)
+    const start = topic?.partitions[partition]?.start ?? 0
+    if (topic === undefined || offset === undefined || offset >= start || next < start) continue
+    const count = broker.expiredRecords(topicId, partition, offset)
+    if (count > 0) skipped.push({ kind: 'expired', count, topic: topic.name, partition, offset })
+  }
+  return () => {
+    for (const failure of skipped) countFailure(context, name, failure)
+  }
+}
+
+/**
+ * For the deletion of a topic, which also deletes the offsets in it. It concerns the groups that have members or unread
+ * records there. An idle worker is no member, so it reports the deletion itself.
+ * @returns a function to call once the topic is deleted
+ */
+export function watchReadersOf(context: Counter, topicId: number): () => void {
+  const { broker } = context
+  const topic = broker.topicById(topicId)
+  if (topic === undefined) return () => {}
+  const readers: [group: string, partition: number, offset: number][] = []
+  const { groups, shareGroups } = broker.groupsOn(topic)
+  for (const group of groups) {
+    const offsets = [...(group.offsets.get(topicId) ?? [])]
+    const behind = offsets.find(([at, { offset }]) => broker.lagRecords(topicId, at, offset) > 0)
+    const hasMembers = group.holdings.hasTopic(topicId) || (group.classic?.members.size ?? 0) > 0
+    const [partition = 0, commit] = behind ?? offsets[0] ?? []
+    if (behind !== undefined || hasMembers)
+      readers.push([group.name, partition, commit?.offset ?? 0])
+  }
+  for (const group of shareGroups) {
+    const behind = topic.partitions.find(
+      each => broker.shareLag(group, topicId, each.partition) > 0,
+    )
+    const share = behind && group.partitions.get(topicPartitionKey(topicId, behind.partition))
+    if (share !== undefined) readers.push([group.name, share.partition, share.start])
+  }
+  return () => {
+    for (const [group, partition, offset] of readers)
+      countFailure(context, group, {
+        kind: 'topic-deleted',
+        count: 1,
+        topic: topic.name,
+        partition,
+        offset,
+      })
+  }
+}

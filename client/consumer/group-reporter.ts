@@ -1,0 +1,173 @@
+// The failures of a consumer group's member.
+
+import { LogloomError } from '../../wire/index.ts'
+import { shellCommand } from '../../wire/text/shell-quote.ts'
+import { isMissingTopic } from '../base/failures.ts'
+import type { Connection } from '../connection/connection.ts'
+import type { ReadGap } from '../reader/read-options.ts'
+import type { ConsumerErrorInfo, ConsumerSettings } from './consumer-options.ts'
+import { FailureReporter, nameOf, type RecordPosition } from './failure-reporter.ts'
+import type { HeldPartition } from './held-partition.ts'
+
+type Outcome = ConsumerErrorInfo['outcome']
+
+/** Something that a check has seen before. */
+interface Seen {
+  readonly sinceMs: number
+  /** Undefined until it has lasted long enough to be reported. */
+  countedMs?: number
+}
+
+export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
+  /** Where dead letters go, for warnings; undefined for a function. */
+  deadLetterTopic: string | undefined
+  readonly #connection: Connection
+  readonly #settings: ConsumerSettings
+  #running = new Map<RecordPosition, Seen>()
+  #paused = new Map<HeldPartition, Seen>()
+
+  constructor(connection: Connection, settings: ConsumerSettings) {
+    super(connection, { group: settings.groupId, type: 'group', onError: settings.onError })
+    this.#connection = connection
+    this.#settings = settings
+  }
+
+  /** `attempts` is the most that the record gets. */
+  reportOutcome(
+    { topic, partition, offset }: RecordPosition,
+    error: unknown,
+    outcome: Outcome,
+    [deliveryCount, attempts]: readonly [number, number] = [1, 1],
+    to = this.deadLetterTopic,
+  ): void {
+    const info = { topic, partition, offset, deliveryCount, outcome } as ConsumerErrorInfo
+    this.reportAttempt(info, error, () => {
+      const skip = this.#resetCommand(
+        '--topic',
+        topic,
+        '--partition',
+        `${partition}`,
+        '--to',
+        `${offset + 1}`,
+      )
+      const result = {
+        retry: 'will be retried',
+        deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
+        stopped: `has stopped the consumer (set deadLetter, or skip it and any earlier records with \`${skip}\`)`,
+      }[outcome]
+      return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
+    })
+  }
+
+  /** Counts the error that stops the reading of a partition. @returns the error for the application */
+  onReadError({ topic, partition, position }: HeldPartition, error: Error): Error {
+    if (!(error instanceof LogloomError)) return error
+    const { code, details } = error
+    const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
+    if (code !== 'OFFSET_TRIMMED') {
+      if (details['offset'] !== undefined) this.reportOutcome(record, error, 'stopped')
+      return error
+    }
+    const { groupId: group } = this.#settings
+    const text = `was deleted by retention or a trim before it was read: the partition starts at ${Number(details['start'])}`
+    const hint =
+      `skip the deleted records: stop the group and run \`${this.#resetCommand('--to', 'shift:0')}\`, ` +
+      "or set onTrimmed: 'skip'"
+    this.report('stopped', record, `${text}; ${hint}`)
+    return new LogloomError(
+      code,
+      `group ${group}: ${nameOf(record)} ${text}`,
+      { ...details, group, topic, partition },
+      { hint },
+    )
+  }
+
+  /** Wraps the application's `onGap`. */
+  readonly onGap = (gap: ReadGap): void => {
+    const { onGap } = this.#settings.read
+    if (gap.type === 'trimmed')
+      this.reportExpired(gap, gap.next, (gap.next - gap.offset) % 2 ** 32, onGap !== undefined)
+    onGap?.(gap)
+  }
+
+  /** Call this before partitions that the member has lost are stopped. Either their topic is gone, or they have moved. */
+  async onLost(lost: readonly HeldPartition[]): Promise<void> {
+    const byTopic = new Map<string, { topicId?: number | undefined; record?: RecordPosition }>()
+    for (const { topic, partition, topicId, committed, position } of lost) {
+      const isRepeated = committed !== undefined && position !== undefined && committed < position
+      const record = isRepeated
+        ? { topic, partition, offset: committed }
+        : byTopic.get(topic)?.record
+      byTopic.set(topic, {
+        topicId: topicId ?? byTopic.get(topic)?.topicId,
+        ...(record && { record }),
+      })
+    }
+    for (const [topic, { topicId, record }] of byTopic) {
+      if (await this.#isDeleted(topic, topicId)) this.warnDeleted(topic)
+      else if (record !== undefined)
+        this.report(
+          'reassigned',
+          record,
+          'and later records may run twice, because their partition was reassigned before they were committed. If a ' +
+            'handler or an outage takes that long, raise rebalanceTimeoutMs or sessionTimeoutMs',
+        )
+    }
+  }
+
+  /** Call this periodically, with the records that the application is processing. */
+  check(running: Iterable<RecordPosition>, partitions: Iterable<HeldPartition>): void {
+    const limit = `${this.#settings.stalledAfterMs} ms (stalledAfterMs)`
+    this.#running = this.#checkEach(
+      'hung',
+      this.#running,
+      running,
+      record => record,
+      `has been processed for more than ${limit}, and holds up the records and the commits after it`,
+    )
+    const paused = [...partitions].filter(held => held.paused && (held.hasBuffered || !held.isIdle))
+    this.#paused = this.#checkEach(
+      'paused',
+      this.#paused,
+      paused,
+      ({ topic, partition, processed = 0 }) => ({ topic, partition, offset: processed }),
+      `has waited for more than ${limit}, because its partition is paused: call resume`,
+    )
+  }
+
+  /** Warns once of an item that lasts, and counts one failure per interval. @returns what the next check needs */
+  #checkEach<T>(
+    kind: 'hung' | 'paused',
+    before: ReadonlyMap<T, Seen>,
+    items: Iterable<T>,
+    recordOf: (item: T) => RecordPosition,
+    text: string,
+  ): Map<T, Seen> {
+    const nowMs = this.#connection.clock.nowMs()
+    const all = new Map([...items].map(item => [item, before.get(item) ?? { sinceMs: nowMs }]))
+    const due = [...all].filter(
+      ([, { sinceMs, countedMs = sinceMs }]) => nowMs - countedMs >= this.#settings.stalledAfterMs,
+    )
+    for (const [item, seen] of due) {
+      const name = nameOf(recordOf(item))
+      if (seen.countedMs === undefined) this.warn(kind, () => `${name} ${text}`)
+      seen.countedMs = nowMs
+    }
+    if (due[0] !== undefined) this.count(kind, recordOf(due[0][0]))
+    return all
+  }
+
+  /** False if that is unknown. */
+  async #isDeleted(topic: string, topicId: number | undefined): Promise<boolean> {
+    try {
+      const found = await this.#connection.call('describeTopic', { topic, brief: true })
+      return topicId !== undefined && found['topicId'] !== topicId
+    } catch (error) {
+      return isMissingTopic(error)
+    }
+  }
+
+  #resetCommand(...options: readonly string[]): string {
+    return shellCommand(['logloom', 'group', 'reset', this.#settings.groupId, ...options])
+  }
+}
