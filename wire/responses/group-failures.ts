@@ -1,4 +1,4 @@
-// The failures of consumer groups, queues and jobs that a broker counts (protocol.md 10.5).
+// The failures of consumer groups, queues and jobs that a broker counts (protocol.md 10.6).
 
 import type { PartitionOffset } from './positions.ts'
 
@@ -15,7 +15,7 @@ export const failureKinds = [
   'topic-deleted',
 ] as const
 
-/** What happened to a record. "Failures" in docs/reference/sdk.md explains each kind. */
+/** What happened to a record. docs/reference/failures.md explains each kind. */
 export type FailureKind = (typeof failureKinds)[number]
 
 /** A number of failures of one kind, and the record of the latest. */

@@ -1,4 +1,4 @@
-// Counts the failures of consumer groups and share groups, and collects the counts of all brokers (protocol.md 10.5).
+// Counts the failures of consumer groups and share groups, and collects the counts of all brokers (protocol.md 10.6).
 //
 // Only members know that a handler has failed, so they report it. A report has no error message, because a message may
 // quote a record that those who describe the group may not read. The broker itself counts what members cannot report.

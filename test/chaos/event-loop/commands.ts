@@ -246,6 +246,15 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   commitOffsets: [
     { fields: world => ({ group: world.name('g'), offsets: wideRows(world, { offset: 1 }) }) },
   ],
+  reportFailures: [
+    {
+      fields: world => ({
+        group: 'wide',
+        failures: wideRows(world, { kind: 'retried', count: 1, offset: 1 }),
+      }),
+    },
+  ],
+  describeFailures: [{ fields: () => ({ group: 'wide' }) }],
   fetchOffsets: [{ fields: () => ({ group: 'wide' }) }],
   openShareGroup: [
     {

@@ -198,14 +198,15 @@ export class Member {
     const retried = this.#deliveries.get(delivered)
     const reading = retried ?? this.readings.get(partitionName(delivered))
     check(reading !== undefined && !delivered.signal.aborted, `call after revocation: ${where}`)
-    const { source, first, calls, done, isPaused } = reading
+    const { source, first, calls, done } = reading
     const record = source.records[delivered.offset] as PlannedRecord
     const unit = this.#unit(source, record)
     check(this.#running.size < this.#concurrency, `concurrency exceeded by ${where}`)
     check(!this.#running.has(unit), `order: ${where} overlaps another handler`)
     check(record.offset >= first && !done.has(record), `attempts: one call too many for ${where}`)
+    check(this.readings.get(source.name)?.isPaused !== true, `call during a pause: ${where}`)
     if (retried !== undefined) return reading
-    check(!isPaused && !this.isClosed && !calls.has(record), `unexpected delivery of ${where}`)
+    check(!this.isClosed && !calls.has(record), `unexpected delivery of ${where}`)
     const skipped = source.records
       .slice(first, record.offset)
       .find(earlier => !done.has(earlier) && this.#unit(source, earlier) === unit)

@@ -255,6 +255,8 @@ export const rows: readonly Row[] = [
     needs: groupAndTopic('read'),
     fields: n => ({ group: n.group, offsets: [{ topic: n.topic, partition: 0, offset: 0 }] }),
   },
+  { op: 'reportFailures', needs: group('read'), fields: n => ({ group: n.group, failures: [] }) },
+  { op: 'describeFailures', needs: group('describe'), fields: n => ({ group: n.group }) },
   { op: 'fetchOffsets', needs: group('describe'), fields: n => ({ group: n.group }) },
   {
     op: 'openShareGroup',

@@ -304,6 +304,7 @@ describe.each(Object.keys(subjects) as Name[])('%s', name => {
   it.each(Object.entries(failures))('reports %s', async (_, failure) => {
     const warnings = collectWarnings()
     const admin = (await client()).admin()
+    await admin.createTopic('t', { config: name === 'jobs' ? { 'logloom.jobs': 'true' } : {} })
     await send('good')
     let isHandled = false
     const first = subject.start(await client(), { handler: () => void (isHandled = true) })
