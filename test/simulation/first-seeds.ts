@@ -40,7 +40,7 @@ export const otherSeeds: SeedTable = {
     states: ['plan: unusableLeader', 'plan: noSpare', 'plan: secondFailure', 'plan: allAlike'],
   },
   moves: {
-    seeds: 65,
+    seeds: 75,
     states: [
       'moved true',
       'moved false',
