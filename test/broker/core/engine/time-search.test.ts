@@ -34,7 +34,6 @@ function setUp(onCorruption = (detail: string): void => expect.unreachable(detai
     log: Object.create(log, {
       readSlices: { value: readSlices },
       readNext: { value: readNext },
-      runs: { value: { sortedEnd: (at: number) => at } },
     }) as VirtualLog,
     topics: fed.machine.topics,
     history: fed.machine.transactions.history,

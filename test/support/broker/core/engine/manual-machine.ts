@@ -50,6 +50,7 @@ export class ManualMachine {
               ? { gap: 'lost' }
               : (entries[lsn] as Uint8Array).subarray(start, start + length),
         ),
+      runs: { sortedEnd: (at: number) => at },
     }
     Object.defineProperty(log, 'trimPoint', { get: () => this.trimPoint })
     return log as unknown as VirtualLog
