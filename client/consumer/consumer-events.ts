@@ -43,7 +43,7 @@ export class ConsumerEvents {
   /** True once an assignment has arrived, even an empty one. */
   hasAssignment = false
   /** The latest rebalance event, until its listeners have finished. */
-  pending: Listening
+  #pending: Listening
   readonly #listeners = new Map<EventType, Set<(value: never) => unknown>>()
   readonly #clock: ClientClock
   readonly #reporter: GroupReporter
@@ -83,10 +83,10 @@ export class ConsumerEvents {
       const running = value.length > 0 ? this.#emit(type, value) : []
       return running.length > 0 ? this.#waitFor(type, running) : undefined
     }
-    const pending = this.pending === undefined ? emit() : this.pending.then(emit)
-    this.pending = pending
+    const pending = this.#pending === undefined ? emit() : this.#pending.then(emit)
+    this.#pending = pending
     void pending?.then(() => {
-      if (this.pending === pending) this.pending = undefined
+      if (this.#pending === pending) this.#pending = undefined
     })
     return pending
   }
@@ -97,6 +97,12 @@ export class ConsumerEvents {
 
   stalled({ topic, partition }: OwnedPartition, position: number, end: number): void {
     this.#emit('stalled', { topic, partition, position, end })
+  }
+
+  /** Resolves once no listener is running. One of them may be the caller. */
+  async settled(): Promise<void> {
+    do await Promise.resolve(this.#pending)
+    while (this.#pending !== undefined)
   }
 
   /** Ends the waits. */

@@ -455,11 +455,7 @@ export class Consumer<V = string, K = string> {
     this.#changed.notify()
     for (const held of this.#held.values()) held.stop()
     // Let running handlers, the loop body and listeners finish.
-    const work = [
-      this.#drained,
-      this.#body.ended(hasTimeout),
-      Promise.resolve(this.#events.pending),
-    ]
+    const work = [this.#drained, this.#body.ended(hasTimeout), this.#events.settled()]
     await deadline.wait(Promise.all(work), deadline.work)
     this.#events.close()
     const all = [...this.#held.values()]
