@@ -14,8 +14,8 @@ const nobody = 65_534
 
 export interface Postgres {
   readonly port: number
-  /** Stops the server without a checkpoint, so that it starts with crash recovery. */
-  restart(): Promise<void>
+  /** Stops the server without a checkpoint, so that it starts with crash recovery after `whileDown`. */
+  restart(whileDown?: () => Promise<unknown>): Promise<void>
   close(): Promise<void>
 }
 
@@ -51,8 +51,9 @@ export async function startPostgres(): Promise<Postgres> {
   let stop = await start()
   return {
     port,
-    restart: async () => {
+    restart: async whileDown => {
       await stop()
+      await whileDown?.()
       stop = await start()
     },
     close: async () => {
