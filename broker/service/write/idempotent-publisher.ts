@@ -11,9 +11,14 @@
 // of the records. From `integrityLevel`, a header names the topic; a marker without it matches any topic. The marker of
 // an HTTP request then has the hash of its records in another header, so that the protocols recognize each other.
 //
+// A write with many keys would lose every race against another broker's small writes. So after a conflict it appends a
+// reservation, a record without a key, and other brokers wait for its markers. One that has waited for long replaces
+// the reservation with its own. Reservations affect only who goes first.
+//
 // A broker reads the existing markers once, then follows new ones. It caches only the newest, within the limits below.
 
 import { createHash } from 'node:crypto'
+import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { setRecent } from '../../../wire/lru.ts'
@@ -35,7 +40,13 @@ export const keyLifetimeMs = 24 * 3_600_000
 /** Keys cached per partition; the oldest are evicted. */
 const keysPerPartitionMax = 8192
 const keyCharactersMax = 255
-const readBytes = 1 << 20
+/** A write with one marker partition reserves it only after this many conflicts. */
+const singleConflictsMax = 3
+/** How long a reservation holds without a marker, and how often a waiting write checks it. */
+const reservationMs = 1000
+const reservationPollMs = 5
+/** About as many markers as `formatItems` decodes at once. The rest of a larger page would be read again. */
+const readBytes = 64 << 10
 
 type Reply = ServiceResponse<'publish'>
 
@@ -80,7 +91,7 @@ interface KeyEntry extends Fingerprint {
   readonly reply: Reply | undefined
 }
 
-/** A marker as it is read. A gap has only an offset. */
+/** A marker or a reservation as it is read. A gap has only an offset. */
 interface StoredMarker {
   readonly offset?: number
   readonly key?: Uint8Array | null
@@ -96,6 +107,8 @@ interface MarkerPartition {
   topicId: number | undefined
   /** The next offset to read. */
   next: number
+  /** The latest reservation, if no marker has followed it. `until` is a monotonic time. */
+  reservation?: { readonly serverId: string; readonly until: number } | undefined
   /** Serializes the writes of this partition, because each expects the offset after the previous one. */
   lastWrite: Promise<unknown>
 }
@@ -126,18 +139,9 @@ export class IdempotentPublisher {
     const user = userKey(caller.principal)
     const hashed = await mapSliced(writes, write => this.hashWrite(user, write))
     const used = [...new Set(hashed.map(({ markers }) => markers))]
-    const work = Promise.all(used.map(({ lastWrite }) => lastWrite)).then(async () => {
-      const topic = await markerTopic(context)
-      for (;;) {
-        for (const markers of used) await catchUp(context, topic, markers)
-        try {
-          return await publishNew(context, caller, topic, hashed)
-        } catch (error) {
-          // Another broker has written a marker in the meantime, perhaps for one of these keys.
-          if (!hasCode(error, ['OFFSET_CONFLICT'])) throw error
-        }
-      }
-    })
+    const work = Promise.all(used.map(({ lastWrite }) => lastWrite)).then(() =>
+      publishWithRetry(context, caller, hashed, used),
+    )
     const settled = Promise.allSettled([work]).then(() => {})
     for (const markers of used) markers.lastWrite = settled
     return work
@@ -190,15 +194,65 @@ export async function publishIdempotent(
   }
 }
 
-/** Writes the records whose keys are not cached. @throws OFFSET_CONFLICT if the cache is outdated */
-async function publishNew(
+async function publishWithRetry(
   context: ServiceContext,
   caller: Caller,
+  writes: readonly HashedWrite[],
+  used: readonly MarkerPartition[],
+): Promise<readonly WriteResult[]> {
+  const { clock } = context.broker
+  const topic = await markerTopic(context)
+  // The wait doubles, so that slow brokers do not keep replacing each other's reservations.
+  let waitMs = reservationMs
+  let waitUntil = clock.now() + waitMs
+  for (let conflicts = 0; ; ) {
+    await forEachConcurrentDrained(used, keyPartitions, each => catchUp(context, topic, each))
+    const { added, replies } = await findReplays(context, topic, writes)
+    const needed = [...new Set([...added.values()].map(({ markers }) => markers))]
+    const holders = needed.map(markers => holderOf(markers, clock.now()))
+    const isBlocked = holders.some(holder => holder !== undefined && holder !== context.serverId)
+    if (isBlocked && clock.now() < waitUntil) {
+      await clock.sleep(reservationPollMs)
+      continue
+    }
+    const isLosing = conflicts >= (needed.length > 1 ? 1 : singleConflictsMax)
+    if (isBlocked || (isLosing && holders.includes(undefined))) {
+      const records = needed.map(({ partition }) => ({
+        topic: keyTopic,
+        partition,
+        value: context.serverId,
+      }))
+      await publish(context, { records, markerTopic: keyTopic }, caller)
+      waitMs *= 2
+      waitUntil = clock.now() + waitMs
+      conflicts = 0
+      continue
+    }
+    try {
+      if (added.size > 0) await publishNew(context, caller, [...added.values()], needed, replies)
+      return writes.map(write => ({
+        reply: replies.get(write.id),
+        replayed: added.get(write.id) !== write,
+      }))
+    } catch (error) {
+      // Another broker has written a marker in the meantime, perhaps for one of these keys.
+      if (!hasCode(error, ['OFFSET_CONFLICT'])) throw error
+      conflicts++
+    }
+  }
+}
+
+function holderOf({ reservation }: MarkerPartition, now: number): string | undefined {
+  return reservation !== undefined && reservation.until > now ? reservation.serverId : undefined
+}
+
+/** Returns the first write of each new key, and the responses for the known keys. Both are by id. */
+async function findReplays(
+  { broker }: ServiceContext,
   topic: TopicState,
   writes: readonly HashedWrite[],
-): Promise<readonly WriteResult[]> {
+) {
   const added = new Map<string, HashedWrite>()
-  // The new keys may evict these from the cache.
   const replies = new Map<string, Reply | undefined>()
   for (const write of writes) {
     const { id, markers } = write
@@ -208,34 +262,41 @@ async function publishNew(
     else checkRetry(first, write)
     if (before === undefined) continue
     const marker = { topicId: topic.id, partition: markers.partition, offset: before.offset }
-    if (await context.broker.isLost(marker, 'entry')) throw writeLost(write.topic)
+    if (await broker.isLost(marker, 'entry')) throw writeLost(write.topic)
     replies.set(id, before.reply)
   }
-  const fresh = [...added.values()]
-  if (fresh.length > 0) {
-    const hasHeaders = context.broker.levels.has(integrityLevel)
-    const records = fresh.flatMap(write => write.records)
-    for (const write of fresh) records.push(markerRecord(write, hasHeaders))
-    const expect = [...new Set(fresh.map(({ markers }) => markers))].map(({ partition, next }) => ({
-      topic: keyTopic,
-      partition,
-      offset: next,
-    }))
-    const request = { records, markerTopic: keyTopic, expect }
-    const { offsets, ...appended } = await publish(context, request, caller)
-    let at = 0
-    for (const { id, markers, topic, bodyHash, recordsHash, records } of fresh) {
-      const reply = { ...appended, offsets: offsets.slice(at, at + records.length) }
-      at += records.length
-      replies.set(id, reply)
-      const entry = { offset: markers.next++, topic, bodyHash, recordsHash, reply }
-      setRecent(markers.keys, id, entry, keysPerPartitionMax)
-    }
-  }
-  return writes.map(write => ({
-    reply: replies.get(write.id),
-    replayed: added.get(write.id) !== write,
+  return { added, replies }
+}
+
+/** Writes records and markers, and adds their responses to `replies`. @throws OFFSET_CONFLICT if the cache is stale */
+async function publishNew(
+  context: ServiceContext,
+  caller: Caller,
+  writes: readonly HashedWrite[],
+  partitions: readonly MarkerPartition[],
+  replies: Map<string, Reply | undefined>,
+): Promise<void> {
+  const hasHeaders = context.broker.levels.has(integrityLevel)
+  const records = writes.flatMap(write => write.records)
+  for (const write of writes) records.push(markerRecord(write, hasHeaders))
+  const expect = partitions.map(({ partition, next }) => ({
+    topic: keyTopic,
+    partition,
+    offset: next,
   }))
+  const published = await publish(context, { records, markerTopic: keyTopic, expect }, caller)
+  let at = 0
+  for (const { id, markers, topic, bodyHash, recordsHash, records } of writes) {
+    const reply = { ...published, offsets: published.offsets.slice(at, at + records.length) }
+    at += records.length
+    replies.set(id, reply)
+    cache(markers, id, { offset: markers.next++, topic, bodyHash, recordsHash, reply })
+  }
+}
+
+function cache(markers: MarkerPartition, id: string, entry: KeyEntry): void {
+  markers.reservation = undefined
+  setRecent(markers.keys, id, entry, keysPerPartitionMax)
 }
 
 /** Two HTTP requests are compared by their bodies, and other writes by their records. @throws IDEMPOTENCY_KEY_REUSED */
@@ -270,7 +331,8 @@ async function catchUp(
   const oldest = Math.max(state.start, broker.shiftOffset(state, state.next, -keysPerPartitionMax))
   if (markers.topicId !== topic.id || markers.next < oldest) markers.next = oldest
   markers.topicId = topic.id
-  while (markers.next < state.next) {
+  // Following a busy writer might never end.
+  for (const end = state.next; markers.next < end; ) {
     const range = { topicId: topic.id, partition, from: markers.next, bytesMax: readBytes }
     // Read past the last stable offset, because the next marker is expected at the very end.
     const result = await readPage(broker, { ...range, uncommitted: true })
@@ -278,7 +340,11 @@ async function catchUp(
     const { items, next } = await formatItems(result, markers.next, format)
     for (const item of items) {
       const { offset = 0, key, value, headers } = item as StoredMarker
-      if (!key || !value) continue
+      if (!value) continue
+      if (!key) {
+        markers.reservation = { serverId: text(value), until: broker.clock.now() + reservationMs }
+        continue
+      }
       const entry = {
         offset,
         topic: headers?.topic && text(headers.topic),
@@ -286,7 +352,7 @@ async function catchUp(
         recordsHash: headers?.records && text(headers.records),
         reply: undefined,
       }
-      setRecent(markers.keys, text(key), entry, keysPerPartitionMax)
+      cache(markers, text(key), entry)
     }
     markers.next = next
   }
