@@ -12,7 +12,7 @@ import {
   LogloomError,
   type RecordInput,
 } from '../../wire/index.ts'
-import { isTooLarge, notSentError } from '../base/failures.ts'
+import { isMissingTopic, isTooLarge, notSentError } from '../base/failures.ts'
 import type { Lsn, Offset, TopicPartition } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -49,7 +49,7 @@ export interface PublishContext {
 
 interface Group extends TopicPartition {
   readonly builder: BatchBuilder
-  /** The partition count used to partition keyed records; undefined if there were none. */
+  /** The partition count that the broker must confirm; undefined if no record depends on it. */
   partitions: number | undefined
 }
 
@@ -60,6 +60,7 @@ export async function publishAtomically(
   context: PublishContext,
   entries: readonly PublishEntry[],
   o: SendBatchOptions,
+  hasReloaded = false,
 ): Promise<readonly Ack[]> {
   const { connection, window, merger, deliveryTimeoutMs: timeoutMs } = context
   const deadlineMs = connection.clock.nowMs() + timeoutMs
@@ -67,7 +68,7 @@ export async function publishAtomically(
   const since = { divergence: connection.divergence }
   await loadPartitions(context, entries, o.signal)
   const single = context.codec === 'none' ? undefined : await compressSingle(context, entries)
-  let { groups, places: slots } = group(context, single?.entries ?? entries)
+  let { groups, places: slots } = group(context, single?.entries ?? entries, o)
   let batches = batchesOf(groups, single?.batch)
   const bytes = sizeOf(batches)
   checkSize(connection, bytes)
@@ -85,7 +86,7 @@ export async function publishAtomically(
       context.metadata.updateFromError(String(error.details['topic']), error)
       // The expected offset may not hold for another partition, so the caller must decide.
       if (expect?.length) throw error
-      ;({ groups, places: slots } = group(context, single?.entries ?? entries))
+      ;({ groups, places: slots } = group(context, single?.entries ?? entries, o))
       batches = batchesOf(groups, single?.batch)
       checkSize(connection, sizeOf(batches))
       return { ...fields, batches }
@@ -109,7 +110,14 @@ export async function publishAtomically(
     // Nothing was written, so resend the same records in smaller batches.
     if (updateSizeLimit(context.metadata, groups, batches, error))
       return await publishAtomically({ ...context, deliveryTimeoutMs: leftMs() }, entries, o)
-    throw error
+    if (!isMissingTopic(error)) throw error
+    // The cache still had a deleted topic. Loading it again auto-creates it, as for a new producer.
+    const { topic, autoCreate } = error.details
+    context.metadata.updateFromError(String(topic), error)
+    const isUnconditional = (o.expect ?? o.commit ?? o.ack) === undefined
+    const isOwn = entries.some(entry => entry.topic === topic)
+    if (hasReloaded || autoCreate !== true || !isUnconditional || !isOwn) throw error
+    return await publishAtomically({ ...context, deliveryTimeoutMs: leftMs() }, entries, o, true)
   } finally {
     window.release(bytes)
   }
@@ -183,7 +191,7 @@ async function loadPartitions(
 }
 
 /** Groups the records into batches by partition, and returns each record's batch and index. */
-function group(context: PublishContext, entries: readonly PublishEntry[]) {
+function group(context: PublishContext, entries: readonly PublishEntry[], o: SendBatchOptions) {
   const now = context.connection.clock.wallMs()
   const brokerBytesMax = context.metadata.anyBatchBytesMax
   const groups: Group[] = []
@@ -211,8 +219,9 @@ function group(context: PublishContext, entries: readonly PublishEntry[]) {
       const builder = builderFor(record, now, bytesMax, brokerBytesMax)
       groups.push({ topic, partition, builder, partitions: undefined })
     }
-    const isByKey = given === undefined && (record.key ?? null) !== null
-    if (isByKey) (groups[at] as Group).partitions = partitions
+    // A keyless record's partition may be gone if the topic was recreated. With `expect`, it could not be moved.
+    const needsCount = (record.key ?? null) !== null || (partition > 0 && !o.expect?.length)
+    if (given === undefined && needsCount) (groups[at] as Group).partitions = partitions
     return { at, index: (groups[at] as Group).builder.count - 1 }
   })
   for (const [topic, partition] of keyless) {

@@ -4,6 +4,7 @@
 // sequence number.
 
 import type { BatchProducer } from '../../wire/batches/batch.ts'
+import { hasCode } from '../../wire/errors.ts'
 import {
   type BatchBuilder,
   type BatchRecord,
@@ -11,7 +12,7 @@ import {
   compressBatch,
   decodeBatch,
   type Frame,
-  type LogloomError,
+  LogloomError,
   type RecordInput,
   stampProducer,
 } from '../../wire/index.ts'
@@ -175,7 +176,9 @@ export class OutgoingBatch implements LaneItem {
     const partitions = this.#hasKeys && acks !== 0 ? this.conditions.partitions : undefined
     const { expectOffset } = this.conditions
     this.#attempts++
-    return sender.send(link, { topic, partition, batch, partitions, expectOffset })
+    const sent = sender.send(link, { topic, partition, batch, partitions, expectOffset })
+    const isUnchecked = partitions === undefined && this.conditions.partitions !== undefined
+    return isUnchecked && partition > 0 && this.recall ? sent.catch(rethrowAsStale) : sent
   }
 
   /** The records of a closed batch. */
@@ -210,6 +213,15 @@ export class OutgoingBatch implements LaneItem {
     this.open = false
     this.#on.settled(this)
   }
+}
+
+/** The partitioner chose a partition that no longer exists, because the topic was recreated with fewer. */
+function rethrowAsStale(error: unknown): never {
+  if (!hasCode(error, ['UNKNOWN_PARTITION'])) throw error
+  const { message, details } = error as LogloomError
+  if (typeof details['limit'] !== 'number') throw error
+  const stale = { topic: details['topic'], partitions: details['limit'] }
+  throw new LogloomError('STALE_PARTITIONS', message, stale, { cause: error })
 }
 
 const numberOf = (value: unknown): number => (typeof value === 'number' ? value : -1)
