@@ -113,7 +113,7 @@ export class Client {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },
-        mode === 'traced',
+        { isTraced: mode === 'traced', isBackground: true },
       )
       return this.#deadLetterProducers[mode]
     })
@@ -121,7 +121,7 @@ export class Client {
       connection,
       committer,
       deadLetters: this.#deadLetters,
-      newProducer: metadata => this.#newProducer({}, true, metadata),
+      newProducer: metadata => this.#newProducer({}, {}, metadata),
       newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
     })
     this.#streamWrites = new StreamWrites(connection, deliveryTimeoutMs)
@@ -160,11 +160,11 @@ export class Client {
   }
 
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
-  #newProducer(options: ProducerOptions, isTraced = true, metadata = this.#metadata): Producer {
+  #newProducer(options: ProducerOptions, tracing = {}, metadata = this.#metadata): Producer {
     this.#assertUsable()
     return new Producer(this.#connection, metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
-      isTraced,
+      ...tracing,
       registry: this.#producers,
     })
   }

@@ -108,7 +108,7 @@ export async function openConnection(url: BrokerAddresses, o: ClientOptions): Pr
     throw invalidRequest(`rack must be a string, not ${typeName(rack)}`, { field: 'rack' })
   const clock = o.clock ?? systemClock
   const clientId = o.clientId ?? 'logloom-client'
-  const connection = new Connection({
+  const options = {
     urls,
     clientId,
     balance: o.balance !== false && urls.length > 1,
@@ -123,10 +123,13 @@ export async function openConnection(url: BrokerAddresses, o: ClientOptions): Pr
       baseMs: numberOption('retryBackoffMs', o.retryBackoffMs, 50, 0),
       maxMs: numberOption('retryBackoffMaxMs', o.retryBackoffMaxMs, 2000, 0),
     },
-    clock,
-    // The client does not exist until this has loaded, so its first records have spans too.
-    tracing: o.tracing && (await abortable(loadTracing(o.tracing, clientId, clock), o.signal)),
-  })
+  }
+  // The client does not exist until this has loaded, so its first records have spans too.
+  const tracing = o.tracing && (await abortable(loadTracing(o.tracing, clientId, clock), o.signal))
+  // Sockets, reconnects and timers outlive the caller's span.
+  const connection = tracing
+    ? tracing.detach(() => new Connection({ ...options, clock: tracing.detachedClock(), tracing }))
+    : new Connection({ ...options, clock })
   if (o.lazy) return connection
   // The caller has no client yet whose status it could check. With a short timeout, the error comes soon enough.
   const cancel = clock.schedule(

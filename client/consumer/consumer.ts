@@ -604,7 +604,8 @@ export class Consumer<V = string, K = string> {
     if (listening !== undefined) await listening
     await Promise.all(revoked.map(held => held.idle()))
     const still = revoked.filter(held => this.#holds(held))
-    if (this.#settings.autoCommit) await this.#committer.commitProcessed(still).catch(() => {})
+    if (this.#settings.autoCommit)
+      await this.#committer.inBackground(() => this.#committer.commitProcessed(still))
     const regained: AssignedPartition[] = []
     for (const held of still) {
       if (!this.#holds(held)) continue
@@ -788,7 +789,8 @@ export class Consumer<V = string, K = string> {
     const offset = held.epochEndOffset(!this.#settings.autoCommit)
     if (offset === undefined || revoking || !this.#holds(held)) return
     // A failed commit is retried on the next tick.
-    this.#committer.commit(() => [{ topic, partition, generation, offset }]).catch(() => {})
+    const offsets = () => [{ topic, partition, generation, offset }]
+    void this.#committer.inBackground(() => this.#committer.commit(offsets))
   }
 
   #holds(held: HeldPartition): boolean {

@@ -45,6 +45,11 @@ export class OffsetCommitter {
       }
   }
 
+  /** Runs a commit that the application has not requested, outside the active trace. Never rejects. */
+  inBackground(commit: () => Promise<void>): Promise<void> {
+    return (this.#connection.tracing?.detach(commit) ?? commit()).catch(() => {})
+  }
+
   /** Commits a start offset. This is deferred so that partitions that start together share one request. */
   commitStart(held: HeldPartition): void {
     const isScheduled = this.#starts.size > 0

@@ -34,7 +34,7 @@ import { type PlainValue, type Topic, type TopicOrName, topicName } from '../bas
 import { clampedOption } from '../base/validate-number.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
-import type { Tracing } from '../tracing/tracing.ts'
+import type { SendTracing } from '../tracing/tracing.ts'
 import { publishAtomically } from './atomic-publish.ts'
 import { BatchSet } from './batch-set.ts'
 import { BufferPool } from './buffer-pool.ts'
@@ -79,7 +79,7 @@ const sentRecordBytes = 400
  */
 export class Producer {
   readonly #connection: Connection
-  readonly #tracing: Tracing | undefined
+  readonly #tracing: SendTracing | undefined
   readonly #metadata: MetadataCache
   readonly #options: ProducerOptions
   readonly #settings: ProducerSettings
@@ -114,10 +114,13 @@ export class Producer {
       readonly registry?: ProducerRegistry
       /** Whether to create spans and trace headers. Default: true if the connection has tracing. */
       readonly isTraced?: boolean
+      /** True if the SDK sends for itself, so that the spans are not part of the active trace. */
+      readonly isBackground?: boolean
     },
   ) {
     this.#connection = connection
-    this.#tracing = defaults.isTraced === false ? undefined : connection.tracing
+    const tracing = defaults.isTraced === false ? undefined : connection.tracing
+    this.#tracing = defaults.isBackground ? tracing?.forBackground() : tracing
     this.#metadata = metadata
     this.#options = { ...options }
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
@@ -205,7 +208,7 @@ export class Producer {
     options: SendOptions,
     ticket: PendingTicket,
   ): WaitingRecord {
-    const take = this.#enqueueWaiting
+    const take = this.#tracing?.bind(this.#enqueueWaiting) ?? this.#enqueueWaiting
     try {
       const copy = copyInput(recordInput(topic, record)) as OutgoingRecord<PlainValue>
       return new WaitingRecord(take, topicName(topic), copy, options, ticket)

@@ -31,6 +31,11 @@ const w3cHeaders = ['traceparent', 'tracestate', 'baggage']
 /** OpenTelemetry's default limit for links. */
 const linksMax = 128
 
+/** Clients with the same clock share their time slices, so they also share its detached form. */
+const detachedClocks = new WeakMap<ClientClock, ClientClock>()
+
+export type SendTracing = Pick<Tracing, 'send' | 'sendAtomic' | 'bind'>
+
 export class Tracing {
   readonly #options: TracingOptions
   readonly #clientId: string
@@ -44,6 +49,41 @@ export class Tracing {
     this.#clientId = clientId
     this.#clock = clock
     this.#metrics = options.meter && new ClientMetrics(options.meter)
+  }
+
+  /** Runs background work outside the active trace, which it would otherwise extend for as long as it lives. */
+  detach<R>(work: () => R): R {
+    const { context, ROOT_CONTEXT } = this.#options.api
+    return context.with(ROOT_CONTEXT as never, work) as R
+  }
+
+  /** The client's clock, with timers that are detached. */
+  detachedClock(): ClientClock {
+    const clock = this.#clock
+    const detached = detachedClocks.get(clock) ?? {
+      wallMs: () => clock.wallMs(),
+      nowMs: () => clock.nowMs(),
+      random: () => clock.random(),
+      schedule: detachedSchedule(this.#options.api, clock),
+    }
+    detachedClocks.set(clock, detached)
+    return detached
+  }
+
+  /** For the SDK's own writes, such as dead letters: each send starts a trace. */
+  forBackground(): SendTracing {
+    return {
+      send: (topic, record) => this.detach(() => this.send(topic, record)),
+      sendAtomic: topics => this.detach(() => this.sendAtomic(topics)),
+      bind: work => work,
+    }
+  }
+
+  /** Keeps deferred work in its caller's trace. */
+  bind<A>(work: (argument: A) => void): (argument: A) => void {
+    const { context } = this.#options.api
+    const active = context.active()
+    return argument => void context.with(active as never, () => work(argument))
   }
 
   /** Call this when the client connects to a broker. */
@@ -162,7 +202,7 @@ export class Tracing {
     return () => operation.end()
   }
 
-  /** Runs `work`, which acknowledges or commits records, in a span. */
+  /** Runs `work`, which acknowledges or commits records, in a span. A request with acks has its own trace. */
   async settle<R>(
     operation: 'commit' | 'settle',
     group: string,
@@ -173,13 +213,16 @@ export class Tracing {
     const partitions = new Set(records.map(({ partition }) => partition))
     const [topic] = topics.size === 1 ? topics : []
     const [partition] = topics.size === 1 && partitions.size === 1 ? partitions : []
-    const active = this.#begin(spanName(operation, topic), spanKinds.client, {
+    const attributes = {
       ...this.#attributes(operation, 'settle', topic),
       'messaging.consumer.group.name': group,
       ...(partition !== undefined && { 'messaging.destination.partition.id': String(partition) }),
       ...(operation === 'settle' && { 'messaging.batch.message_count': records.length }),
-    })
-    return this.#runInSpan(active, work)
+    }
+    const context = operation === 'settle' ? this.#options.api.ROOT_CONTEXT : undefined
+    const name = spanName(operation, topic)
+    const active = this.#begin(name, spanKinds.client, attributes, { context })
+    return this.#runInSpan(active, work, context)
   }
 
   /** Runs `work` in a span that becomes the parent of all spans started within it. */
@@ -199,7 +242,7 @@ export class Tracing {
     const { api, process } = this.#options
     const sender = this.#senderOf(record)
     const isChild = process !== 'link'
-    const context = isChild ? sender : api.context.active()
+    const context = isChild ? sender : api.ROOT_CONTEXT
     const { topic, partition, offset, key, value } = record
     const attributes = {
       ...this.#attributes('process', 'process', topic),
@@ -339,6 +382,11 @@ export class Tracing {
       ...(topic !== undefined && { 'messaging.destination.name': topic }),
     }
   }
+}
+
+function detachedSchedule(api: TracingOptions['api'], clock: ClientClock): ClientClock['schedule'] {
+  return (delayMs, run) =>
+    clock.schedule(delayMs, () => void api.context.with(api.ROOT_CONTEXT as never, run))
 }
 
 const spanName = (operation: string, topic: string | undefined): string =>
