@@ -72,11 +72,14 @@ export class AckParser {
       invalidRequest(`offset ${last} has not been delivered`)
     // As in Kafka, an offset is ignored once it and all earlier ones are finished or deleted.
     const finished = Math.max(start, share?.start ?? 0)
+    const now = this.context.broker.clockGuard.expiryTime
     const acks = new AckRuns()
     for (const { firstOffset, lastOffset, types } of batches)
       for (let i = 0; i <= lastOffset - firstOffset; i++) {
         const offset = firstOffset + i
-        if (share?.isHeldBy(offset, memberId) === true)
+        // Apply ends a lock only at the next fetch or sweep. Kafka rejects an ack as soon as the lock has expired.
+        const isExpired = (share?.records.get(offset)?.until ?? now) < now
+        if (share?.isHeldBy(offset, memberId) === true && !isExpired)
           acks.add([
             topicId,
             partition,

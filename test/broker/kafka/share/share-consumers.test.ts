@@ -545,3 +545,19 @@ describe('a queue with SDK workers', () => {
     expect({ handled, values }).toEqual({ handled: [], values: ['value 0', 'value 1'] })
   })
 })
+
+it('rejects an ack as soon as its lock has expired', async () => {
+  const { broker, join, topic, write } = await setUp()
+  await write(1)
+  const consumer = await join()
+  expect(acquiredIn(await consumer.fetch())).toEqual(['0:0-0#1'])
+  // Only the time of the check advances, so no sweep ends the lock.
+  const later = broker.clockGuard.expiryTime + 31_000
+  const time = vi.spyOn(broker.clockGuard, 'expiryTime', 'get').mockReturnValue(later)
+  const errors = await consumer.acknowledge(acks(topic, 0, 0, accept)).finally(() => {
+    time.mockRestore()
+  })
+  expect(errors).toEqual([kafkaError.invalidRecordState])
+  expect(await consumer.acknowledge(acks(topic, 0, 0, release))).toEqual([0])
+  expect(acquiredIn(await consumer.fetch())).toEqual(['0:0-0#2'])
+})
