@@ -5,6 +5,7 @@
 // - It has as many replicas as the log, in as many racks as possible. If each node holds a replica, these are exactly
 //   the log's. Otherwise each partition gets its own choice of brokers, which spreads the consumers of a rack.
 // - It lacks as many replicas as the log's worst replica set, and lists nodes that are down or behind in their place.
+// - Its leader is in its ISR, as in Kafka.
 // - Its first replica is the preferred leader. The partitions of unavailable ones are spread evenly over the others.
 //
 // Pure: brokers with the same view of the cluster give the same result.
@@ -172,10 +173,13 @@ function prefer(
 
 function describe(replicas: readonly PlacedNode[], leader: PlacedNode): PartitionReplicas {
   const ids = (nodes: readonly PlacedNode[]): number[] => nodes.map(node => node.nodeId)
+  const inSync = replicas.filter(node => !node.isOutOfSync)
+  // A leader that is not known to be in sync replaces another replica, so that the ISR still shows what is missing.
+  const isr = inSync.includes(leader) ? inSync : [leader, ...inSync.slice(0, -1)]
   return {
     leaderId: leader.nodeId,
     replicaNodes: ids(replicas),
-    isrNodes: ids(replicas.filter(node => !node.isOutOfSync)),
+    isrNodes: ids(isr),
     offlineReplicas: ids(replicas.filter(node => !node.isUp)),
   }
 }

@@ -173,3 +173,12 @@ it('a log server leads nothing, and is listed if brokers are too few or its repl
     offlineReplicas: [6],
   })
 })
+
+it('a leader that is not known to be in sync is in its ISR, which does not grow otherwise', () => {
+  const isrOf = (nodes: readonly PlacedNode[], fewestInSync: number): readonly number[] =>
+    new PartitionPlacement(nodes, { factor: 3, fewestInSync }).replicas(0).isrNodes
+  const leader = nodeOf(0, 'a', 'behind')
+  expect(isrOf([leader, nodeOf(1, 'b', 'down'), nodeOf(2, 'c', 'down')], 0)).toEqual([1])
+  const logServers = [1, 2].map(i => ({ ...nodeOf(i, 'b'), isBroker: false, isLive: false }))
+  expect(isrOf([leader, ...logServers], 2)).toEqual([1, 2])
+})
