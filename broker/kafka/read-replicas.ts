@@ -1,7 +1,8 @@
 // Sends a consumer with `client.rack` to a broker in its rack, as the preferred read replica (KIP-392).
 //
-// Guarantees: a consumer that cannot use that broker still makes progress. Clients then return without an error, and
-// would be sent back forever. So a partition that keeps returning at the same offset is served here for a while.
+// Guarantees: a consumer that returns because it cannot use that broker makes progress. Clients return without an
+// error, and would be sent back forever. So a partition that keeps returning at the same offset is served here for a
+// while. franz-go does not return in time, which is what `kafkaRackRedirects` is for.
 
 import type { PartitionState } from '../core/state/topics/topics.ts'
 import type { ServiceContext } from '../service/context.ts'
@@ -38,7 +39,7 @@ const emptyRackRetryMs = 1000
 
 /** The redirects of one connection. */
 export class ReadReplicas {
-  /** The rack of the latest fetch; empty if there is none. */
+  /** The rack of the latest fetch; empty if there is none, or if redirects are off. */
   rack = ''
   /** See rack-metadata.ts. */
   leaderRotations = 0
@@ -54,6 +55,7 @@ export class ReadReplicas {
   /** The selection for one request; undefined if this broker serves all its partitions. */
   selector({ rack, metadata, localEndpoint }: RackFetch): SelectReplica | undefined {
     const { broker, cluster, settings } = this.context
+    if (!settings.kafkaRackRedirects) return undefined
     this.rack = rack
     if (rack === '' || cluster === undefined) return undefined
     const now = broker.clock.now()

@@ -122,6 +122,10 @@ const cluster = {
     choices: ['broker', 'logserver'],
   },
   rack: text('', "this node's rack or availability zone; replicas are spread over racks"),
+  kafkaRackRedirects: flag(
+    true,
+    'redirect Kafka consumers with `client.rack` to a broker in their rack',
+  ),
   label: list(
     "this node's labels; the loglet spec `native,on=LABEL` uses only the nodes with that label",
   ),

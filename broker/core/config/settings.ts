@@ -29,6 +29,7 @@ export const addedSettings = {
   assumeLoss: false,
   fromStorage: '',
   kafkaAdvertisedAddress: '',
+  kafkaRackRedirects: true,
   label: [],
   memoryLimitBytes: 0,
   offsetJump: 2 ** 32,

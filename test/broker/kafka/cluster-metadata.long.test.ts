@@ -84,6 +84,19 @@ it('a cluster with more nodes than replicas reports the size of a partition once
   await expect.poll(holders, soon).toEqual(await inSync())
 })
 
+it('a consumer with a rack stays with the leader if redirects are off', async () => {
+  const nodes = await prepare(3)
+  await nodes.startAll(node => ({ rack: `r${node[1]}`, kafkaRackRedirects: node !== 'n1' }))
+  const topic = await makeTopic(sideAt(nodes, 'n1'), 'orders', 1)
+  await write(sideAt(nodes, 'n1'), { name: topic.name, index: 0 })
+  const preferredBy = async (node: string): Promise<unknown> => {
+    const { partitions } = await fetchFrom(sideAt(nodes, node), topic, { 0: 0 }, { rackId: 'r3' })
+    return Object.values(partitions).map(each => each.preferredReadReplica ?? each.offsets.length)
+  }
+  await expect.poll(() => preferredBy('n2'), soon).toEqual([3])
+  expect(await preferredBy('n1')).toEqual([1])
+})
+
 it('a consumer is sent to its rack, unless no broker there works for it', async () => {
   const nodes = await prepare(3)
   await nodes.startAll(node => ({ rack: `r${node[1]}` }))
