@@ -124,6 +124,7 @@ export const apis: ReadonlyMap<number, AnyApiHandler> = new Map(
     reassignment.electLeaders,
     reassignment.alterPartitionReassignments,
     reassignment.listPartitionReassignments,
+    reassignment.alterReplicaLogDirs,
     sasl.saslHandshake,
     sasl.saslAuthenticate,
     acls.describeAcls,

@@ -45,6 +45,7 @@ export const kafkaError = {
   transactionalIdAuthorizationFailed: 53,
   operationNotAttempted: 55,
   kafkaStorageError: 56,
+  logDirNotFound: 57,
   saslAuthenticationFailed: 58,
   unknownProducerId: 59,
   nonEmptyGroup: 68,

@@ -15,6 +15,7 @@ import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import type { ReplicationDefaults } from '../cluster-metadata.ts'
 import {
+  brokerNames,
   type DescribedConfig,
   describeBrokerConfigs,
   describeTopicConfigs,
@@ -40,11 +41,16 @@ const opType = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
 /** Error messages for the resource types that cannot be altered. */
 const readOnlyReasons: Readonly<Record<number, string>> = {
-  [resourceTypes.broker]:
-    'broker settings can only be changed at startup: see docs/reference/configuration.md',
   [resourceTypes.brokerLogger]: 'the log level can only be changed at startup, with --log-level',
   [resourceTypes.clientMetrics]: 'client metrics (KIP-714) are not supported',
 }
+
+/** `kafka-reassign-partitions` sets these. A reassignment moves nothing here, so there is nothing to throttle. */
+const reassignmentThrottles: ReadonlySet<string> = new Set([
+  'leader.replication.throttled.rate',
+  'follower.replication.throttled.rate',
+  'replica.alter.log.dirs.io.max.bytes.per.second',
+])
 
 export const describeConfigs = defineHandler({
   api: describeApi,
@@ -92,10 +98,14 @@ export const describeConfigs = defineHandler({
   }),
 })
 
+/** As in Kafka, a topic's default goes by the name of the broker setting. */
 function synonymsOf({ fallback, name, source, value }: DescribedConfig) {
-  const effective = { name, value, source }
-  if (fallback === undefined) return [effective]
-  return [effective, { name, value: fallback, source: configSources.default }]
+  const brokerName = brokerNames.get(name) ?? name
+  if (source === configSources.topic && fallback !== undefined) {
+    const inherited = { name: brokerName, value: fallback, source: configSources.default }
+    return [{ name, value, source }, inherited]
+  }
+  return [{ name: brokerName, value, source }]
 }
 
 const withoutConfigs: ReadonlySet<number> = new Set([
@@ -116,10 +126,8 @@ async function configsOf(
   caller.access?.requireCluster('describeConfigs')
   // An empty name selects the cluster-wide dynamic defaults, of which there are none.
   if (name === '') return []
-  const isKnownBroker = ctx.metadata
-    .brokers(ctx.localEndpoint)
-    .some(({ nodeId }) => String(nodeId) === name)
-  if (isKnownBroker) return describeBrokerConfigs(context.settings, replication)
+  const node = ctx.metadata.brokers(ctx.localEndpoint).find(({ nodeId }) => String(nodeId) === name)
+  if (node !== undefined) return describeBrokerConfigs(context.settings, replication, node)
   return invalidRequest(`unknown broker ${name.slice(0, 100)}`)
 }
 
@@ -202,6 +210,15 @@ async function alterResource(
     if (resourceType === resourceTypes.group) {
       await alterGroupConfigs(ctx, resource.resourceName, dryRun, computeChanges)
       return { ...resource, errorCode: 0 }
+    }
+    if (resourceType === resourceTypes.broker) {
+      ctx.caller.access?.requireCluster('alterConfigs')
+      // A broker has no dynamic settings, so deleting one changes nothing.
+      if (Object.keys(computeChanges({}).config).every(name => reassignmentThrottles.has(name)))
+        return { ...resource, errorCode: 0 }
+      invalidRequest(
+        'broker settings can only be changed at startup: see docs/reference/configuration.md',
+      )
     }
     if (resourceType !== resourceTypes.topic)
       invalidRequest(readOnlyReasons[resourceType] ?? `unknown resource type ${resourceType}`)

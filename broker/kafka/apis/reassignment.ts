@@ -1,8 +1,9 @@
-// ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments.
+// ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments, AlterReplicaLogDirs.
 //
 // The log handles replication and any broker can serve any partition, so these are no-ops. Leadership returns to the
 // preferred leader by itself.
 
+import { alterReplicaLogDirs as alterDirsApi } from '../../../wire/kafka/messages/brokers.ts'
 import {
   alterPartitionReassignments as alterApi,
   electLeaders as electApi,
@@ -107,4 +108,38 @@ export const listPartitionReassignments = defineHandler({
     return { errorCode: 0, topics: [] }
   },
   errorResponse: (_, errorCode) => ({ errorCode, topics: [] }),
+})
+
+/** All partitions share the log's directories, so any directory that DescribeLogDirs lists is accepted. */
+export const alterReplicaLogDirs = defineHandler({
+  api: alterDirsApi,
+  versions: [1, 2],
+  category: 'admin',
+  async handle(ctx, { dirs }) {
+    ctx.caller.access?.requireCluster('alter')
+    const known = ctx.context.logDirs().map(({ path }) => path)
+    if (known.length === 0) known.push(ctx.context.settings.data)
+    const topics = dirs.flatMap(({ path, topics }) =>
+      topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(index => ({ index, path })),
+      })),
+    )
+    return {
+      topics: await mapPartitionsAsync(topics, (name, { index, path }) =>
+        onPartition(ctx, name, index, () => {
+          if (!known.includes(path))
+            throw new ApiError(kafkaError.logDirNotFound, 'this broker has no such log directory')
+        }),
+      ),
+    }
+  },
+  errorResponse: ({ dirs }, errorCode) => ({
+    topics: dirs
+      .flatMap(({ topics }) => topics)
+      .map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(index => ({ index, errorCode })),
+      })),
+  }),
 })

@@ -459,6 +459,39 @@ function inRacks(
   }
 }
 
+/** Generates a plan, executes it with throttles, verifies it, and does the same with the rollback plan. */
+const reassignTool: Program = env =>
+  withDirectory(async directory => {
+    const use = async (program: string, ...args: readonly string[]): Promise<string> => {
+      const server = ['--bootstrap-server', env.bootstrap]
+      const ended = await run(java(env, `${tool}.${program}`, ...args, ...server))
+      must(ended.code === 0 && !/Exception/.test(ended.out), `${args.join(' ')} failed`, ended)
+      return ended.out
+    }
+    const reassign = (...args: readonly string[]) =>
+      use('reassign.ReassignPartitionsCommand', ...args)
+    const save = (json: string | undefined): string => {
+      const path = join(directory, 'input.json')
+      writeFileSync(path, json ?? '')
+      return path
+    }
+    const plansIn = (out: string): readonly string[] => out.match(/^\{"version".*/gm) ?? []
+    const topic = `reassigned-${process.pid}`
+    await use('TopicCommand', '--create', '--topic', topic, '--partitions', '2')
+    const topics = save(JSON.stringify({ version: 1, topics: [{ topic }] }))
+    const generate = ['--generate', '--topics-to-move-json-file', topics, '--broker-list', '1']
+    let plan = plansIn(await reassign(...generate)).at(-1)
+    for (let round = 0; round < 2; round++) {
+      const file = ['--reassignment-json-file', save(plan)]
+      const throttles = ['--throttle', '50000000', '--replica-alter-log-dirs-throttle', '50000000']
+      plan = plansIn(await reassign('--execute', ...file, ...throttles))[0]
+      await reassign(...(round === 0 ? ['--list'] : ['--cancel', ...file]))
+      const verified = await reassign('--verify', ...file)
+      if (!/is completed/.test(verified)) throw new Error(`not completed: ${verified}`)
+    }
+    return 'generate, execute with throttles, list, verify, roll back, cancel, verify'
+  })
+
 export const programs: Readonly<Record<string, Program>> = {
   kcat: client('kcat', () => [`${sources}clients/kcat.sh`]),
   kafkajs: client('kafkajs', ({ tools }) => ['node', `${tools}/kafkajs.mjs`]),
@@ -479,6 +512,7 @@ export const programs: Readonly<Record<string, Program>> = {
   ),
   'migration java': env => migration(java(env, 'Members')),
   'migration librdkafka': env => migration(python('tools/members.py')(env)),
+  'reassign tool': reassignTool,
   'share tools': shareTools,
   positions,
   'racks java': inRacks(env => java(env, 'RackReader')),

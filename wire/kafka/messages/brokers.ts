@@ -49,6 +49,26 @@ export const describeCluster = api({
   },
 })
 
+export const alterReplicaLogDirs = api({
+  key: 34,
+  name: 'AlterReplicaLogDirs',
+  versions: [1, 2],
+  flexibleFrom: 2,
+  request: {
+    dirs: structArray({
+      path: string,
+      topics: structArray({ name: string, partitions: arrayOf(int32) }),
+    }),
+  },
+  response: {
+    throttleTimeMs: withDefault(0, int32),
+    topics: structArray({
+      name: string,
+      partitions: structArray({ index: int32, errorCode: int16 }),
+    }),
+  },
+})
+
 export const describeLogDirs = api({
   key: 35,
   name: 'DescribeLogDirs',

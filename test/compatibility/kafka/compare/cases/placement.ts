@@ -1,5 +1,6 @@
-// ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments.
+// ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments, AlterReplicaLogDirs.
 
+import { alterReplicaLogDirs } from '../../../../../wire/kafka/messages/brokers.ts'
 import {
   alterPartitionReassignments,
   electLeaders,
@@ -60,4 +61,12 @@ export const listPartitionReassignmentsSuite = suite(listPartitionReassignments,
     const topics = [{ name: 'none-at-all', partitions: [0] }]
     return side.request(listPartitionReassignments, { timeoutMs, topics })
   },
+})
+
+export const alterReplicaLogDirsSuite = suite(alterReplicaLogDirs, {
+  'an unknown directory': side => {
+    const topics = [{ name: side.found.full.name, partitions: [0] }]
+    return side.request(alterReplicaLogDirs, { dirs: [{ path: '/none', topics }] })
+  },
+  'no directories': side => side.request(alterReplicaLogDirs, { dirs: [] }),
 })
