@@ -42,7 +42,7 @@ import { BatchSlicer } from '../service/share/batch-slicer.ts'
 import { DisconnectReporter } from '../service/share/disconnect-reporter.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
-import { IdempotentPublisher } from '../service/write/idempotent-publisher.ts'
+import { IdempotencyMarkers } from '../service/write/idempotency-markers.ts'
 import {
   type Application,
   type ProtocolListener,
@@ -185,7 +185,7 @@ export class Gateway {
       authenticator: options.authenticator,
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
-      idempotentPublisher: new IdempotentPublisher(),
+      idempotencyMarkers: new IdempotencyMarkers(),
       reads: new SharedReads(broker, converter),
       filtered: new FilteredReads(broker, this.timers, this.keyIndexes, logger),
       pushLoop: new PushLoop(this.clock),

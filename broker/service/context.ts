@@ -40,7 +40,7 @@ import type { DisconnectReporter } from './share/disconnect-reporter.ts'
 import type { ShareWorkers } from './share/share-workers.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
-import type { IdempotentPublisher } from './write/idempotent-publisher.ts'
+import type { IdempotencyMarkers } from './write/idempotency-markers.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -142,7 +142,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly stats: GatewayStats
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory
-  readonly idempotentPublisher: IdempotentPublisher
+  readonly idempotencyMarkers: IdempotencyMarkers
   readonly reads: SharedReads
   readonly filtered: FilteredReads
   readonly pushLoop: PushLoop

@@ -218,7 +218,7 @@ export class OutgoingBatch implements LaneItem {
 /** The partitioner chose a partition that no longer exists, because the topic was recreated with fewer. */
 function rethrowAsStale(error: unknown): never {
   if (!hasCode(error, ['UNKNOWN_PARTITION'])) throw error
-  const { message, details } = error as LogloomError
+  const { message, details } = error
   if (typeof details['limit'] !== 'number') throw error
   const stale = { topic: details['topic'], partitions: details['limit'] }
   throw new LogloomError('STALE_PARTITIONS', message, stale, { cause: error })

@@ -99,8 +99,8 @@ export interface SendOptions {
   readonly expect?: { readonly offset: number }
   /**
    * Makes it safe to send the record again, even from another process: the broker writes it once for as long as it
-   * remembers the key. The key has 1 to 255 characters, and follows the rules of HTTP's `Idempotency-Key`. Reusing it for
-   * another record fails with IDEMPOTENCY_KEY_REUSED.
+   * remembers the key. The key has 1 to 255 characters, and follows the rules of HTTP's `Idempotency-Key`. Reusing it
+   * for another record fails with IDEMPOTENCY_KEY_REUSED.
    */
   readonly idempotencyKey?: string | undefined
   /** Aborts the wait for the ack. A record that is already in a batch may still be written. */

@@ -8,6 +8,7 @@ import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import { grantedKeys } from '../../core/security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
+import { publishOnce } from '../../service/write/idempotent-publisher.ts'
 import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
@@ -48,7 +49,7 @@ export async function writeRecords(http: HttpRequest, topic: string): Promise<vo
   const handle = async (_: unknown, request: PublishRequest): Promise<Frame> => {
     const { context, caller } = http
     const write = { key: String(key), topic, records: request.records ?? [], body }
-    const [result] = await context.idempotentPublisher.publish(context, [write], caller)
+    const [result] = await publishOnce(context, [write], caller)
     isReplayed = result?.replayed === true
     return result?.reply ?? {}
   }

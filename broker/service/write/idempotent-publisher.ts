@@ -14,41 +14,38 @@
 // A write with many keys would lose every race against another broker's small writes. So after a conflict it appends a
 // reservation, a record without a key, and other brokers wait for its markers. One that has waited for long replaces
 // the reservation with its own. Reservations affect only who goes first.
-//
-// A broker reads the existing markers once, then follows new ones. It caches only the newest, within the limits below.
 
 import { createHash } from 'node:crypto'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import { setRecent } from '../../../wire/lru.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { readPage } from '../../core/engine/read/read-range.ts'
 import { userKey } from '../../core/security/subject.ts'
 import { integrityLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
-import { formatItems, readFormat } from '../read/items.ts'
 import type { PublishedRecord, Requests } from '../requests.ts'
+import {
+  cache,
+  catchUp,
+  type Fingerprint,
+  holderOf,
+  keyPartitions,
+  type MarkerPartition,
+  type Reply,
+  reservationMs,
+} from './idempotency-markers.ts'
 import { publish } from './publish.ts'
 
 export const keyTopic = '__idempotency'
-const keyPartitions = 16
 /** After this time, a key may be reused. */
 export const keyLifetimeMs = 24 * 3_600_000
-/** Keys cached per partition; the oldest are evicted. */
-const keysPerPartitionMax = 8192
 const keyCharactersMax = 255
 /** A write with one marker partition reserves it only after this many conflicts. */
 const singleConflictsMax = 3
-/** How long a reservation holds without a marker, and how often a waiting write checks it. */
-const reservationMs = 1000
+/** How often a waiting write checks a reservation. */
 const reservationPollMs = 5
-/** About as many markers as `formatItems` decodes at once. The rest of a larger page would be read again. */
-const readBytes = 64 << 10
-
-type Reply = ServiceResponse<'publish'>
 
 /** The records of one idempotency key. */
 export interface IdempotentWrite {
@@ -68,14 +65,6 @@ export interface WriteResult {
   readonly replayed: boolean
 }
 
-/** What a retry is compared by. */
-interface Fingerprint {
-  readonly topic: string | undefined
-  readonly bodyHash: string
-  /** Undefined if that is `bodyHash`, or unknown. */
-  readonly recordsHash: string | undefined
-}
-
 interface HashedWrite extends Fingerprint {
   readonly topic: string
   /** The hash of the user and the key. */
@@ -84,84 +73,42 @@ interface HashedWrite extends Fingerprint {
   readonly records: readonly PublishedRecord[]
 }
 
-interface KeyEntry extends Fingerprint {
-  /** The marker's offset. */
-  readonly offset: number
-  /** The response, if this process did the write. */
-  readonly reply: Reply | undefined
-}
-
-/** A marker or a reservation as it is read. A gap has only an offset. */
-interface StoredMarker {
-  readonly offset?: number
-  readonly key?: Uint8Array | null
-  readonly value?: Uint8Array | null
-  readonly headers?: { readonly topic?: Uint8Array; readonly records?: Uint8Array }
-}
-
-interface MarkerPartition {
-  readonly partition: number
-  /** By hash of the key, oldest first. */
-  readonly keys: Map<string, KeyEntry>
-  /** The id of the marker topic; undefined before the first read. */
-  topicId: number | undefined
-  /** The next offset to read. */
-  next: number
-  /** The latest reservation, if no marker has followed it. `until` is a monotonic time. */
-  reservation?: { readonly serverId: string; readonly until: number } | undefined
-  /** Serializes the writes of this partition, because each expects the offset after the previous one. */
-  lastWrite: Promise<unknown>
-}
-
-export class IdempotentPublisher {
-  private readonly partitions: readonly MarkerPartition[] = Array.from(
-    { length: keyPartitions },
-    (_, partition) => ({
-      partition,
-      keys: new Map(),
-      topicId: undefined,
-      next: 0,
-      lastWrite: Promise.resolve(),
-    }),
+/**
+ * Like `publish`, but each write takes effect at most once per principal, subject and key. The new writes are atomic
+ * and keep their order.
+ * @throws IDEMPOTENCY_KEY_REUSED if a key was used with a different body or topic; LOG_LOST if the log has lost
+ * a part of the entry with that write
+ */
+export async function publishOnce(
+  context: ServiceContext,
+  writes: readonly IdempotentWrite[],
+  caller: Caller,
+): Promise<readonly WriteResult[]> {
+  const user = userKey(caller.principal)
+  const hashed = await mapSliced(writes, write => hashWrite(context, user, write))
+  const used = [...new Set(hashed.map(({ markers }) => markers))]
+  const work = Promise.all(used.map(({ lastWrite }) => lastWrite)).then(() =>
+    publishWithRetry(context, caller, hashed, used),
   )
+  const settled = Promise.allSettled([work]).then(() => {})
+  for (const markers of used) markers.lastWrite = settled
+  return work
+}
 
-  /**
-   * Like `publish`, but each write takes effect at most once per principal, subject and key. The new writes are atomic
-   * and keep their order.
-   * @throws IDEMPOTENCY_KEY_REUSED if a key was used with a different body or topic; LOG_LOST if the log has lost
-   * a part of the entry with that write
-   */
-  async publish(
-    context: ServiceContext,
-    writes: readonly IdempotentWrite[],
-    caller: Caller,
-  ): Promise<readonly WriteResult[]> {
-    const user = userKey(caller.principal)
-    const hashed = await mapSliced(writes, write => this.hashWrite(user, write))
-    const used = [...new Set(hashed.map(({ markers }) => markers))]
-    const work = Promise.all(used.map(({ lastWrite }) => lastWrite)).then(() =>
-      publishWithRetry(context, caller, hashed, used),
+function hashWrite(context: ServiceContext, user: string, write: IdempotentWrite): HashedWrite {
+  const { key, topic, records, body, comparedRecords = records } = write
+  if (key === '' || key.length > keyCharactersMax) {
+    throw invalidRequest(
+      `an Idempotency-Key must have 1 to ${keyCharactersMax} characters, got ${key.length}`,
     )
-    const settled = Promise.allSettled([work]).then(() => {})
-    for (const markers of used) markers.lastWrite = settled
-    return work
   }
-
-  private hashWrite(user: string, write: IdempotentWrite): HashedWrite {
-    const { key, topic, records, body, comparedRecords = records } = write
-    if (key === '' || key.length > keyCharactersMax) {
-      throw invalidRequest(
-        `an Idempotency-Key must have 1 to ${keyCharactersMax} characters, got ${key.length}`,
-      )
-    }
-    const id = hash(`${user}\n${key}`)
-    const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
-    const markers = this.partitions[partition] as MarkerPartition
-    const recordsHash = hashRecords(comparedRecords)
-    return body === undefined
-      ? { id, markers, topic, records, bodyHash: recordsHash, recordsHash: undefined }
-      : { id, markers, topic, records, bodyHash: hash(body), recordsHash }
-  }
+  const id = hash(`${user}\n${key}`)
+  const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
+  const markers = context.idempotencyMarkers.partitions[partition] as MarkerPartition
+  const recordsHash = hashRecords(comparedRecords)
+  return body === undefined
+    ? { id, markers, topic, records, bodyHash: recordsHash, recordsHash: undefined }
+    : { id, markers, topic, records, bodyHash: hash(body), recordsHash }
 }
 
 /** The `publishIdempotent` operation (protocol.md 3.3). */
@@ -182,7 +129,7 @@ export async function publishIdempotent(
     records: [{ ...record, headers: [...record.headers, ...traceHeaders] }],
     comparedRecords: [record],
   }))
-  const results = await context.idempotentPublisher.publish(context, writes, caller)
+  const results = await publishOnce(context, writes, caller)
   return {
     results: results.map(({ reply, replayed }) => {
       const [first] = reply?.offsets ?? []
@@ -206,7 +153,9 @@ async function publishWithRetry(
   let waitMs = reservationMs
   let waitUntil = clock.now() + waitMs
   for (let conflicts = 0; ; ) {
-    await forEachConcurrentDrained(used, keyPartitions, each => catchUp(context, topic, each))
+    await forEachConcurrentDrained(used, keyPartitions, each =>
+      catchUp(context.broker, topic, each),
+    )
     const { added, replies } = await findReplays(context, topic, writes)
     const needed = [...new Set([...added.values()].map(({ markers }) => markers))]
     const holders = needed.map(markers => holderOf(markers, clock.now()))
@@ -240,10 +189,6 @@ async function publishWithRetry(
       conflicts++
     }
   }
-}
-
-function holderOf({ reservation }: MarkerPartition, now: number): string | undefined {
-  return reservation !== undefined && reservation.until > now ? reservation.serverId : undefined
 }
 
 /** Returns the first write of each new key, and the responses for the known keys. Both are by id. */
@@ -294,11 +239,6 @@ async function publishNew(
   }
 }
 
-function cache(markers: MarkerPartition, id: string, entry: KeyEntry): void {
-  markers.reservation = undefined
-  setRecent(markers.keys, id, entry, keysPerPartitionMax)
-}
-
 /** Two HTTP requests are compared by their bodies, and other writes by their records. @throws IDEMPOTENCY_KEY_REUSED */
 function checkRetry(first: Fingerprint, { topic, bodyHash, recordsHash }: HashedWrite): void {
   const isSameTopic = (first.topic ?? topic) === topic
@@ -317,45 +257,6 @@ function markerRecord(write: HashedWrite, hasHeaders: boolean): PublishedRecord 
   const marker = { topic: keyTopic, partition: markers.partition, key: id, value: bodyHash }
   if (!hasHeaders) return marker
   return { ...marker, headers: recordsHash ? { topic, records: recordsHash } : { topic } }
-}
-
-/** Reads the markers that other brokers have written. */
-async function catchUp(
-  { broker, topics }: ServiceContext,
-  topic: TopicState,
-  markers: MarkerPartition,
-): Promise<void> {
-  const { partition } = markers
-  const state = topics.partition(topic, partition)
-  // Lost offsets do not count toward the limit.
-  const oldest = Math.max(state.start, broker.shiftOffset(state, state.next, -keysPerPartitionMax))
-  if (markers.topicId !== topic.id || markers.next < oldest) markers.next = oldest
-  markers.topicId = topic.id
-  // Following a busy writer might never end.
-  for (const end = state.next; markers.next < end; ) {
-    const range = { topicId: topic.id, partition, from: markers.next, bytesMax: readBytes }
-    // Read past the last stable offset, because the next marker is expected at the very end.
-    const result = await readPage(broker, { ...range, uncommitted: true })
-    const format = readFormat({ format: 'records' })
-    const { items, next } = await formatItems(result, markers.next, format)
-    for (const item of items) {
-      const { offset = 0, key, value, headers } = item as StoredMarker
-      if (!value) continue
-      if (!key) {
-        markers.reservation = { serverId: text(value), until: broker.clock.now() + reservationMs }
-        continue
-      }
-      const entry = {
-        offset,
-        topic: headers?.topic && text(headers.topic),
-        bodyHash: text(value),
-        recordsHash: headers?.records && text(headers.records),
-        reply: undefined,
-      }
-      cache(markers, text(key), entry)
-    }
-    markers.next = next
-  }
 }
 
 async function markerTopic({ broker, topics }: ServiceContext): Promise<TopicState> {
@@ -380,8 +281,6 @@ function writeLost(topic: string): LogloomError {
     { hint: 'check for its records, and send the missing ones with a new key' },
   )
 }
-
-const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
 function hash(of: string | Uint8Array): string {
   return createHash('sha256').update(of).digest().toString('hex', 0, 16)

@@ -56,7 +56,7 @@ describe('an idempotency key', () => {
     await client.admin().createPartitions('t', 4)
     const [ack] = await relay(client, numbers(60))
     expect(ack).toMatchObject({ replayed: true, partition: -1, offset: -1 })
-    expect((await valuesIn(client, 't')).sort()).toEqual(numbers(60).sort())
+    expect((await valuesIn(client, 't')).map(String).sort()).toEqual(numbers(60).sort())
   })
 
   it('is written once by concurrent relays, and if one request repeats it', async () => {

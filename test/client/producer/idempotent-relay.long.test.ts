@@ -41,16 +41,16 @@ it('writes each row once and in order, with relays on all brokers while one is k
 it('makes progress while another broker writes single records without a pause', () =>
   withCluster(async (cluster, client) => {
     const other = await connect(cluster.urls.slice(1), { balance: false })
-    let isDone = false
+    const done = new AbortController()
     const writers = Array.from({ length: 16 }, async (_, writer) => {
       const producer = other.producer()
-      for (let i = 0; !isDone; i++)
+      for (let i = 0; !done.signal.aborted; i++)
         await producer.send('single', { value: 'v' }, { idempotencyKey: `${writer}-${i}` })
     })
     try {
       await expect(relay(client)).resolves.toHaveLength(rows.length)
     } finally {
-      isDone = true
+      done.abort()
       await Promise.all(writers)
       await other.close()
     }

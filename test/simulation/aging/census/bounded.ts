@@ -6,7 +6,7 @@ export const boundedOwners: Readonly<Record<string, string>> = {
   'FetchSessionCache.sessions': 'sessionsMax',
   'FetchSessionCache.detached': 'sessionsMax',
   'HashChecks.samples': 'samplesMax',
-  'IdempotentPublisher.partitions': 'keysPerPartitionMax',
+  'IdempotencyMarkers.partitions': 'keysPerPartitionMax',
   'Inventory.revised': 'removedMax',
   'variable keyCache': 'the 4,096 slots of msgpackr',
   'variable compiled': 'compiledMax, for the patterns of groups',
