@@ -13,7 +13,7 @@ import {
 } from '../../../wire/kafka/messages/configs.ts'
 import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
-import type { ReplicationDefaults } from '../cluster-metadata.ts'
+import type { BrokerNode, ReplicationDefaults } from '../cluster-metadata.ts'
 import {
   brokerNames,
   type DescribedConfig,
@@ -101,7 +101,7 @@ export const describeConfigs = defineHandler({
 /** As in Kafka, a topic's default goes by the name of the broker setting. */
 function synonymsOf({ fallback, name, source, value }: DescribedConfig) {
   const brokerName = brokerNames.get(name) ?? name
-  if (source === configSources.topic && fallback !== undefined) {
+  if (fallback !== undefined) {
     const inherited = { name: brokerName, value: fallback, source: configSources.default }
     return [{ name, value, source }, inherited]
   }
@@ -126,9 +126,13 @@ async function configsOf(
   caller.access?.requireCluster('describeConfigs')
   // An empty name selects the cluster-wide dynamic defaults, of which there are none.
   if (name === '') return []
-  const node = ctx.metadata.brokers(ctx.localEndpoint).find(({ nodeId }) => String(nodeId) === name)
-  if (node !== undefined) return describeBrokerConfigs(context.settings, replication, node)
-  return invalidRequest(`unknown broker ${name.slice(0, 100)}`)
+  return describeBrokerConfigs(context.settings, replication, findBroker(ctx, name))
+}
+
+/** @throws ApiError */
+function findBroker({ localEndpoint, metadata }: RequestContext, name: string): BrokerNode {
+  const node = metadata.brokers(localEndpoint).find(({ nodeId }) => String(nodeId) === name)
+  return node ?? invalidRequest(`unknown broker ${name.slice(0, 100)}`)
 }
 
 /** Resets all configs that are not in the request to their defaults, except those of applications. */
@@ -213,6 +217,7 @@ async function alterResource(
     }
     if (resourceType === resourceTypes.broker) {
       ctx.caller.access?.requireCluster('alterConfigs')
+      if (resource.resourceName !== '') findBroker(ctx, resource.resourceName)
       // A broker has no dynamic settings, so deleting one changes nothing.
       if (Object.keys(computeChanges({}).config).every(name => reassignmentThrottles.has(name)))
         return { ...resource, errorCode: 0 }

@@ -45,13 +45,13 @@ it('a move to any listed log directory is accepted', async () => {
 })
 
 it("a broker accepts a reassignment's throttles, and no other setting", async () => {
-  const alter = async (name: string, value: string | null): Promise<unknown> => {
+  const alter = async (name: string, value: string | null, id = '1'): Promise<unknown> => {
     const configs = [{ name, operation: value === null ? 1 : 0, value }]
-    const resources = [{ resourceType: 4, resourceName: '1', configs }]
+    const resources = [{ resourceType: 4, resourceName: id, configs }]
     const request = { resources, validateOnly: false }
     return (await client().request(incrementalAlterConfigs, request, 1)).resources[0]?.errorCode
   }
   const rate = 'leader.replication.throttled.rate'
   expect([await alter(rate, '1000'), await alter(rate, null)]).toEqual([0, 0])
-  expect(await alter('log.retention.ms', '1000')).toBe(42)
+  expect([await alter('log.retention.ms', '1000'), await alter(rate, null, '77')]).toEqual([42, 42])
 })
