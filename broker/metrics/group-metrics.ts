@@ -56,7 +56,7 @@ export function groupMetrics(families: Families, options: MetricSources): void {
   )
   families.counter(
     'logloom_group_failures_total',
-    'Failures of consumer groups, queues and jobs that this broker has counted',
+    'Failures of consumer groups and share groups that this broker has counted',
     ['group', 'type', 'kind'],
     function* () {
       for (const [name, { type, byKind }] of Array.from(gateway.groupFailures.groups))

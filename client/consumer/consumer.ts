@@ -300,7 +300,7 @@ export class Consumer<V = string, K = string> {
    * different keys in parallel up to `concurrency`.
    * @throws the handler's error if retries are exhausted and there is no `deadLetter`; that record is not committed
    */
-  async run(handler: Handler<V, K>, options: RunOptions<unknown> = {}): Promise<void> {
+  async run(handler: Handler<V, K>, options: RunOptions = {}): Promise<void> {
     checkRun(runOptions, handler, options, runRetryOptions)
     const onFailure = this.#deadLetterPolicy.forHandler(options.deadLetter, [...this.#typed.keys()])
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler

@@ -133,7 +133,7 @@ export class Runner<V, K> {
   #failure: { readonly error: unknown } | undefined
 
   /** @throws INVALID_REQUEST for invalid numbers */
-  constructor(handler: Handler<V, K>, options: RunOptions<unknown>, context: RunnerContext) {
+  constructor(handler: Handler<V, K>, options: RunOptions, context: RunnerContext) {
     this.#handler = handler
     this.#context = context
     this.#yieldIfNeeded = yieldCheckFor(context.clock)
@@ -150,7 +150,7 @@ export class Runner<V, K> {
     if (isParallel && options.concurrency === undefined)
       warnNoEffect("keyless: 'parallel'", 'concurrency')
     const { maxRetries, attempts, backoffMs, maxBackoffMs } = options.retry ?? {}
-    if (options.retry !== undefined && (maxRetries ?? attempts) === undefined)
+    if ((backoffMs ?? maxBackoffMs) !== undefined && (maxRetries ?? attempts) === undefined)
       warnNoEffect('retry', 'retry.maxRetries')
     if (maxRetries !== undefined && attempts !== undefined) {
       throw invalidRequest('retry has both maxRetries and its old name attempts: remove attempts')

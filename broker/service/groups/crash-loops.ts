@@ -3,10 +3,9 @@
 // know. Each broker sees only its own connections, so in a cluster this may take more crashes.
 
 import { pluralize } from '../../../wire/text/plural.ts'
+import type { Access } from '../../core/security/authorizer.ts'
 import { committed } from '../../core/state/groups/group.ts'
-import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
-import { countFailure } from './failure-reports.ts'
+import { type Counter, countFailure } from './count-failure.ts'
 
 interface Disconnect {
   readonly memberId: string
@@ -35,7 +34,7 @@ export class CrashLoops {
   private readonly disconnects = new Map<string, Disconnect>()
 
   /** Call this when a member's connection closes although the member has not left. */
-  onDisconnect(context: ServiceContext, name: string, memberId: string): void {
+  onDisconnect(context: Counter, name: string, memberId: string): void {
     const { broker } = context
     const group = broker.group(name)
     const last = this.recent(context, name)
@@ -67,7 +66,7 @@ export class CrashLoops {
   }
 
   /** The field of a join's response that warns the new member. */
-  warningFor(context: ServiceContext, name: string, { access }: Caller): { crashes?: string } {
+  warningFor(context: Counter, name: string, access: Access | undefined): { crashes?: string } {
     const stuck = this.stuck(context, name)
     const [first, ...others] = stuck.filter(
       ({ topic }) => access?.mayDescribe('topic', topic) !== false,
@@ -82,7 +81,7 @@ export class CrashLoops {
   }
 
   /** The positions that several members in a row have left uncommitted, and that still are. */
-  private stuck(context: ServiceContext, name: string) {
+  private stuck(context: Counter, name: string) {
     const { broker } = context
     const group = broker.group(name)
     return (this.recent(context, name)?.positions ?? []).flatMap(({ topicId, ...position }) => {
@@ -94,7 +93,7 @@ export class CrashLoops {
     })
   }
 
-  private recent({ broker }: ServiceContext, name: string): Disconnect | undefined {
+  private recent({ broker }: Counter, name: string): Disconnect | undefined {
     const last = this.disconnects.get(name)
     return last !== undefined && broker.now - last.at < intervalMsMax ? last : undefined
   }

@@ -12,23 +12,12 @@ import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { callBrokers } from '../share/call-brokers.ts'
 import { checkGroupName } from '../validation.ts'
+import { type Counter, countFailure } from './count-failure.ts'
 import { checkStoredGroupName } from './groups.ts'
 
 type Failure = Unbranded<GroupFailure>
-type Counter = Pick<ServiceContext, 'broker' | 'stats'>
 
 const verb = 'group.failures'
-
-/** A failure of a group that does not exist is ignored. */
-export function countFailure(
-  { broker, stats }: Counter,
-  group: string,
-  failure: Unbranded<FailureCount>,
-): void {
-  const type = broker.shareGroup(group) === undefined ? 'consumer' : 'share'
-  if (type === 'share' || broker.group(group) !== undefined)
-    stats.groupFailures.add(group, type, failure, broker.now)
-}
 
 export const reportFailures: OpHandler<'reportFailures'> = (context, request) => {
   const group = checkGroupName(request.group)

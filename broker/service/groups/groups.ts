@@ -106,7 +106,12 @@ export async function joinGroup(
     const view = membership.view()
     // Permissions may have been revoked while the join was in flight.
     caller.reauthorize()
-    return { group, memberId, ...view, ...context.crashLoops.warningFor(context, group, caller) }
+    return {
+      group,
+      memberId,
+      ...view,
+      ...context.crashLoops.warningFor(context, group, caller.access),
+    }
   } finally {
     memberships.endJoin(join)
     runSoon(context.broker.clock, () => memberships.pushChanges(key))
