@@ -7,6 +7,7 @@ export type {
   SwitchRecommendation,
   SwitchTradeoff,
 } from '../wire/bottleneck.ts'
+export type { DeadLetter } from '../wire/dead-letters.ts'
 export type { HealthFinding } from '../wire/health.ts'
 export {
   type Codec,
@@ -98,6 +99,7 @@ export type { SqlCell, SqlColumn, SqlSummary } from '../wire/sql.ts'
 export type { StreamDescription, StreamState } from '../wire/streams.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
+export type { DeadLetterOptions, ReplayResult } from './admin/dead-letter-admin.ts'
 export type { ResetOffsetsOptions } from './admin/group-admin.ts'
 export type { SearchOptions } from './admin/search-records.ts'
 export type {

@@ -65,3 +65,11 @@ export const isTopicPath = (path: string): boolean =>
 
 /** A source's name, the slash and the suffix. */
 export const internalTopicNameLengthMax = 249 + 1 + 32
+
+/** A replay topic is an internal topic that holds one group's replayed dead letters from its source. */
+export const isReplayTopicName = (name: string): boolean =>
+  name.includes('/') && /^[^/]+\/replay\.\d+$/.test(name)
+
+/** For a replay topic, the name of its source. For other topics, their own. */
+export const replayedTopicName = (name: string): string =>
+  isReplayTopicName(name) ? sourceTopicName(name) : name

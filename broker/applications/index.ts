@@ -1,6 +1,7 @@
 // The applications of this broker (architecture.md 5.6). Each is one folder here and one line in this list.
 
 import type { Application } from '../gateway/application.ts'
+import { deadLetters } from './dead-letters/index.ts'
 import { jobs } from './jobs/index.ts'
 import { leases } from './leases/index.ts'
 import { sql } from './sql/index.ts'
@@ -17,4 +18,5 @@ export const applications: readonly Application[] = [
   verifiable,
   jobs,
   streams,
+  deadLetters,
 ]

@@ -7,6 +7,7 @@ import { Command, Option } from 'commander'
 import { addAclCommand } from './admin/acl-command.ts'
 import { addClusterCommand } from './admin/cluster-command.ts'
 import { addConnectionCommand } from './admin/connection-command.ts'
+import { addDeadLetterCommand } from './admin/dead-letter-command.ts'
 import { addGroupCommand } from './admin/group-command.ts'
 import { addHealthCommand, isWaitingForHealth } from './admin/health-command.ts'
 import { addLogCommand } from './admin/log-command.ts'
@@ -74,6 +75,7 @@ export function buildProgram(version: string, format: Format): Command {
   addImportCommand(program)
   addClusterCommand(program)
   addConnectionCommand(program)
+  addDeadLetterCommand(program)
   addTransactionCommand(program)
   addTokenCommand(program)
   addAclCommand(program)

@@ -1,7 +1,7 @@
 // Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
 
 import { missingEndOf } from '../../loglets/chain.ts'
-import { isInternalTopicName } from '../../wire/topic-name.ts'
+import { isInternalTopicName, isReplayTopicName } from '../../wire/topic-name.ts'
 import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
 import { lagRecords, oldestUnread } from './engine/group-lag.ts'
 import { type PastResult, pastResult } from './engine/read/past-read.ts'
@@ -132,6 +132,19 @@ export class StateView {
     const topic = this.machine.topics.byId.get(id)
     if (topic === undefined || isHidden(topic)) return undefined
     return isInternalTopicName(topic.name) || !isVisible(topic) ? undefined : topic
+  }
+
+  /** Like {@link topicById}, but also finds replay topics. It is for the delivery of records. */
+  deliveredTopic(id: number): TopicState | undefined {
+    const topic = this.topicById(id)
+    if (topic !== undefined) return topic
+    const { name = '' } = this.machine.topics.byId.get(id) ?? {}
+    return isReplayTopicName(name) ? this.internalTopic(name) : undefined
+  }
+
+  /** The replay topics of a consumer group or a share group, by the name of their source. */
+  replayTopics(group: string): ReadonlyMap<string, TopicState> {
+    return this.machine.replays.topicsOf(group)
   }
 
   /** The other lookups by name never return a managed topic. */

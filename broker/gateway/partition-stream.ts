@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { packField } from '../../wire/frames/frame.ts'
+import { replayedTopicName } from '../../wire/topic-name.ts'
 import { asUnavailable } from '../core/engine/unavailable.ts'
 import { readDenial, requireRead } from '../core/security/record-key.ts'
 import {
@@ -132,7 +133,7 @@ export class PartitionStream {
   check(): number | undefined {
     const { id, name } = this.topic
     requireRead(this.subscriber.access, name, this.filter)
-    const count = this.context.broker.topicById(id)?.partitions.length
+    const count = this.context.broker.deliveredTopic(id)?.partitions.length
     if (count === undefined) {
       const error = managerOf(this.context, name)?.notFoundError(name)
       throw error ?? new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
@@ -182,7 +183,11 @@ export class PartitionStream {
   /** Call this when a read is pushed. */
   advance({ bytes, end, items, next, records }: PackedRead): void {
     const { reader } = this
-    this.context.stats.fetched(this.topic.name, records, records === 0 ? 0 : bytes)
+    this.context.stats.fetched(
+      replayedTopicName(this.topic.name),
+      records,
+      records === 0 ? 0 : bytes,
+    )
     managerOf(this.context, this.topic.name)?.onRead(this.topic)
     if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
     this.next = next

@@ -242,8 +242,9 @@ async function resolveStart(
   format: ReadFormat,
   fresh?: CatchUp,
 ): Promise<ResolvedStart> {
-  checkTopicName(wanted.topic)
-  const topic = await context.topics.find(wanted.topic, undefined, fresh)
+  // A grant for some keys does not extend to a replay topic.
+  if (wanted.filter !== undefined) checkTopicName(wanted.topic)
+  const topic = await context.topics.findConsumed(wanted.topic, fresh)
   return startIn(context, topic, wanted, asOf, format, fresh)
 }
 

@@ -21,6 +21,7 @@ type StateMember =
   | 'machineOf'
   | 'group'
   | 'shareGroup'
+  | 'replayTopics'
   | 'read'
   | 'entriesFrom'
   | 'lagRecords'
@@ -50,6 +51,8 @@ export interface ApplicationContext {
   readonly shareWorkers: {
     /** Resolves to the number of each share group's workers on all brokers, or undefined if that is unknown. */
     count(): Promise<(group: string) => number | undefined>
+    /** Whether a connected worker of the group takes the replays of this topic. */
+    takesReplays(group: string, topic: string): Promise<boolean>
   }
   /** The hooks of all applications. Not available until they have started. */
   readonly applications: ApplicationHooks

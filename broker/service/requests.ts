@@ -158,6 +158,8 @@ export interface JoinGroupRequest extends MemberRef {
   readonly steps?: boolean | undefined
   /** The client wants pushes about disconnected members. */
   readonly notify?: boolean | undefined
+  /** The client reads replay topics. */
+  readonly replays?: boolean | undefined
 }
 
 export interface CommittedOffset extends PartitionRef {
@@ -185,6 +187,8 @@ export interface ShareFetchRequest extends MemberRef, Poll {
   readonly recordLockDurationMs?: number | undefined
   readonly isolation?: string | undefined
   readonly suspectLocksMin?: number | undefined
+  /** The client takes the records of replay topics. */
+  readonly replays?: boolean | undefined
   readonly notify?: boolean | undefined
 }
 

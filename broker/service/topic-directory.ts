@@ -4,7 +4,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { getOrInsert } from '../../wire/get-or-insert.ts'
-import { checkTopicName, isReservedTopicName } from '../../wire/topic-name.ts'
+import { checkTopicName, isReplayTopicName, isReservedTopicName } from '../../wire/topic-name.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { partitionOf } from '../core/engine/read/reader.ts'
@@ -46,6 +46,18 @@ export class TopicDirectory {
     fresh: CatchUp = this.fresh,
   ): TopicState | Promise<TopicState> {
     return this.broker.topicByName(name) ?? this.findOrCreate(name, creator, fresh)
+  }
+
+  /** Like {@link find}, but also finds a replay topic. It is for what group members read, commit and acknowledge. */
+  async findConsumed(name: string, fresh: CatchUp = this.fresh): Promise<TopicState> {
+    if (!isReplayTopicName(name)) {
+      checkTopicName(name)
+      return this.find(name, undefined, fresh)
+    }
+    if (this.broker.internalTopic(name) === undefined) await fresh()
+    const topic = this.broker.internalTopic(name)
+    if (topic !== undefined) return topic
+    throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} does not exist`, { topic: name })
   }
 
   /** @throws UNKNOWN_PARTITION */

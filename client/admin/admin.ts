@@ -5,6 +5,7 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import type { LogAdvice } from '../../wire/bottleneck.ts'
+import type { DeadLetter } from '../../wire/dead-letters.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
@@ -79,6 +80,12 @@ import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { explainNoStreams } from '../stream/read-only-stream.ts'
 import { type AdminCalls, type AdminOptions, checkAdminOptions } from './admin-calls.ts'
+import {
+  type DeadLetterOptions,
+  listDeadLetters,
+  type ReplayResult,
+  replayDeadLetters,
+} from './dead-letter-admin.ts'
 import { decodeRecords } from './decode-records.ts'
 import { type ResetOffsetsOptions, resetFields } from './group-admin.ts'
 import { type SearchOptions, searchRecords } from './search-records.ts'
@@ -309,6 +316,29 @@ export class Admin {
    */
   searchRecords(topic: TopicOrName, options: SearchOptions = {}): AsyncGenerator<SearchPage, void> {
     return searchRecords(this.#calls, unwrapTopic(topic), options)
+  }
+
+  /**
+   * Iterates over the dead letters in a topic that have not been replayed, by partition and offset.
+   * @throws UNKNOWN_TOPIC, INVALID_REQUEST
+   */
+  listDeadLetters(
+    topic: TopicOrName,
+    options: DeadLetterOptions = {},
+  ): AsyncGenerator<DeadLetter, void> {
+    return listDeadLetters(this.#calls, unwrapTopic(topic), options)
+  }
+
+  /**
+   * Delivers the selected dead letters again, each to the group or queue that failed and to no other reader. A letter
+   * is replayed once, however often this is called. It resolves when the records are queued, not processed.
+   * @throws UNKNOWN_TOPIC, INVALID_REQUEST, AUTHORIZATION_FAILED; why letters were skipped, if all of them were
+   */
+  async replayDeadLetters(
+    topic: TopicOrName,
+    options: DeadLetterOptions = {},
+  ): Promise<ReplayResult> {
+    return replayDeadLetters(this.#calls, unwrapTopic(topic), options)
   }
 
   /** Returns the shared log's chain of segments, with its tail and trim point. */

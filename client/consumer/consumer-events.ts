@@ -1,5 +1,6 @@
 // Consumer events. An exception in a listener does not affect the consumer or other listeners.
 
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import type { OwnedPartition } from './group-member.ts'
 
@@ -40,15 +41,15 @@ export class ConsumerEvents {
 
   assigned(partitions: readonly OwnedPartition[]): void {
     this.hasAssignment = true
-    if (partitions.length > 0) this.#emit('assigned', partitions.map(plain))
+    if (visible(partitions).length > 0) this.#emit('assigned', visible(partitions))
   }
 
   revoked(partitions: readonly OwnedPartition[]): void {
-    this.#emit('revoked', partitions.map(plain))
+    if (visible(partitions).length > 0) this.#emit('revoked', visible(partitions))
   }
 
   lost(partitions: readonly OwnedPartition[]): void {
-    this.#emit('lost', partitions.map(plain))
+    if (visible(partitions).length > 0) this.#emit('lost', visible(partitions))
   }
 
   lag({ topic, partition }: OwnedPartition, records: number): void {
@@ -70,6 +71,11 @@ export class ConsumerEvents {
         // A listener's exception must not affect the consumer.
       }
   }
+}
+
+/** The application does not see the partitions of replay topics. */
+function visible(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
+  return partitions.filter(({ topic }) => !isReplayTopicName(topic)).map(plain)
 }
 
 function plain({ topic, partition, generation }: OwnedPartition): OwnedPartition {

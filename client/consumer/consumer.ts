@@ -6,6 +6,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { replayedTopicName } from '../../wire/topic-name.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
@@ -63,6 +64,7 @@ import { StallCheck } from './stall-check.ts'
 
 /** Maximum number of unassigned topics that are checked for existence. */
 const missingTopicsMax = 100
+const storedOffset = ConsumerRecord.storedOffset
 
 /**
  * A consumer group member with at-least-once delivery. Create one with {@link Client.consumer}, then consume it in one
@@ -126,7 +128,7 @@ export class Consumer<V = string, K = string> {
   /** The partitions currently assigned to this member. */
   get assignment(): readonly OwnedPartition[] {
     return [...this.#held.values()]
-      .filter(({ revoking }) => !revoking)
+      .filter(({ isReplay, revoking }) => !revoking && !isReplay)
       .map(({ topic, partition, generation }) => ({ topic, partition, generation }))
   }
 
@@ -214,7 +216,7 @@ export class Consumer<V = string, K = string> {
           yield item
           endSpan?.()
           endSpan = undefined
-          for (const { offset } of records) held.finish(offset, seekEpoch)
+          for (const record of records) held.finish(storedOffset(record), seekEpoch)
           this.#body.end()
           const nextSlice = yieldIfNeeded()
           if (nextSlice === undefined) continue
@@ -235,7 +237,7 @@ export class Consumer<V = string, K = string> {
       yield batchOf(
         taken,
         [record],
-        record === records.at(-1) ? source.next : record.offset + 1,
+        record === records.at(-1) ? source.next : storedOffset(record) + 1,
         false,
       )
     }
@@ -246,8 +248,8 @@ export class Consumer<V = string, K = string> {
     const { held, records, source } = taken
     for (let from = 0; from < records.length && this.#mayDeliver(taken, from); from += maxRecords) {
       const part = records.slice(from, from + maxRecords) as GroupRecord<V, K>[]
-      const next = records[from + maxRecords]?.offset ?? source.next
-      for (const { offset } of part) held.deliver(offset, next)
+      const next = source.records[from + maxRecords]?.offset ?? source.next
+      for (const record of part) held.deliver(storedOffset(record), next)
       yield batchOf(taken, part, next, true)
     }
   }
@@ -275,7 +277,8 @@ export class Consumer<V = string, K = string> {
     const { held, records, source } = taken
     for (let i = 0; i < records.length && this.#mayDeliver(taken, i); i++) {
       const record = records[i] as GroupRecord<V, K>
-      held.deliver(record.offset, i === records.length - 1 ? source.next : record.offset + 1)
+      const offset = storedOffset(record)
+      held.deliver(offset, i === records.length - 1 ? source.next : offset + 1)
       yield record
     }
   }
@@ -333,17 +336,18 @@ export class Consumer<V = string, K = string> {
   ): Promise<void> {
     if (target === undefined) return this.#committer.commitProcessed(this.#uncommitted())
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
-    const commits = offsets.map((each): OffsetCommit => {
+    const commits = offsets.flatMap((each): readonly OffsetCommit[] => {
       const { topic, partition, offset, metadata } = checkedOffset(
         unwrapTopicField<OffsetToCommit, 'topic'>(each, 'topic'),
       )
       const origin = originOf(each)
       if (origin !== undefined) {
         origin.check()
-        return origin.commit
+        return this.#withReplays(origin.commit)
       }
       const { generation } = this.#find(topic, partition)
-      return { topic, partition, generation, offset, ...withoutUndefined({ metadata }) }
+      const commit = { topic, partition, generation, offset, ...withoutUndefined({ metadata }) }
+      return this.#withReplays(commit, true)
     })
     if (commits.length > 0) await this.#committer.commit(commits)
   }
@@ -361,6 +365,7 @@ export class Consumer<V = string, K = string> {
     for (const held of this.#matching(topic, partition)) {
       held.paused = false
       this.#ready.add(held)
+      if (held.partner !== undefined) this.#ready.add(held.partner)
     }
     this.#changed.notify()
   }
@@ -390,7 +395,10 @@ export class Consumer<V = string, K = string> {
     offsets: readonly OffsetCommit[],
     send: (commit: Readonly<Record<string, unknown>>) => Promise<R>,
   ): Promise<R> {
-    return this.#joined().withCommit(offsets, send)
+    return this.#joined().withCommit(
+      offsets.flatMap(commit => this.#withReplays(commit)),
+      send,
+    )
   }
 
   /**
@@ -518,6 +526,10 @@ export class Consumer<V = string, K = string> {
     const fresh = partitions.map(entry => {
       const held = new HeldPartition(entry, nowMs, () => this.#onProgress(held))
       this.#held.set(partitionKey(entry), held)
+      const source = this.#held.get(
+        partitionKey({ ...entry, topic: replayedTopicName(entry.topic) }),
+      )
+      if (held.isReplay && source !== undefined) held.attachTo(source)
       return held
     })
     this.#events.assigned(fresh)
@@ -589,7 +601,8 @@ export class Consumer<V = string, K = string> {
 
   #read(held: HeldPartition, offset: number | undefined): void {
     const { autoOffsetReset, read } = this.#settings
-    const { topic, partition } = held
+    const { partition } = held
+    const topic = replayedTopicName(held.topic)
     if (this.#deadLetterPolicy.isDeadLetterTopic(topic)) return
     if (offset === undefined && autoOffsetReset === 'error') {
       this.#fail(
@@ -634,6 +647,8 @@ export class Consumer<V = string, K = string> {
 
   /** `run` decodes ahead, so a bad record ends it only once the partition's earlier records have been processed. */
   async #onReadError(held: HeldPartition, error: Error): Promise<void> {
+    // The deletion of its source also ends the assignment.
+    if (held.isReplay && isMissingTopic(error)) return
     const isRecordError = error instanceof LogloomError && error.details['offset'] !== undefined
     if (isRecordError && this.#runner !== undefined) {
       const { seekEpoch } = held
@@ -686,7 +701,9 @@ export class Consumer<V = string, K = string> {
       commitAt: (next, isBatch) => this.#commitAt(this.#originAt(held, memberId, next, isBatch)),
     }
     const records = source.records.map(record => new ConsumerRecord(record, signal, context))
-    if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
+    if (held.isReplay)
+      for (const record of records) held.replayCommits?.onTaken(record.offset, storedOffset(record))
+    else if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
     return { held, context, seekEpoch, records, source }
   }
 
@@ -716,12 +733,20 @@ export class Consumer<V = string, K = string> {
 
   async #commitAt({ check, commit }: Origin): Promise<void> {
     check()
-    await this.#committer.commit([commit])
+    await this.#committer.commit(this.#withReplays(commit))
+  }
+
+  #withReplays(commit: OffsetCommit, isExplicit = false): readonly OffsetCommit[] {
+    const held = this.#held.get(partitionKey(commit))
+    return held?.partner?.replayCommits?.translate(commit, held, isExplicit) ?? [commit]
   }
 
   #onProgress(held: HeldPartition): void {
     this.#advanced.add(held)
     if (held.isIdle) this.#commitAtEpochEnd(held)
+    if (held.partner?.hasBuffered !== true) return
+    this.#ready.add(held.partner)
+    this.#changed.notify()
   }
 
   /** The partitions with an offset to commit, now or once their in-flight records have finished. */
@@ -762,7 +787,9 @@ export class Consumer<V = string, K = string> {
       else for (const held of due) this.#commitAtEpochEnd(held)
       // The check costs requests, and its only result is an event.
       if (this.#events.has('stalled'))
-        void this.#stallCheck.run([...this.#held.values()].filter(({ revoking }) => !revoking))
+        void this.#stallCheck.run(
+          [...this.#held.values()].filter(({ isReplay, revoking }) => !revoking && !isReplay),
+        )
       this.#tick()
     })
   }

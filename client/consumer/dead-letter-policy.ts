@@ -13,6 +13,7 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
+import { withOriginalPosition } from './replayed-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
@@ -51,7 +52,9 @@ export class DeadLetterPolicy {
     this.needsBytes = true
     const { groupId: group } = this.#settings
     return async (record, error) => {
-      const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(record)
+      const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(
+        ConsumerRecord.storedOffset(record),
+      )
       await this.#withRetry(deadLetter, record.signal, () =>
         this.#deadLetters.send(deadLetter, raw, { group, error }),
       )
@@ -66,6 +69,8 @@ export class DeadLetterPolicy {
         this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
+    if (typeof onInvalid === 'function')
+      return (record, error) => onInvalid(withOriginalPosition(record), error)
     if (onInvalid !== undefined) return onInvalid
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error

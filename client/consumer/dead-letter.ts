@@ -2,12 +2,14 @@
 // the error.
 //
 // The key, value and headers are the original bytes, regardless of how they were decoded. A record is dead-lettered
-// before it counts as processed, so none is lost, but a crash in between can write it twice. The added headers are
-// dropped if they would make the record too large for the topic. If it still does not fit, it is compressed, as its
-// producer may have done. An auto-created dead-letter topic gets a higher `max.message.bytes` from the record's topic.
+// before it counts as processed, so none is lost, but a crash in between can write it twice. The added headers
+// replace those of an earlier failure. If the letter is too large for the topic, the error's details are dropped, and
+// then it is compressed, as its producer may have done. The headers that a replay needs are dropped last, with a
+// warning. An auto-created dead-letter topic gets the `max.message.bytes` of the record's topic, and room for them.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
+import { checkTopicName, type Frame, LogloomError, warn } from '../../wire/index.ts'
+import { failureHeaderPrefix } from '../../wire/jobs.ts'
 import { ifMissing, isMissingTopic, isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { classTag } from '../base/values.ts'
@@ -16,11 +18,12 @@ import { type MetadataCache, messageBytesOf } from '../connection/metadata-cache
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
+import { originalOf } from './replayed-record.ts'
 
 /** A record as stored in its topic. */
 export type RawRecord = Pick<
   ReadRecord<Uint8Array, Uint8Array>,
-  'topic' | 'partition' | 'offset' | 'key' | 'value' | 'headers'
+  'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'
 >
 
 /** Why a record failed, for the added headers. */
@@ -34,6 +37,10 @@ export interface FailureInfo {
 const messageLengthMax = 1024
 const causesMax = 8
 const stackLengthMax = 4096
+/** The first of the added headers, which a replay needs. */
+const replayHeaderCount = 5
+/** The size of the added headers, unless an error has much text that is not ASCII. */
+const addedBytesMax = 8192
 
 /** The ways to send a dead letter, tried in this order until it fits. */
 const sendModes = ['traced', 'plain', 'compressed'] as const
@@ -62,33 +69,44 @@ export class DeadLetters {
     ack?: Frame,
     wrap?: (own: Publisher) => Publisher,
   ): Promise<void> {
-    const { key, value, headers } = record
-    checkDeadLetterTopic(to, [record.topic])
-    await this.#createLike(to, record.topic)
-    for (const mode of sendModes) {
+    const { key, value, timestamp } = record
+    const original = originalOf(record)
+    const headers = original.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
+    checkDeadLetterTopic(to, [original.topic])
+    await this.#createLike(to, original.topic)
+    const all = originHeaders(original, timestamp, failure)
+    /** Drops added headers until it fits, but keeps the first `keptMin`. @returns the error if it does not fit */
+    const trySend = async (mode: SendMode, count: number, keptMin: number): Promise<unknown> => {
       const producer = this.#producer(mode)
-      // The tracing headers are dropped last.
-      let origin = mode === 'plain' ? [] : originHeaders(record, failure)
-      for (;;) {
+      for (let origin = all.slice(0, count); ; ) {
         const letter = { key, value, headers: [...headers, ...origin] }
         try {
           if (ack === undefined && mode !== 'compressed')
             await producer.send<Uint8Array>(to, letter)
           else await producer.sendAtomic([{ topic: to, ...letter }], { ...(ack && { ack }) }, wrap)
-          return
+          return undefined
         } catch (error) {
-          if (!isTooLarge(error) || (mode === 'compressed' && origin.length === 0)) throw error
-          if (origin.length === 0) break
-          origin = dropHeaders(
-            origin,
-            Number(error.details['actual']) - Number(error.details['limit']),
-          )
+          if (!isTooLarge(error)) throw error
+          if (origin.length <= keptMin) return error
+          const excess = Number(error.details['actual']) - Number(error.details['limit'])
+          origin = all.slice(0, Math.max(keptMin, countKept(origin, excess)))
         }
       }
     }
+    for (const mode of sendModes) {
+      const count = mode === 'plain' ? replayHeaderCount : all.length
+      if ((await trySend(mode, count, replayHeaderCount)) === undefined) return
+    }
+    const error = (await trySend('plain', 0, 0)) && (await trySend('compressed', 0, 0))
+    if (error !== undefined) throw error
+    warn(
+      `the dead letter of ${original.topic}[${original.partition}] ${original.offset} has no room for its origin, so it ` +
+        `cannot be replayed: raise max.message.bytes of ${to} by ${addedBytesMax}`,
+      'LOGLOOM_MISTAKE',
+    )
   }
 
-  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is higher. */
+  /** If the broker would auto-create `topic`, creates it with room for the dead letters of `like`. */
   async #createLike(topic: string, like: string): Promise<void> {
     const metadata = this.#metadata
     try {
@@ -99,7 +117,7 @@ export class DeadLetters {
       const source = await this.#connection
         .call('describeTopic', { topic: like, brief: true })
         .catch(ifMissing({}))
-      const bytesMax = Math.min(messageBytesOf(source), metadata.anyBatchBytesMax)
+      const bytesMax = Math.min(messageBytesOf(source) + addedBytesMax, metadata.anyBatchBytesMax)
       if (!(bytesMax > metadata.batchBytesMax(topic))) return
       const config = { 'max.message.bytes': String(bytesMax) }
       await this.#connection.call('createTopic', { topic, config, ifNotExists: true })
@@ -107,14 +125,14 @@ export class DeadLetters {
   }
 }
 
-/** Drops headers from the end, at least one, until `bytes` are saved. */
-function dropHeaders(headers: OriginHeaders, bytes: number): OriginHeaders {
+/** The number of headers that are left after dropping the last ones, at least one, until `bytes` are saved. */
+function countKept(headers: OriginHeaders, bytes: number): number {
   let kept = headers.length
   for (let left = bytes; kept > 0 && (left > 0 || kept === headers.length); kept--) {
     const [name, value] = headers[kept - 1] as OriginHeaders[number]
     left -= name.length + value.length
   }
-  return headers.slice(0, kept)
+  return kept
 }
 
 /** @throws INVALID_TOPIC_NAME; INVALID_REQUEST if the dead letters would be consumed again */
@@ -132,6 +150,7 @@ type OriginHeaders = readonly (readonly [string, string])[]
 /** The most important headers first. */
 function originHeaders(
   { topic, partition, offset }: PartitionOffset,
+  timestamp: number,
   { group, deliveryCount, error }: FailureInfo,
 ): OriginHeaders {
   const stack = stackWithCauses(error)
@@ -140,6 +159,7 @@ function originHeaders(
     ['__dlq.errors.partition', String(partition)],
     ['__dlq.errors.offset', String(offset)],
     ['__dlq.errors.group', group],
+    ['__dlq.errors.timestamp', String(timestamp)],
     ...(deliveryCount === undefined
       ? []
       : [['__dlq.errors.delivery.count', String(deliveryCount)] as const]),

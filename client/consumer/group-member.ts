@@ -282,6 +282,7 @@ export class GroupMember {
           rebalanceTimeoutMs,
           steps: true,
           notify: true,
+          replays: true,
         }
         this.#isJoinSent = true
         const response = await link.request('joinGroup', fields, {

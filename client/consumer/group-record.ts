@@ -8,10 +8,13 @@ import type { ReadRecord, RecordFields } from '../reader/read-record.ts'
 import type { OffsetCommit } from './group-member.ts'
 import type { HeldPartition } from './held-partition.ts'
 import type { AnyBatch } from './partition-reader.ts'
+import { originalOf } from './replayed-record.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
 /** A record delivered by a {@link Consumer}. */
 export interface GroupRecord<V, K = string> extends RecordFields<V, K> {
+  /** True if this is a replayed dead letter. It has its original offset, and arrives after later records. */
+  readonly replayed?: true
   /**
    * Aborts when the partition is revoked or lost, or the consumer closes. Another member may then process the record
    * again.
@@ -75,14 +78,17 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   readonly header: (name: string) => string | undefined
   readonly signal: AbortSignal
   readonly commit: () => Promise<void>
+  declare readonly replayed?: true
   readonly #context: RecordContext
   readonly #next: number
 
   constructor(record: ReadRecord<V, K>, signal: AbortSignal, context: RecordContext) {
-    const { headers, offset } = record
-    this.topic = record.topic
+    const { offset } = record
+    const original = originalOf(record)
+    const { headers } = original
+    this.topic = original.topic
     this.partition = record.partition
-    this.offset = offset
+    this.offset = original.offset
     this.timestamp = record.timestamp
     this.key = record.key
     this.value = record.value
@@ -92,6 +98,12 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
     this.commit = () => context.commitAt?.(offset + 1, false) ?? Promise.resolve()
     this.#context = context
     this.#next = offset + 1
+    if (original !== record) this.replayed = true
+  }
+
+  /** The offset at which the record was read. For a replayed record, it is that in the replay topic. */
+  static storedOffset(record: GroupRecord<unknown, unknown>): number {
+    return (record as ConsumerRecord<unknown, unknown>).#next - 1
   }
 
   static storedOf(record: object): StoredBatches | undefined {
@@ -110,10 +122,18 @@ export function batchOf<V, K>(
   next: number,
   isWhole: boolean,
 ): GroupBatch<V, K> {
-  const { topic, partition, abort } = held
-  const end = isWhole ? next : (records.at(-1) as GroupRecord<V, K>).offset + 1
+  const last = records.at(-1) as GroupRecord<V, K>
+  const { topic, partition } = last
+  const end = isWhole ? next : ConsumerRecord.storedOffset(last) + 1
   const commit = (): Promise<void> => context.commitAt(end, isWhole)
-  const batch = { topic, partition, records, next, signal: abort.signal, commit }
+  const batch = {
+    topic,
+    partition,
+    records,
+    next: last.replayed ? last.offset + 1 : next,
+    signal: held.abort.signal,
+    commit,
+  }
   batchOrigins.set(batch, context.originAt(end, isWhole))
   return batch
 }

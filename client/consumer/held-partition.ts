@@ -7,12 +7,16 @@
 // record stays unfinished permanently.
 //
 // Each seek starts a new seek epoch. Records delivered in an earlier epoch no longer count.
+//
+// A partition and its replay partition (ADR 22) take turns, so that one key never has two handlers. Replays go first.
 
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
 import type { AssignedPartition, OwnedPartition } from './group-member.ts'
 import { OffsetSet } from './offset-set.ts'
 import type { AnyBatch, PartitionReader } from './partition-reader.ts'
+import { ReplayCommits } from './replay-commits.ts'
 
 export class HeldPartition implements OwnedPartition {
   readonly topic: string
@@ -28,6 +32,10 @@ export class HeldPartition implements OwnedPartition {
   regained: AssignedPartition | undefined
   /** The committed offset, as far as this member knows. */
   committed: number | undefined
+  /** Defined for a partition of a replay topic. */
+  readonly replayCommits: ReplayCommits | undefined
+  /** A partition's replay partition, and the reverse. They are assigned, paused and revoked together. */
+  partner: HeldPartition | undefined
   /** When the reader last delivered a batch, in ms. */
   lastDeliveryMs: number
   /** The rest of the previous batch, which was put back. */
@@ -64,6 +72,18 @@ export class HeldPartition implements OwnedPartition {
     this.#until = assignment.until
     this.#partitions = assignment.partitions
     this.#onProgress = onProgress
+    this.replayCommits = isReplayTopicName(this.topic) ? new ReplayCommits(this) : undefined
+  }
+
+  get isReplay(): boolean {
+    return this.replayCommits !== undefined
+  }
+
+  /** Links this replay partition with its source. */
+  attachTo(source: HeldPartition): void {
+    this.partner = source
+    source.partner = this
+    this.#paused = source.paused
   }
 
   /** Delivery stops before this offset. It is 0 while the topic has partitions that the group has not assigned. */
@@ -114,10 +134,20 @@ export class HeldPartition implements OwnedPartition {
   set paused(paused: boolean) {
     this.#paused = paused
     this.changed.notify()
+    if (this.partner?.isReplay) this.partner.paused = paused
   }
 
   /** True if {@link take} would make progress. */
   get hasBuffered(): boolean {
+    return this.#hasRecords && !this.#waitsForPartner
+  }
+
+  get #waitsForPartner(): boolean {
+    const { partner } = this
+    return partner !== undefined && (!partner.isIdle || (partner.isReplay && partner.#hasRecords))
+  }
+
+  get #hasRecords(): boolean {
     return this.#rest !== undefined || this.#reader?.isReadable === true
   }
 
@@ -180,6 +210,7 @@ export class HeldPartition implements OwnedPartition {
 
   /** Takes the next batch, if there is one now. Its records count as delivered only after {@link deliver}. */
   take(nowMs: number): AnyBatch | undefined {
+    if (this.#waitsForPartner) return undefined
     const batch = this.#rest ?? this.#reader?.take()
     this.#rest = undefined
     if (batch === undefined) return undefined

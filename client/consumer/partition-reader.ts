@@ -124,7 +124,7 @@ export class PartitionReader {
   #decode(): void {
     const delivery = this.isReadable ? this.#feed.take(this.#gate.limit, decodeBytesMax) : undefined
     if (delivery === undefined) return
-    if (this.#options.keepsBytes()) this.stored = new StoredBatches(delivery.items)
+    if (this.#options.keepsBytes()) this.stored = new StoredBatches(this.#gate, delivery.items)
     const decoded = decodeDelivery(this.#feed, delivery, this.#context)
     if (!(decoded instanceof Promise)) {
       this.#store(decoded, delivery.end)

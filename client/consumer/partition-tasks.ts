@@ -3,7 +3,7 @@
 // Records with the same key start one at a time, in offset order; without ordering by key, all records do. An instance
 // outlives assignments and seeks, so a record also waits for a handler that was started before them.
 
-import type { GroupRecord, TakenBatch } from './group-record.ts'
+import { ConsumerRecord, type GroupRecord, type TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
 
 export interface Task {
@@ -180,8 +180,9 @@ export class PartitionTasks {
   }
 
   #release({ record, held, seekEpoch, bytes }: Task, isFinished: boolean): void {
-    if (isFinished) held.finish(record.offset, seekEpoch)
-    else held.abandon(record.offset, seekEpoch)
+    const offset = ConsumerRecord.storedOffset(record)
+    if (isFinished) held.finish(offset, seekEpoch)
+    else held.abandon(offset, seekEpoch)
     this.#count(-1, -bytes)
   }
 

@@ -4,7 +4,7 @@
 // name may have replaced it by then. The bytes are a copy, because codecs and handlers may change their views.
 
 import type { Frame } from '../../wire/index.ts'
-import type { PartitionOffset } from '../base/positions.ts'
+import type { TopicPartition } from '../base/positions.ts'
 import { recordsIn } from '../queue/queue-record.ts'
 import type { RawRecord } from './dead-letter.ts'
 
@@ -18,8 +18,10 @@ interface StoredBatch extends Frame {
 export class StoredBatches {
   readonly bytes: number = 0
   readonly #batches: StoredBatch[] = []
+  readonly #source: TopicPartition
 
-  constructor(items: readonly Frame[]) {
+  constructor(source: TopicPartition, items: readonly Frame[]) {
+    this.#source = source
     for (const { offset, batch } of items as readonly Partial<StoredBatch>[]) {
       if (batch === undefined) continue
       this.#batches.push({ offset: offset as number, batch: new Uint8Array(batch) })
@@ -27,8 +29,9 @@ export class StoredBatches {
     }
   }
 
-  /** The record MUST have been decoded from these batches. */
-  async read({ topic, partition, offset }: PartitionOffset): Promise<RawRecord> {
+  /** The record at this stored offset MUST have been decoded from these batches. */
+  async read(offset: number): Promise<RawRecord> {
+    const { topic, partition } = this.#source
     const item = this.#batches.findLast(each => each.offset <= offset) as StoredBatch
     item.records ??= recordsIn({ topic, partition, items: [item] })
     return (await item.records)?.get(offset)?.raw as RawRecord

@@ -4,6 +4,7 @@
 // of a WeakMap entry, which would make each record expensive to collect.
 
 import type { Offset } from '../base/positions.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import { headerText } from '../reader/decoder.ts'
 import { ignorable } from './ack-batcher.ts'
 import type { HeldRecord } from './held-record.ts'
@@ -39,6 +40,7 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
   readonly headers: QueueRecord<V, K>['headers']
   readonly deliveryCount: number
   declare readonly signal: AbortSignal
+  declare readonly replayed?: true
   readonly header = (name: string) => headerText(this.headers, name)
   readonly ack = () => ignorable(this.#owner.ack(this.#held))
   readonly nack: QueueRecord<V, K>['nack'] = (o = {}) =>
@@ -62,7 +64,7 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
   }
 
   constructor(owner: RecordOwner, held: HeldRecord, key: K | null, value: V | null) {
-    const { raw } = held
+    const raw = originalOf(held.raw)
     this.topic = raw.topic
     this.partition = raw.partition
     this.offset = raw.offset
@@ -73,6 +75,7 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
     this.deliveryCount = held.deliveryCount
     this.#owner = owner
     this.#held = held
+    if (raw !== held.raw) this.replayed = true
     Object.defineProperty(this, 'signal', DeliveredRecord.#lazySignal)
   }
 

@@ -202,6 +202,7 @@ export class Fetcher {
       ...polling,
       suspectLocksMin,
       notify: true,
+      replays: true,
       codecs: [...supportedCodecs],
       ...(receiver.needsConversion ? { stored: false } : {}),
     }

@@ -14,6 +14,8 @@ import type { RecordFields } from '../reader/read-record.ts'
  * safe to ignore: a failure never causes an unhandled rejection.
  */
 export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
+  /** True if this is a replayed dead letter. It has its original offset, and arrives after later records. */
+  readonly replayed?: true
   /** The number of attempts, including this one. An attempt that a crash or a close interrupted may not count. */
   readonly deliveryCount: number
   /** Aborts if this member loses the record's lock, after `maxProcessingMs`, or when a close stops waiting for it. */
@@ -57,7 +59,10 @@ export async function recordsIn({ topic, partition, items }: Omit<Delivered, 'ac
       const key = record.key && plainBytes(record.key)
       const value = record.value && plainBytes(record.value)
       const headers = record.headers.map(plainHeader)
-      found.set(offset, { raw: { topic, partition, offset, key, value, headers }, timestamp })
+      found.set(offset, {
+        raw: { topic, partition, offset, key, value, headers, timestamp },
+        timestamp,
+      })
     }
   }
   return found

@@ -11,6 +11,7 @@
 import { loadQueueMember } from '#queue-member'
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
+import { replayedTopicName } from '../../wire/topic-name.ts'
 import { checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError } from '../base/failures.ts'
@@ -21,6 +22,7 @@ import type { Connection } from '../connection/connection.ts'
 import { controlRoute } from '../connection/control-link.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { type Decoder, decoderOf, undecodable } from '../reader/decoder.ts'
@@ -247,7 +249,7 @@ export class Queue<V = string, K = string> {
   /** @throws INVALID_REQUEST if the value cannot be decoded */
   #decode(held: HeldRecord): QueueRecord<V, K> {
     const { raw } = held
-    const { topic } = raw
+    const topic = replayedTopicName(raw.topic)
     const decoder = this.#decoders.get(topic) ?? decoderOf(topic, this.#settings.decode)
     let key: K | null
     let value: V | null
@@ -255,7 +257,11 @@ export class Queue<V = string, K = string> {
       key = raw.key && (decoder.key(raw.key) as K)
       value = raw.value && (decoder.value(raw.value) as V)
     } catch (cause) {
-      throw undecodable(raw, cause, "fix the topic's codec, or consume with as: 'bytes'")
+      throw undecodable(
+        originalOf(raw),
+        cause,
+        "fix the topic's codec, or consume with as: 'bytes'",
+      )
     }
     return new DeliveredRecord(this.#owner, held, key, value)
   }

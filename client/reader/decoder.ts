@@ -54,12 +54,16 @@ export function decoderOf(topic: ReadableTopic, { as, keyAs }: DecodeOptions): D
   return { key, value: textDecoder(`a value of ${name}`, "use as: 'bytes'") }
 }
 
-/** The first value of the named header, decoded like a key but with any byte order mark stripped. */
+/**
+ * The first value of the named header, decoded like a key but with any byte order mark stripped. Of a dead letter's
+ * headers it is the last value, because releases up to 0.23.0 added them again for each failure.
+ */
 export function headerText(
   headers: readonly (readonly [string, Uint8Array])[],
   name: string,
 ): string | undefined {
-  const found = headers.find(header => header[0] === name)
+  const isNamed = (header: (typeof headers)[number]): boolean => header[0] === name
+  const found = name.startsWith('__dlq.errors.') ? headers.findLast(isNamed) : headers.find(isNamed)
   const text =
     found && textDecoder(`header ${name}`, 'read its bytes from record.headers')(found[1])
   return typeof text === 'string' && text.startsWith('\uFEFF') ? text.slice(1) : text

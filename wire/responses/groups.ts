@@ -38,6 +38,8 @@ export interface GroupPartition extends TopicPartition {
   readonly startOffset: Offset
   readonly endOffset: Offset
   readonly lag: number | null
+  /** The replayed dead letters that the group has not committed, if any. They are included in `lag`. */
+  readonly replaying?: number
   /** Age of the first uncommitted record, from its append time, in ms. */
   readonly lagMs: number | null
   readonly memberId: string | null
@@ -70,6 +72,8 @@ export interface SharePartitionDescription extends TopicPartition {
   readonly waiting: number
   /** Records that are not yet acknowledged or archived. */
   readonly lag: number
+  /** The replayed dead letters that are not finished, if any. They are included in `lag`. */
+  readonly replaying?: number
   readonly delivered: number
   /** How many of the acquired records are redeliveries. */
   readonly redelivered: number

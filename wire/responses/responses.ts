@@ -2,6 +2,7 @@
 // and the admin client passes them on, so the compiler rejects a field on which the two disagree.
 
 import type { LogAdvice } from '../bottleneck.ts'
+import type { DeadLetterPage, ReplayPage } from '../dead-letters.ts'
 import type { Frame } from '../frames/frame.ts'
 import type { JobEntry, JobQueueListing } from '../jobs.ts'
 import type { LoadDescription } from '../load-history.ts'
@@ -71,6 +72,8 @@ export interface Responses {
   }
   decodeRecords: { results: readonly DecodedFields[] }
   searchRecords: SearchPage
+  listDeadLetters: DeadLetterPage
+  replayDeadLetters: ReplayPage
   snapshot: { position: Lsn }
 
   createTopic: CreatedTopic

@@ -19,9 +19,14 @@ import { unpackTrusted } from '../../core/state/trusted-frame.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationBroker, ApplicationContext } from '../../service/application-context.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
+import {
+  readSelected,
+  type SelectedPage,
+  type SelectedRecord,
+} from '../../service/read/selected-records.ts'
 import { sumRows } from '../../service/response-rows.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
-import { failureField, idOf, type JobPage, type JobRecord, readJobs } from './read-jobs.ts'
+import { failureField, idOf } from './job-headers.ts'
 import { parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
 import { resolvedRangeStart, unresolvedCursor } from './state/failed-jobs.ts'
@@ -232,7 +237,12 @@ async function listQueued(
       return first < end ? first : Infinity
     }
     if (next(from) === Infinity) continue
-    const page = await readJobs(broker, { topicId, partition, next, recordBytesMax }, from, limit)
+    const page = await readSelected(
+      broker,
+      { topicId, partition, next, recordBytesMax },
+      from,
+      limit,
+    )
     const jobs = page.records
       .filter(({ offset }) => state === 'running' || mayRun({ partition, offset }))
       .map(record => ({
@@ -257,7 +267,7 @@ async function listFailed(
   const selection = { topicId: failed.id, partition: 0, next, recordBytesMax }
   const page = reverse
     ? await readNewestFailed(broker, failed, Math.min(from + 1, end), limit)
-    : await readJobs(broker, selection, Math.min(from, end), limit)
+    : await readSelected(broker, selection, Math.min(from, end), limit)
   const jobs = page.records.map((record): JobEntry => {
     const stack = failureField(record, 'stack')
     const attempts = Number(failureField(record, 'delivery.count'))
@@ -278,7 +288,7 @@ async function readNewestFailed(
   { id: topicId, partitions: [partition] }: TopicState,
   to: number,
   limit: number,
-): Promise<JobPage> {
+): Promise<SelectedPage> {
   if (partition === undefined) return { records: [], next: Infinity }
   const { store } = broker.machineOf(jobState)
   /** Ascending. One more than the limit is found, where the next page starts. */
@@ -295,14 +305,14 @@ async function readNewestFailed(
   const selection = { topicId, partition: 0, next, recordBytesMax }
   // Records are read forward, so a page that reaches its size lacks the newest ones, and is read again with fewer.
   for (let count = limit; ; ) {
-    const page = await readJobs(broker, selection, offsets.at(-count) ?? 0, count)
+    const page = await readSelected(broker, selection, offsets.at(-count) ?? 0, count)
     if (page.next === Infinity || count === 1)
       return { records: page.records.toReversed(), next: offsets.at(-count - 1) ?? Infinity }
     count = Math.max(1, Math.min(page.records.length, count >> 1))
   }
 }
 
-function entryOf(record: JobRecord, partition: number): JobEntry {
+function entryOf(record: SelectedRecord, partition: number): JobEntry {
   const { timestamp: time, value, offset } = record
   return { time, value, partition, offset, ...idOf(record) }
 }

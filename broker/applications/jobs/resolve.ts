@@ -18,11 +18,12 @@ import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
+import { headerOf, readSelected, type SelectedRecord } from '../../service/read/selected-records.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
-import { headerOf, idOf, type JobRecord, readJobs } from './read-jobs.ts'
+import { idOf } from './job-headers.ts'
 import { parseId } from './requests.ts'
 import { unresolvedCursor } from './state/failed-jobs.ts'
 import type { JobView } from './state/job-view.ts'
@@ -36,7 +37,7 @@ interface ResolveRequest {
   readonly to: number | undefined
 }
 
-interface FailedRecord extends JobRecord {
+interface FailedRecord extends SelectedRecord {
   /** The id of the repeating job, if this is a run that must not overlap another. */
   readonly runOf?: string
 }
@@ -94,7 +95,7 @@ async function resolveJobs(
       const unresolved = cursor(offset)
       return unresolved < to ? unresolved : Infinity
     }
-    const page = await readJobs(
+    const page = await readSelected(
       broker,
       { topicId: failed.id, partition: 0, next, recordBytesMax },
       from,
@@ -127,7 +128,7 @@ async function resolveJobs(
     for (const { batch } of batches) {
       chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', batch.length)
     }
-    return respond(jobs.length, next((records.at(-1) as JobRecord).offset + 1))
+    return respond(jobs.length, next((records.at(-1) as SelectedRecord).offset + 1))
   }
 }
 
@@ -135,7 +136,7 @@ async function resolveJobs(
 function withoutOverlaps(
   view: JobView,
   topicId: number,
-  letters: readonly JobRecord[],
+  letters: readonly SelectedRecord[],
 ): readonly FailedRecord[] {
   const retried = new Set<string>()
   return letters.flatMap(letter => {
@@ -177,7 +178,7 @@ async function batchOf(
   return { records, batches: [{ ...built, batch, header: readBatchHeader(batch) }] }
 }
 
-function tooLarge({ offset }: JobRecord): LogloomError {
+function tooLarge({ offset }: SelectedRecord): LogloomError {
   const message = `the failed job at offset ${offset} decompresses to more than topicBatchBytesMax`
   return new LogloomError(
     'MESSAGE_TOO_LARGE',

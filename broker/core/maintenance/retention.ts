@@ -3,6 +3,7 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { isReplayTopicName } from '../../../wire/topic-name.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
 import { integrityLevel, longRunLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
@@ -82,7 +83,8 @@ export class Retention {
     let due: (readonly [topicId: number, partition: number])[] = []
     const batchesMax = topics.isIndexMigrated ? retainBatchesMax : retainSinglesMax
     let budget = batchesMax
-    for (const topic of topics.byName.values())
+    const replayTopics = [...topics.internal.values()].filter(({ name }) => isReplayTopicName(name))
+    for (const topic of [...topics.byName.values(), ...replayTopics])
       for (const partition of topic.partitions)
         for (let hasMore = true; hasMore; ) {
           if (slicer.step(partition.bytes === 0 ? 1 : partitionScanCost)) await slicer.next()

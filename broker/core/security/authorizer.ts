@@ -6,6 +6,7 @@
 // lookup. It knows nothing about protocol operations.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { replayedTopicName } from '../../../wire/topic-name.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import type { AclBinding } from './acl.ts'
 import { AclIndex, type Verdict } from './acl-index.ts'
@@ -170,7 +171,9 @@ export class Access {
     const slot = slots[resource] + slots[operation]
     const cached = this.cache[slot]?.get(name)
     if (cached !== undefined) return cached
-    const permission: Permission = { resource, name, operation }
+    // A replay topic has the permissions of its source.
+    const checked = resource === 'topic' ? replayedTopicName(name) : name
+    const permission: Permission = { resource, name: checked, operation }
     const isAllowed = this.authorizer.allows(this.principal, permission, this.address)
     if (name.length <= cachedNameLengthMax) this.remember(slot, name, isAllowed)
     return isAllowed

@@ -57,6 +57,8 @@ export interface ApplicationHost {
     time: number,
     onDelivered?: (offset: number) => void,
   ): { readonly delivered: number; readonly from: number; readonly to: number }
+  /** See `ReplayMachine.open`. */
+  openReplayTopic(group: string, source: TopicState, context: ApplyContext): Outcome
   /** The log's finalized feature level. */
   level(): number
   /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */

@@ -2,7 +2,7 @@
 // and owns their rows.
 
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
-import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { isInternalTopicName, isReplayTopicName } from '../../../wire/topic-name.ts'
 import {
   type ApplicationHost,
   type ApplicationMachine,
@@ -29,6 +29,7 @@ import { type ApplyContext, type Outcome, type Rejection, rejected } from './dec
 import type { SummarizedBatch } from './entry/batch-summary.ts'
 import { EntryFormatError, firstApplicationCode } from './entry/command-format.ts'
 import { applicationsLevel } from './feature-level.ts'
+import type { ReplayMachine } from './replay-machine.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { ShareMachine } from './share/share-machine.ts'
 import type { StateHash } from './state-hash.ts'
@@ -49,6 +50,7 @@ export interface ApplicationsDependencies {
   readonly time: ApplicationHost['time']
   readonly store: StateStore
   readonly shares: ShareMachine
+  readonly replays: ReplayMachine
   readonly level: () => number
 }
 
@@ -116,6 +118,7 @@ export class Applications {
       time: this.deps.time,
       shares: this.deps.shares.registry,
       skipRecords: (...range) => this.deps.shares.skip(...range),
+      openReplayTopic: (...target) => this.deps.replays.open(...target),
       level: this.deps.level,
       scaleCache: scaleToMemoryLimit,
       machine: other => this.machineOf(other),
@@ -244,6 +247,7 @@ export class Applications {
 
   /** The offset from which the partition's records must be kept; Infinity if all may be deleted. */
   trimLimit(topic: TopicState, partition: number): number {
+    if (isReplayTopicName(topic.name)) return this.deps.replays.trimLimit(topic, partition)
     let limit = isInternalTopicName(topic.name) ? 0 : Number.POSITIVE_INFINITY
     for (const rules of this.rules) limit = Math.min(limit, rules.trimLimit(topic, partition))
     return limit

@@ -39,6 +39,7 @@ import { applyLoss, beginTimeline, type RecoveryParts } from './history/recover.
 import { LogMeter } from './index/log-meter.ts'
 import { ProducerMachine } from './producers/producer-machine.ts'
 import { Producers } from './producers/producers.ts'
+import { ReplayMachine } from './replay-machine.ts'
 import { RestoreMachine } from './restore/restore-machine.ts'
 import { SecurityMachine } from './security/security-machine.ts'
 import { SecurityRegistry } from './security/security-registry.ts'
@@ -109,6 +110,7 @@ export class StateMachine {
   readonly restores: RestoreMachine
   readonly transactions: TransactionMachine
   readonly applications: Applications
+  readonly replays: ReplayMachine
   readonly meter: LogMeter
   readonly history: History
   /** Changed partitions. The caller clears it. */
@@ -147,7 +149,9 @@ export class StateMachine {
     )
     const rules = (): readonly TopicRules[] => this.applications.rules
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)
+    this.replays = new ReplayMachine({ topics, groups, shares, hash })
     const applications = new Applications(registered, {
+      replays: this.replays,
       store,
       topics,
       shares,

@@ -26,6 +26,7 @@ export const groupParsers = {
     rebalanceTimeoutMs: optUint(frame, 'rebalanceTimeoutMs'),
     notify: optBool(frame, 'notify'),
     steps: optBool(frame, 'steps'),
+    replays: optBool(frame, 'replays'),
   }),
   leaveGroup: frame => ({ ...memberOf(frame), stay: optBool(frame, 'stay') }),
   releasePartitions: frame => {

@@ -37,6 +37,7 @@ export const shareGroupParsers = {
     isolation: optStr(frame, 'isolation'),
     suspectLocksMin: optUint(frame, 'suspectLocksMin'),
     notify: optBool(frame, 'notify'),
+    replays: optBool(frame, 'replays'),
     ...formatOf(frame),
   }),
   leaveShareGroup: frame => ({

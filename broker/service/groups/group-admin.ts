@@ -220,8 +220,9 @@ async function describePartitions(
     ...partitionsIn(group),
     ...uncommitted.map(({ partition, topicId }) => [topicId, partition] as const),
   ]
+  const replayTopics = context.broker.replayTopics(group.name)
   const described = await mapSliced(all, ([topicId, partition]) =>
-    describePartition(context, group, owners, topicId, partition),
+    describePartition(context, group, owners, replayTopics, topicId, partition),
   )
   return described
     .filter(entry => entry !== undefined)
@@ -233,6 +234,7 @@ function describePartition(
   { broker }: ServiceContext,
   group: Group,
   owners: ReadonlyMap<string, ClassicOwner>,
+  replayTopics: ReadonlyMap<string, TopicState>,
   topicId: number,
   partition: number,
 ): Unbranded<GroupPartition> | undefined {
@@ -242,13 +244,21 @@ function describePartition(
   const commit = committed(group, topicId, partition)
   const offset = commit?.offset
   const claim = group.claims.get(claimKey(topicId, partition))
+  const replayId = replayTopics.get(topic.name)?.id ?? -1
+  const replayOffset = committed(group, replayId, partition)?.offset
+  const replaying =
+    replayOffset === undefined ? 0 : broker.lagRecords(replayId, partition, replayOffset)
   return {
     topic: topic.name,
     partition,
     offset: offset ?? null,
     startOffset: state.start,
     endOffset: state.next,
-    lag: offset === undefined ? null : broker.lagRecords(topicId, partition, offset),
+    lag:
+      offset === undefined
+        ? replaying || null
+        : broker.lagRecords(topicId, partition, offset) + replaying,
+    ...(replaying > 0 && { replaying }),
     lagMs: offset === undefined ? null : broker.lagMs(topicId, partition, offset),
     memberId: claim?.owner ?? owners.get(claimKey(topicId, partition))?.member.id ?? null,
     revoking: claim?.owner !== undefined && claim.owner !== claim.target,

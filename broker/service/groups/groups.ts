@@ -5,7 +5,7 @@ import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { CommittedOffset } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
 import { packControl } from '../../core/state/entry/command-writer.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
+import { consumerFailuresLevel, kafka4Level } from '../../core/state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,
   offsetMetadataLengthMax,
@@ -18,7 +18,6 @@ import type { MemberCaller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { mayJoin } from '../permissions.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
-import { existingTopic } from '../read/fetch.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from '../requests.ts'
 import { requireNoShareConsumers } from '../share/share-members.ts'
 import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from '../validation.ts'
@@ -72,6 +71,8 @@ export async function joinGroup(
     ...(instanceId === undefined ? {} : { instanceId }),
     ...(pattern === undefined ? {} : { pattern }),
     ...clientFields(context, caller.name, caller.address),
+    ...(request.replays === true &&
+      context.broker.levels.has(consumerFailuresLevel) && { takesReplays: true as const }),
   } as const
   // Keep only these fields, so that the closure does not retain the whole request.
   const subscription = { group, topics, pattern }
@@ -100,6 +101,7 @@ export async function joinGroup(
       joinedAt: lsn,
       steps: request.steps === true,
       notify: request.notify === true,
+      replays: request.replays === true,
       mayJoin: access => mayJoin(access, subscription),
     })
     memberships.add(join, membership, caller.isClosing)
@@ -178,7 +180,7 @@ export async function commitOf(
   const { memberId, sequence } = request
   const offsets: OffsetCommit[] = []
   for (const row of boundedRows(request.offsets, 'offsets')) {
-    const topic = await existingTopic(context, row.topic)
+    const topic = await context.topics.findConsumed(row.topic)
     const { metadata = '', generation = -1 } = row
     if (metadata.length > offsetMetadataLengthMax)
       throw new LogloomError(

@@ -24,6 +24,7 @@ import { memberKey } from './memberships.ts'
 const withheldCheckMs = 100
 
 type Assigned = MemberView['assigned']
+type Owned = MemberView['revoking']
 
 export interface MembershipOptions {
   readonly group: string
@@ -36,6 +37,8 @@ export interface MembershipOptions {
   readonly steps: boolean
   /** True if the client wants pushes about disconnected members. */
   readonly notify: boolean
+  /** True if the client reads replay topics. */
+  readonly replays: boolean
   /** @throws AUTHORIZATION_FAILED if the principal may not be a member */
   readonly mayJoin: (access: Access) => void
 }
@@ -100,7 +103,7 @@ export class Membership {
     const after = this.sentRevision
     this.sentRevision = holdings.revision(memberId)
     return {
-      gone: this.partitionRows(view.gone),
+      gone: this.partitionRows(this.withReplays(view.gone)),
       revision: this.sentRevision,
       after,
       ...this.frameOf(view),
@@ -254,23 +257,45 @@ export class Membership {
   }
 
   private frameOf({ generation, assigned, revoking }: MemberView): Frame {
+    const ready = this.withoutPending(assigned)
+    const offsets = this.context.broker.group(this.options.group)?.offsets
     return {
       generation,
-      assigned: this.withoutPending(assigned).map(
-        ({ topicId, partition, partitions, generation: since, offset, until }) => ({
+      assigned: [
+        ...ready.map(({ topicId, partition, partitions, generation: since, offset, until }) => ({
           topic: this.nameOf(topicId),
           partition,
           partitions,
           generation: since,
           offset: offset ?? this.startOfNewTopic(topicId, partition) ?? null,
           ...(until === undefined ? {} : { until }),
-        }),
-      ),
-      revoking: this.partitionRows(revoking),
+        })),
+        ...this.replayPartitions(ready).map(({ topicId, ...row }) => ({
+          topic: this.nameOf(topicId),
+          ...row,
+          offset: offsets?.get(topicId)?.get(row.partition)?.offset ?? 0,
+        })),
+      ],
+      revoking: this.partitionRows(this.withReplays(revoking)),
     }
   }
 
-  private partitionRows(partitions: MemberView['revoking']): readonly Frame[] {
+  /** A partition of a replay topic is assigned and revoked together with that of its source. */
+  private replayPartitions(owned: Owned): Owned {
+    if (!this.options.replays) return []
+    const replayTopics = this.context.broker.replayTopics(this.options.group)
+    if (replayTopics.size === 0) return []
+    return owned.flatMap(({ topicId, partition, generation }) => {
+      const topic = replayTopics.get(this.nameOf(topicId))
+      return topic?.partitions[partition] ? [{ topicId: topic.id, partition, generation }] : []
+    })
+  }
+
+  private withReplays(owned: Owned): Owned {
+    return [...owned, ...this.replayPartitions(owned)]
+  }
+
+  private partitionRows(partitions: Owned): readonly Frame[] {
     return partitions.map(({ topicId, partition, generation }) => ({
       topic: this.nameOf(topicId),
       partition,
@@ -279,7 +304,7 @@ export class Membership {
   }
 
   private nameOf(topicId: number): string {
-    return this.context.broker.topicById(topicId)?.name ?? ''
+    return this.context.broker.deliveredTopic(topicId)?.name ?? ''
   }
 }
 

@@ -60,7 +60,7 @@ const afterOutput = (clock: Clock, fn: () => void): void => runSoon(clock, () =>
 
 export class SequentialReader {
   readonly topicId: number
-  private readonly broker: Pick<BrokerCore, 'read' | 'topicById'>
+  private readonly broker: Pick<BrokerCore, 'read' | 'deliveredTopic'>
   private readonly budget: ReadAheadBudget
   private readonly defer: (fn: () => void) => void
   private readonly partition: number
@@ -73,7 +73,7 @@ export class SequentialReader {
   private isEnded = false
 
   constructor(
-    broker: Pick<BrokerCore, 'clock' | 'read' | 'topicById'>,
+    broker: Pick<BrokerCore, 'clock' | 'read' | 'deliveredTopic'>,
     budget: ReadAheadBudget,
     topicPartition: { readonly topicId: number; readonly partition: number },
     defer: (fn: () => void) => void = fn => afterOutput(broker.clock, fn),
@@ -172,7 +172,7 @@ export class SequentialReader {
 
   private startPrefetch({ from, maxBytes, options, remainder }: PrefetchPlan): void {
     this.scheduled = undefined
-    const state = this.broker.topicById(this.topicId)?.partitions[this.partition]
+    const state = this.broker.deliveredTopic(this.topicId)?.partitions[this.partition]
     if (state === undefined || this.isEnded || this.prefetch !== undefined) return
     if (from >= endOf(state, options) || from < state.start) return
     const leftover =
@@ -227,7 +227,7 @@ export class SequentialReader {
   }
 
   private isCurrent({ changes, state }: Version): boolean {
-    const now = this.broker.topicById(this.topicId)?.partitions[this.partition]
+    const now = this.broker.deliveredTopic(this.topicId)?.partitions[this.partition]
     return now === state && state.changes === changes
   }
 }

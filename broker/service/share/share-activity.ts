@@ -51,7 +51,7 @@ export class ShareActivity {
     for (const id of group.topics) {
       const stops = watched.get(id) ?? []
       watched.set(id, stops)
-      for (const state of context.broker.topicById(id)?.partitions.slice(stops.length) ?? [])
+      for (const state of context.broker.deliveredTopic(id)?.partitions.slice(stops.length) ?? [])
         stops.push(this.watch(state))
     }
   }

@@ -33,11 +33,13 @@ export async function shareDescription(
 ): Promise<Unbranded<ShareGroupDescription>> {
   const { broker } = context
   const members = shareMembersOf(group, await fetchShareConsumers(context, group.name))
+  const replayTopics = broker.replayTopics(group.name)
   const found = await mapSliced([...group.partitions.values()], partition => {
     const { topicId, partition: number } = partition
     const topic = broker.topicById(topicId)
     if (topic === undefined || !isVisible(topic.name)) return undefined
     const { start, end, held, records, delivered, redelivered, acknowledged, archived } = partition
+    const replaying = broker.shareLag(group, replayTopics.get(topic.name)?.id ?? -1, number)
     return {
       topic: topic.name,
       partition: number,
@@ -46,7 +48,8 @@ export async function shareDescription(
       endOffset: topic.partitions[number]?.next ?? end,
       held,
       waiting: records.size - held,
-      lag: broker.shareLag(group, topicId, number),
+      lag: broker.shareLag(group, topicId, number) + replaying,
+      ...(replaying > 0 && { replaying }),
       delivered,
       redelivered,
       acknowledged,

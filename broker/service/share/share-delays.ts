@@ -52,7 +52,7 @@ export function tooManyDelays(
   { broker }: ServiceContext,
   [topicId, partition]: AckRun,
 ): LogloomError {
-  const topic = broker.topicById(topicId)?.name ?? ''
+  const topic = broker.deliveredTopic(topicId)?.name ?? ''
   return new LogloomError(
     'LIMIT_EXCEEDED',
     `${delayedRecordsMax} records of ${topic}[${partition}] are delayed (delayedRecordsMax): ` +

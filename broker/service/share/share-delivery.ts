@@ -8,6 +8,7 @@ import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Delivered } from '../../../wire/responses/groups.ts'
+import { replayedTopicName } from '../../../wire/topic-name.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
 import type { ReadResult } from '../../core/engine/read/reader.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
@@ -68,13 +69,13 @@ export async function deliver(
     const concurrency = format.records ? 1 : partitions.length
     await forEachConcurrent(partitions, concurrency, async (runs, i) => {
       const [[topicId, partition]] = runs
-      const topic = context.broker.topicById(topicId)
+      const topic = context.broker.deliveredTopic(topicId)
       if (topic === undefined) return
       const { acquired, items } = await itemsOf(context, reply, runs)
       if (acquired.length === 0) return
       rows[i] = { topic: topic.name, topicId, partition, acquired, items }
       const acquiredRecords = acquired.reduce((sum, [, count]) => sum + count, 0)
-      context.stats.fetched(topic.name, acquiredRecords, 0)
+      context.stats.fetched(replayedTopicName(topic.name), acquiredRecords, 0)
     })
     const records = rows.filter(row => row !== undefined)
     if (reply.undelivered.length > 0) await releaseUndelivered(context, member, reply.undelivered)
@@ -106,10 +107,10 @@ async function itemsOf(
   const { broker, converter, slicer, stats } = context
   const source = slicer.sourceFor(runs)
   const { call, undelivered, budget } = reply
-  const format = forTopic(context, broker.topicById(topicId), reply.format)
+  const format = forTopic(context, broker.deliveredTopic(topicId), reply.format)
   const items: Frame[] = []
   const acquired: Acquired[] = []
-  const traffic = stats.topic(broker.topicById(topicId)?.name ?? '')
+  const traffic = stats.topic(replayedTopicName(broker.deliveredTopic(topicId)?.name ?? ''))
   let covered = 0
   for (const [, , first, count, deliveryCount] of runs) {
     const end = first + count

@@ -1,6 +1,7 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
 import { invalidRequest } from '../../../wire/errors.ts'
+import { isReplayTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import { actionsLevel, shareLimitsLevel } from '../../core/state/feature-level.ts'
 import { type Isolation, isolations } from '../../core/state/share/commands.ts'
@@ -60,8 +61,9 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       lease,
       waitMs,
       isPersistent: request.notify === true,
+      replayedTopics: request.replays === true ? topics : undefined,
       signal: abort.signal,
-      topicIds: group => readableTopics(caller, subscribedTopics(context, group, topics)),
+      topicIds: group => readableTopics(caller, subscribedTopics(context, group, request)),
     })
     const { acquired = [], skipped = [], waitedMs = 0 } = polled ?? {}
     const reply = {
@@ -106,7 +108,7 @@ function isolationFields(
   const [, , , , deliveryCount = 0] = acquired[0] ?? []
   const isDead = deliveryCount > (broker.shareGroup(group)?.deliveryCountLimit ?? deliveryCount)
   const ranges = expired?.flatMap(([topicId, partition, offset, next, count]) => {
-    const topic = broker.topicById(topicId)?.name
+    const topic = broker.deliveredTopic(topicId)?.name
     return topic === undefined ? [] : [{ topic, partition, offset, next, count }]
   })
   return {
@@ -126,15 +128,16 @@ function unsubscribedTopics(
   return topics.filter(name => read?.has(broker.topicByName(name)?.id ?? -1) !== true)
 }
 
-/** The group's topics, restricted to `names` if given. */
+/** The group's topics, restricted to the requested ones. A member that takes replays also gets their replay topics. */
 function subscribedTopics(
   { broker }: ServiceContext,
   group: ShareGroup,
-  names: readonly string[] | undefined,
+  { replays, topics: names }: ShareFetchRequest,
 ): readonly TopicState[] {
   return [...group.topics]
-    .flatMap(id => broker.topicById(id) ?? [])
-    .filter(({ name }) => names?.includes(name) !== false)
+    .flatMap(id => broker.deliveredTopic(id) ?? [])
+    .filter(({ name }) => replays === true || !isReplayTopicName(name))
+    .filter(({ name }) => names?.includes(replayedTopicName(name)) !== false)
 }
 
 /** The ids of the topics that the member may read. @throws AUTHORIZATION_FAILED if it may read none of them */

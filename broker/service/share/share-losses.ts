@@ -21,7 +21,7 @@ export function watchLosses(
   return acquired =>
     partitions.flatMap(([topicId, partition], i) => {
       const [from, to] = [before[i] as number, endOf(topicId, partition)]
-      const topic = broker.topicById(topicId)
+      const topic = broker.deliveredTopic(topicId)
       if (topic === undefined || to <= from) return []
       const isFullyAcquired = acquired.some(
         ([id, number, first, count]) =>

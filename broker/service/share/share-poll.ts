@@ -51,6 +51,8 @@ export interface Lease {
 export interface PollOptions {
   readonly lease: Lease
   readonly waitMs: number
+  /** The topics whose replays the member takes. */
+  readonly replayedTopics?: readonly string[] | undefined
   readonly signal: AbortSignal
   /** The topics to read. Called again after each wait, because permissions may change. */
   readonly topicIds: (group: ShareGroup) => ReadonlySet<number>
@@ -101,6 +103,7 @@ async function poll(
     isPersistent,
     lease,
     partitionsMax,
+    replayedTopics,
     signal,
     topicIds: topicIdsOf,
     waitMs,
@@ -112,7 +115,7 @@ async function poll(
   const startMs = context.broker.clock.now()
   const deadline = startMs + waitMs
   const resumeAt = throttleAcquisitions(broker.clock, caller, call, lease.lockMs)
-  context.shareWorkers.onRequest(caller, lease, waitMs, isPersistent)
+  context.shareWorkers.onRequest(caller, lease, waitMs, isPersistent, replayedTopics)
   if (broker.shareGroup(name) === undefined) await broker.fresh()
   for (;;) {
     caller.access?.require('group', name, 'read')
@@ -271,7 +274,7 @@ function candidateRuns(
 function isSmall(context: ServiceContext, runs: readonly (OffsetRun | AcquiredRun)[]): boolean {
   let bytes = 0
   for (const [topicId, partition, from, count] of runs) {
-    const state = context.broker.topicById(topicId)?.partitions[partition]
+    const state = context.broker.deliveredTopic(topicId)?.partitions[partition]
     if (state !== undefined) bytes += remainingBytes(context, state, from, from + count) ?? Infinity
     if (bytes > smallReadBytes) return false
   }

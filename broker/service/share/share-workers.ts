@@ -22,6 +22,8 @@ export interface WorkerListener {
 interface Worker extends WorkerRef {
   /** Whether it keeps a connection while it has locks, unlike a client of HTTP. */
   isPersistent: boolean
+  /** The topics whose replays it takes. */
+  replayedTopics?: readonly string[]
   /** By connection, the monotonic time after which it counts only while it has locked records. */
   readonly idleAt: Map<WorkerCaller, number>
 }
@@ -49,7 +51,11 @@ export class ShareWorkers {
   constructor(dependencies: Dependencies) {
     this.dependencies = dependencies
     const { net } = dependencies.cluster ?? {}
-    this.stopServing = net?.handle(verb, async () => ({ groups: this.localMembers() }))
+    this.stopServing = net?.handle(verb, async (_from, { group, topic }) =>
+      group === undefined
+        ? { groups: this.localMembers() }
+        : { takesReplays: this.takesReplaysLocally(group, topic) },
+    )
   }
 
   /** Notes a member's fetch, which may wait for `waitMs`, or its renewal of a lock. */
@@ -58,6 +64,7 @@ export class ShareWorkers {
     { group, memberId }: WorkerRef,
     waitMs = 0,
     isPersistent = false,
+    replayedTopics?: readonly string[],
   ): void {
     if (caller.isClosing) return
     const ofCaller = getOrInsert(this.byCaller, caller, () => {
@@ -72,6 +79,7 @@ export class ShareWorkers {
     }))
     const hasReconnected = this.listener?.onRequest({ group, memberId }) === true
     worker.isPersistent ||= isPersistent || hasReconnected
+    if (replayedTopics !== undefined) worker.replayedTopics = replayedTopics
     worker.idleAt.set(caller, this.dependencies.broker.clock.now() + waitMs + graceMs)
     ofCaller.add(worker)
     if (ofCaller.size > workersPerConnectionMax) {
@@ -107,6 +115,21 @@ export class ShareWorkers {
     }
     const isComplete = responses.every(({ status }) => status === 'fulfilled')
     return group => members.get(group)?.size ?? (isComplete ? 0 : undefined)
+  }
+
+  /** Whether a connected worker of the group takes the replays of this topic. */
+  async takesReplays(group: string, topic: string): Promise<boolean> {
+    if (this.takesReplaysLocally(group, topic)) return true
+    const responses = await callBrokers(this.dependencies, verb, { group, topic })
+    return responses.some(
+      each => each.status === 'fulfilled' && each.value?.['takesReplays'] === true,
+    )
+  }
+
+  private takesReplaysLocally(group: unknown, topic: unknown): boolean {
+    return [...this.workers.values()].some(
+      worker => worker.group === group && worker.replayedTopics?.some(name => name === topic),
+    )
   }
 
   close(): void {

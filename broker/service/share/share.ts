@@ -95,7 +95,7 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
     const { refused = [] } = resultOf<{ refused?: readonly OffsetRun[] }>(decision, {
       optional: ['refused'],
     })
-    const nameOf = (topicId: number): string => context.broker.topicById(topicId)?.name ?? ''
+    const nameOf = (topicId: number): string => context.broker.deliveredTopic(topicId)?.name ?? ''
     return {
       refused: [
         ...refused.map(([topicId, ...run]) => rejectedRow(nameOf(topicId), run)),
@@ -205,8 +205,8 @@ async function findTopic(
   { topic: name, topicId }: RecordRun,
 ): Promise<TopicState> {
   const { broker } = context
-  if (topicId !== undefined && broker.topicByName(name)?.id !== topicId) await broker.fresh()
-  const topic = await existingTopic(context, name)
+  if (topicId !== undefined && broker.deliveredTopic(topicId)?.name !== name) await broker.fresh()
+  const topic = await context.topics.findConsumed(name)
   if (topicId === undefined || topic.id === topicId) return topic
   throw new LogloomError(
     'UNKNOWN_TOPIC',

@@ -54,6 +54,8 @@ export type GroupCommand =
       /** These two require `kafka4Level`. */
       readonly client?: MemberClient
       readonly isClassic?: true
+      /** Requires `consumerFailuresLevel`. */
+      readonly takesReplays?: true
     }
   | { readonly type: 'leaveGroup'; readonly group: string; readonly memberId: string }
   /**

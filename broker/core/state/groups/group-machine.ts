@@ -4,6 +4,7 @@
 // A partition has one owner at a time. A commit is atomic, and accepted only from the owner in the current generation.
 // A member keeps its partitions while it is disconnected for less than its session timeout.
 
+import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
 import {
   type ApplyContext,
   done,
@@ -14,6 +15,7 @@ import {
 } from '../decisions.ts'
 import { integrityLevel, kafka4Level } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
+import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
 import type { BalancedGroup } from './balance.ts'
@@ -95,7 +97,7 @@ export class GroupMachine {
         return this.reset(command, context)
       case 'deleteGroup':
         return this.withEmpty(command.group, group => {
-          this.registry.delete(group)
+          this.remove(group)
           this.touch(group)
           return done
         })
@@ -156,6 +158,17 @@ export class GroupMachine {
       this.notifyAll(group)
       this.scheduleRebalance(group, time)
     }
+  }
+
+  /** Makes the group read the partitions of its replay topic that it does not read yet, and tells its members. */
+  addReplayTopic(group: BalancedGroup, topic: TopicState, time: number): void {
+    const added = topic.partitions
+      .map(({ partition }) => partition)
+      .filter(partition => committed(group, topic.id, partition) === undefined)
+    this.registry.commitAll(group, topic.id, added, { offset: 0, metadata: '', committedAt: time })
+    if (added.length > 0) this.notifyAll(group)
+    group.emptySince = time
+    this.changed(group)
   }
 
   /** Must be called after a topic is deleted. */
@@ -262,14 +275,15 @@ export class GroupMachine {
     for (const [topicId, partition, offset, generation] of offsets) {
       const found = this.topics.byId.get(topicId)
       const state = found?.partitions[partition]
-      if (state === undefined || found === undefined)
+      const claimedId = found && this.claimedTopicId(group, found)
+      if (state === undefined || found === undefined || claimedId === undefined)
         return rejected('UNKNOWN_TOPIC', `topic ${topicId} has no partition ${partition}`, {
           topicId,
           partition,
         })
       const { name: topic } = found
       const claim =
-        memberId === undefined ? undefined : group?.claims.get(claimKey(topicId, partition))
+        memberId === undefined ? undefined : group?.claims.get(claimKey(claimedId, partition))
       if (memberId !== undefined && (claim?.owner !== memberId || claim.generation !== generation))
         return rejected(
           'STALE_GENERATION',
@@ -284,6 +298,13 @@ export class GroupMachine {
         )
     }
     return undefined
+  }
+
+  /** A partition of a replay topic belongs to the owner of its source's. Undefined for another group's replay topic. */
+  private claimedTopicId(group: BalancedGroup | undefined, topic: TopicState): number | undefined {
+    if (!isReplayTopicName(topic.name)) return topic.id
+    if (group?.offsets.has(topic.id) !== true) return undefined
+    return this.topics.byName.get(sourceTopicName(topic.name))?.id
   }
 
   /** Applies a commit that passed {@link checkCommit}. */
@@ -394,6 +415,7 @@ export class GroupMachine {
       former: formerIds(memberId, before, holder),
       ...(client === undefined ? {} : { client }),
       ...(isClassic === undefined ? {} : { isClassic }),
+      ...(command.takesReplays && { takesReplays: true }),
     }
     if (this.isKafkaMember(member)) {
       group.hadKafkaMember = true
@@ -605,9 +627,14 @@ export class GroupMachine {
     if (fenced.size > 0) this.leave(group, [...fenced], context)
     if (memberCount(group) > 0 || !isExpired(group, time, retentionMs)) return
     if (!this.registry.byName.has(group.name)) return
-    this.registry.delete(group)
+    this.remove(group)
     this.hash.string(group.name)
     this.touch(group)
+  }
+
+  private remove(group: BalancedGroup): void {
+    deleteReplayTopics(this.topics, group.offsets.keys())
+    this.registry.delete(group)
   }
 
   private scheduleRebalance(group: BalancedGroup, time: number): void {

@@ -45,9 +45,10 @@ function rowOfMember(member: Member): MemberRow {
     member.former,
   ] as const
   const { client, epochFloor = null, hasLeft = false, isClassic = false, readsAtOnce } = member
-  if (client !== undefined || hasLeft) {
+  if (client !== undefined || hasLeft || member.takesReplays) {
     const origin = client === undefined ? null : ([client.id, client.host] as const)
-    return [...row, readsAtOnce ? 1 : null, epochFloor, origin, isClassic, hasLeft]
+    const full = [...row, readsAtOnce ? 1 : null, epochFloor, origin, isClassic, hasLeft] as const
+    return member.takesReplays ? [...full, true] : full
   }
   if (readsAtOnce === undefined) return row
   return epochFloor === null ? [...row, 1] : [...row, 1, epochFloor]
@@ -80,6 +81,7 @@ type MemberRow = readonly [
   client?: readonly [id: string, host: string] | null,
   isClassic?: boolean,
   hasLeft?: boolean,
+  takesReplays?: true,
 ]
 type ClassicRow = readonly [string, string, string, readonly ClassicMemberRow[]]
 type ClaimRow = readonly [number, number, string | null, number, string | null, number | null]
@@ -109,6 +111,7 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
         ...(rest[6] ? { client: { id: rest[6][0], host: rest[6][1] } } : {}),
         ...(rest[7] === true ? { isClassic: true } : {}),
         ...(rest[8] === true ? { hasLeft: true } : {}),
+        ...(rest[9] === true ? { takesReplays: true } : {}),
       },
     ],
   )

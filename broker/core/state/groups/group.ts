@@ -49,6 +49,8 @@ export interface Member {
   readonly client?: MemberClient
   /** It uses Kafka's classic protocol (migration.ts). */
   readonly isClassic?: true
+  /** Its client reads replay topics. Absent if it joined below `consumerFailuresLevel`. */
+  readonly takesReplays?: true
   /** A static Kafka client that has left temporarily, so another one may use its instance id. */
   hasLeft?: true
 }

@@ -8,6 +8,7 @@ import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../d
 import { actionsLevel, shareLimitsLevel } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import { clockLeadMsMax } from '../time/corrections.ts'
+import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../topics/topics.ts'
 import { type AcquireContext, acquireRecords } from './acquire-records.ts'
@@ -129,6 +130,18 @@ export class ShareMachine {
   /** Must be called after a topic's settings have changed, which may have resumed it. */
   topicConfigured(topic: TopicState): void {
     for (const group of this.registry.onTopic(topic.id)) this.touched.add(group.name)
+  }
+
+  /** Makes the group, which MUST exist, read all partitions of its replay topic. */
+  addReplayTopic(name: string, { id, partitions }: TopicState, time: number): void {
+    const group = this.registry.byName.get(name) as ShareGroup
+    if (!group.topics.has(id)) this.registry.subscribe(group, id)
+    for (const { partition } of partitions) {
+      if (group.partitions.has(topicPartitionKey(id, partition))) continue
+      this.registry.add(group, new SharePartition(id, partition, 0))
+    }
+    this.markUsed(group, time)
+    this.touched.add(name)
   }
 
   /** Must be called after a topic is deleted. */
@@ -398,6 +411,7 @@ export class ShareMachine {
   }
 
   private remove(group: ShareGroup): void {
+    deleteReplayTopics(this.topics, group.topics)
     this.registry.delete(group)
     this.touched.add(group.name)
     this.hash.string(group.name)

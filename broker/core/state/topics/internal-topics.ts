@@ -61,8 +61,14 @@ export function managedTopicsIn(
   }
 }
 
-/** Deletes the internal topics of a deleted source. */
-export function deleteInternalTopics(topics: TopicRegistry, source: TopicState): void {
-  for (const topic of topics.internal.values())
-    if (sourceTopicName(topic.name) === source.name) topics.delete(topic)
+/** Deletes the internal topics of a deleted source, and returns them. */
+export function deleteInternalTopics(
+  topics: TopicRegistry,
+  source: TopicState,
+): readonly TopicState[] {
+  const deleted = [...topics.internal.values()].filter(
+    ({ name }) => sourceTopicName(name) === source.name,
+  )
+  for (const topic of deleted) topics.delete(topic)
+  return deleted
 }

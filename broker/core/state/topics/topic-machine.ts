@@ -155,9 +155,11 @@ export class TopicMachine {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
     this.topics.delete(topic)
-    deleteInternalTopics(this.topics, topic)
-    this.deps.groups.topicDeleted(topic, context.time)
-    this.deps.shares.topicDeleted(topic)
+    // Groups read the replay topics among the internal ones.
+    for (const each of [topic, ...deleteInternalTopics(this.topics, topic)]) {
+      this.deps.groups.topicDeleted(each, context.time)
+      this.deps.shares.topicDeleted(each)
+    }
     this.deps.transactions.topicDeleted(topic)
     this.deps.applications.topicDeleted(topic)
     this.deps.touched.addAll(topic.partitions)

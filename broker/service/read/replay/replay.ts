@@ -39,7 +39,10 @@ const lingerMs = 5
 const lingersMax = 20
 
 type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
-  readonly broker: Pick<BrokerCore, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
+  readonly broker: Pick<
+    BrokerCore,
+    'clock' | 'plannedReads' | 'read' | 'deliveredTopic' | 'uncachedAt'
+  >
   readonly timers: Pick<ServiceContext['timers'], 'after'>
 }
 

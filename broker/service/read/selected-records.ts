@@ -1,13 +1,12 @@
-// Reads the records of selected jobs from a partition.
+// Reads selected records of a partition, decoded, for operations such as the retry of jobs.
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
-import { failureHeaderPrefix, jobIdHeader } from '../../../wire/jobs.ts'
 import { headerMemoryBytes } from '../../core/batches/batch-part.ts'
 import { walkStored } from '../../core/batches/stored-batch.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
-import type { ApplicationBroker } from '../../service/application-context.ts'
+import type { ApplicationBroker } from '../application-context.ts'
 
-export interface JobRecord extends BatchRecord {
+export interface SelectedRecord extends BatchRecord {
   readonly offset: number
   /** The key, value and headers were left out, because they are above `recordBytesMax`. */
   readonly isTooLarge: boolean
@@ -21,8 +20,8 @@ export interface Selection {
   readonly recordBytesMax: number
 }
 
-export interface JobPage {
-  readonly records: readonly JobRecord[]
+export interface SelectedPage {
+  readonly records: readonly SelectedRecord[]
   /** Where the next page starts; Infinity after the last one. */
   readonly next: number
 }
@@ -31,13 +30,13 @@ const pageBytes = 512 << 10
 const readBytes = 64 << 10
 
 /** Reads up to `limit` selected records from the offset `from` on, and about `pageBytes`. */
-export async function readJobs(
+export async function readSelected(
   broker: ApplicationBroker,
   { topicId, partition, next, recordBytesMax }: Selection,
   from: number,
   limit: number,
-): Promise<JobPage> {
-  const records: JobRecord[] = []
+): Promise<SelectedPage> {
+  const records: SelectedRecord[] = []
   let bytes = 0
   let wanted = next(from)
   const isDone = (): boolean => wanted === Infinity || records.length >= limit || bytes >= pageBytes
@@ -73,15 +72,6 @@ export async function readJobs(
 export function headerOf({ headers }: BatchRecord, name: string): string | undefined {
   const value = headers.findLast(([each]) => each === name)?.[1]
   return value && Buffer.from(value).toString()
-}
-
-export const failureField = (record: BatchRecord, field: string): string | undefined =>
-  headerOf(record, failureHeaderPrefix + field)
-
-/** The field `id`, if the record has one. */
-export function idOf(record: BatchRecord): { readonly id?: string } {
-  const id = headerOf(record, jobIdHeader)
-  return id === undefined ? {} : { id }
 }
 
 function copyOf({ offsetDelta, timestamp, key, value, headers }: BatchRecord): BatchRecord {

@@ -1,0 +1,90 @@
+// Lists dead letters, and replays them to the group or queue that failed (docs/guides/dead-letters.md, ADR 22).
+
+import type { DeadLetter, DeadLetterPage } from '../../../wire/dead-letters.ts'
+import { invalidField } from '../../../wire/errors.ts'
+import { array, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { commandOf } from '../../core/state/application.ts'
+import { rowsKeyBytesMax } from '../../core/state/rows/rows.ts'
+import type { Application, ApplicationOperation } from '../../gateway/application.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import { topic as mayUseTopic } from '../../service/permissions.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import {
+  failureField,
+  type LetterSelection,
+  type PendingLetter,
+  parseSelection,
+  readPending,
+} from './pending.ts'
+import { replayDeadLetters } from './replay.ts'
+import { deadLetterState, pageRowsMax } from './state/machine.ts'
+import { topicKeyBytes } from './state/replayed-ranges.ts'
+
+const common = { parse: parseSelection, rule: mayUseTopic('read') }
+
+const list: ApplicationOperation<LetterSelection> = {
+  ...common,
+  api: 'fetch',
+  handle: async (context, selection) => ({ ...(await listDeadLetters(context, selection)) }),
+}
+
+// The handler checks the groups and topics that the letters name.
+const replay: ApplicationOperation<LetterSelection> = {
+  ...common,
+  api: 'admin',
+  handle: async (...call) => ({ ...(await replayDeadLetters(call[0], call[1], call[2])) }),
+  auditedFields: ['topic', 'partition', 'from', 'to', 'group', 'source'],
+}
+
+export const deadLetters: Application = {
+  state: deadLetterState,
+  start: context => ({
+    operations: { listDeadLetters: list, replayDeadLetters: replay },
+    restorePage: (_restore, page) => restorePage(context, page),
+  }),
+}
+
+async function listDeadLetters(
+  context: ApplicationContext,
+  selection: LetterSelection,
+): Promise<DeadLetterPage> {
+  await context.broker.fresh()
+  const topic = await existingTopic(context, selection.topic)
+  const { letters, next } = await readPending(context, topic, selection)
+  return {
+    letters: letters.map(letter => describeLetter(selection.partition, letter)),
+    ...(next !== undefined && { next }),
+  }
+}
+
+function describeLetter(partition: number, { origin, record }: PendingLetter): DeadLetter {
+  const { key, offset, timestamp } = record
+  return {
+    partition,
+    offset,
+    timestamp,
+    key,
+    group: origin?.target[0] ?? null,
+    origin: origin
+      ? { topic: origin.target[1], partition: origin.partition, offset: origin.offset }
+      : null,
+    error: failureField(record, 'message') ?? null,
+  }
+}
+
+/** An archive is not trusted. A row of the right sizes can only mark letters as replayed. */
+async function restorePage(context: ApplicationContext, page: Frame): Promise<void> {
+  const rows = array(page, 'items')
+  if (rows.length > pageRowsMax || !rows.every(isRow))
+    throw invalidField('items', 'malformed rows of replayed dead letters')
+  const command = { type: 'restoreReplayed', topicId: uint(page, 'topicId'), rows }
+  await proposeOrThrow(context, commandOf(deadLetterState, command, { rows: rows.length }))
+}
+
+function isRow(item: unknown): boolean {
+  const [key, value] = Array.isArray(item) ? (item as readonly unknown[]) : []
+  const isKey = key instanceof Uint8Array && key.length <= rowsKeyBytesMax - topicKeyBytes
+  return isKey && value instanceof Uint8Array && value.length === 8
+}

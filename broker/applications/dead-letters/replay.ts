@@ -1,0 +1,203 @@
+// `replayDeadLetters` (protocol.md 10.5): copies one page of dead letters to the replay topics of their groups.
+
+import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
+import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'
+import { type ReplayPage, replayOffsetHeader } from '../../../wire/dead-letters.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
+import { failureHeaderPrefix } from '../../../wire/jobs.ts'
+import { commandOf } from '../../core/state/application.ts'
+import type { PartitionBatch } from '../../core/state/commands.ts'
+import { consumerFailuresLevel } from '../../core/state/feature-level.ts'
+import { heapWeights } from '../../core/state/heap-size.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { chargeQuota } from '../../service/request-pipeline.ts'
+import { appendRecords } from '../../service/write/append.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
+import {
+  type LetterSelection,
+  numberField,
+  type Origin,
+  type PendingLetter,
+  readPending,
+  targetIdOf,
+} from './pending.ts'
+import { checkReceivers } from './receivers.ts'
+import { deadLetterState } from './state/machine.ts'
+import type { OffsetRange } from './state/replayed-ranges.ts'
+
+type Replayable = PendingLetter & { readonly origin: Origin }
+/** The letters of one target, in the order of their offsets. */
+type TargetLetters = readonly [Replayable, ...Replayable[]]
+
+/** The errors that concern one target, and do not hold up the others. */
+const targetErrors = [
+  'UNKNOWN_GROUP',
+  'UNKNOWN_TOPIC',
+  'INCONSISTENT_GROUP_PROTOCOL',
+  'INVALID_REQUEST',
+  'INVALID_RECORD',
+  'MESSAGE_TOO_LARGE',
+] as const
+/** Larger batches are compressed, as the record's producer may have done. */
+const plainBytesMax = 512 << 10
+
+export async function replayDeadLetters(
+  context: ApplicationContext,
+  selection: LetterSelection,
+  caller: Caller,
+): Promise<ReplayPage> {
+  context.broker.levels.require('replaying dead letters', consumerFailuresLevel)
+  await context.broker.fresh()
+  const topic = await existingTopic(context, selection.topic)
+  const { letters, next } = await readPending(context, topic, selection)
+  const skipped: ReplayPage['skipped'][number][] = []
+  const skip = (count: number, error: LogloomError) =>
+    skipped.push({ count, error: error.toWire() })
+  const byTarget = new Map<string, Replayable[]>()
+  const unfit = letters.filter(({ origin, record }) => origin === undefined || record.isTooLarge)
+  if (unfit[0] !== undefined) skip(unfit.length, unfitError(selection, unfit[0]))
+  for (const letter of letters) {
+    const { origin } = letter
+    if (origin === undefined || letter.record.isTooLarge) continue
+    getOrInsert(byTarget, JSON.stringify(origin.target), () => []).push({ ...letter, origin })
+  }
+  let replayed = 0
+  const warnings: string[] = []
+  for (const ofTarget of byTarget.values() as Iterable<TargetLetters>) {
+    try {
+      const outcome = await replayTarget(context, caller, topic, selection.partition, ofTarget)
+      // Another request has replayed some of them. The client sends this one again, which then selects the rest.
+      if (outcome === undefined) return { replayed, skipped: [], warnings, next: selection.from }
+      replayed += ofTarget.length
+      if (outcome.warning !== undefined) warnings.push(outcome.warning)
+    } catch (error) {
+      if (!hasCode(error, targetErrors)) throw error
+      skip(ofTarget.length, error as LogloomError)
+    }
+  }
+  return { replayed, skipped, warnings, ...(next !== undefined && { next }) }
+}
+
+/** @returns undefined after a conflict */
+async function replayTarget(
+  context: ApplicationContext,
+  caller: Caller,
+  topic: TopicState,
+  partition: number,
+  letters: TargetLetters,
+): Promise<{ readonly warning: string | undefined } | undefined> {
+  const { target } = letters[0].origin
+  const [group, sourceName] = target
+  // Anyone who can write the dead-letter topic can forge a letter, so the caller vouches for the records.
+  caller.access?.require('group', group, 'read')
+  caller.access?.require('topic', sourceName, 'write')
+  const source = await existingTopic(context, sourceName)
+  const warning = await checkReceivers(context, group, source, topic)
+  const policy = new WritePolicy(context, source, caller.access)
+  for (const [index, letter] of letters.entries()) {
+    const { timestamp: _, ...record } = originalOf(letter)
+    policy.checkRecord(record, index)
+  }
+  const batches = await batchesOf(context, await openReplayTopic(context, group, source), letters)
+  const ranges = rangesOf(letters)
+  const mark = {
+    type: 'markReplayed',
+    topicId: topic.id,
+    partition,
+    targetId: targetIdOf(target),
+    ranges,
+  }
+  const command = commandOf(deadLetterState, mark, { rows: 2 * ranges.length })
+  const decision = await appendRecords(context, { batches, action: { command, batches: [] } })
+  if (!decision.ok && decision.code === 'CONFLICT') return undefined
+  if (!decision.ok) throw rejectionError(decision)
+  const bytes = batches.reduce((sum, { batch }) => sum + batch.length, 0)
+  chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', bytes)
+  return { warning }
+}
+
+async function openReplayTopic(
+  context: ApplicationContext,
+  group: string,
+  source: TopicState,
+): Promise<TopicState> {
+  const find = (): TopicState | undefined => context.broker.replayTopics(group).get(source.name)
+  const added = source.partitions.length - (find()?.partitions.length ?? 0)
+  const bytes = heapWeights.topic + added * (heapWeights.partition + heapWeights.offset)
+  const heapGrowth = { part: 'topics', bytes, isNew: false } as const
+  const open = { type: 'openReplayTopic', group, topicId: source.id }
+  await proposeOrThrow(context, commandOf(deadLetterState, open, added > 0 ? { heapGrowth } : {}))
+  const topic = find()
+  if (topic !== undefined) return topic
+  throw new LogloomError('UNKNOWN_GROUP', `group ${group} was deleted`, { group })
+}
+
+/** A letter from 0.23.0 does not have the original timestamp, and keeps its own. */
+function originalOf({ origin, record }: Replayable): RecordInput {
+  const headers = record.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
+  return {
+    key: record.key,
+    value: record.value,
+    headers: [...headers, [replayOffsetHeader, String(origin.offset)]],
+    timestamp: numberField(record, 'timestamp') ?? record.timestamp,
+  }
+}
+
+/** @throws MESSAGE_TOO_LARGE */
+async function batchesOf(
+  { broker, settings }: ApplicationContext,
+  topic: TopicState,
+  letters: TargetLetters,
+): Promise<readonly PartitionBatch[]> {
+  const builders: [partition: number, BatchBuilder][] = []
+  const open = new Map<number, BatchBuilder>()
+  for (const letter of letters) {
+    // The source may have been created again with fewer partitions.
+    const partition = letter.origin.partition % topic.partitions.length
+    const record = originalOf(letter)
+    if (open.get(partition)?.tryAppend(record) === true) continue
+    const bytesMax = settings.topicBatchBytesMax
+    const builder = new BatchBuilder({ bytesMax, now: broker.clockGuard.time })
+    builder.tryAppend(record)
+    builders.push([partition, builder])
+    open.set(partition, builder)
+  }
+  const batches: PartitionBatch[] = []
+  for (const [partition, builder] of builders) {
+    const plain = builder.build()
+    const batch = plain.length > plainBytesMax ? await compressBatch(plain, 'gzip') : plain
+    batches.push({ topicId: topic.id, partition, batch, header: readBatchHeader(batch) })
+  }
+  return batches
+}
+
+function rangesOf(letters: TargetLetters): readonly OffsetRange[] {
+  const ranges: [number, number][] = []
+  for (const { extendsRange, record } of letters) {
+    const last = ranges.at(-1)
+    if (last !== undefined && extendsRange) last[1] = record.offset + 1
+    else ranges.push([record.offset, record.offset + 1])
+  }
+  return ranges
+}
+
+function unfitError(
+  { partition, topic }: LetterSelection,
+  { record }: PendingLetter,
+): LogloomError {
+  const { isTooLarge, offset } = record
+  const reason = isTooLarge
+    ? 'decompresses to more than topicBatchBytesMax'
+    : 'does not name its origin and its group in its headers'
+  return new LogloomError(
+    isTooLarge ? 'MESSAGE_TOO_LARGE' : 'INVALID_RECORD',
+    `${topic}[${partition}] ${offset} ${reason}`,
+    { topic, partition, offset },
+    { hint: 'read it, and send it to its topic again' },
+  )
+}

@@ -1,0 +1,150 @@
+// Lists and replays dead letters, one page at a time (protocol.md 10.5).
+
+import type { DeadLetter } from '../../wire/dead-letters.ts'
+import { hasCode, invalidRequest, LogloomError } from '../../wire/errors.ts'
+import type { Frame } from '../../wire/index.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { type TopicOrName, unwrapTopic } from '../base/topic.ts'
+import type { AdminCalls, AdminOptions } from './admin-calls.ts'
+
+/** Selects dead letters. All given fields must match. `timeoutMs` applies to each page. */
+export interface DeadLetterOptions extends AdminOptions {
+  /** The group or queue that failed. Default: all that share the dead-letter topic. */
+  readonly group?: string
+  /** The topic that the records came from. */
+  readonly source?: TopicOrName
+  readonly key?: string | Uint8Array
+  /** Plain text in the message of the latest error, ignoring case. */
+  readonly error?: string
+  /** The letters that were written at or after this time. A number is a Unix time in ms. */
+  readonly since?: Date | number
+  /** The letters that were written before this time. */
+  readonly until?: Date | number
+  /** A partition of the dead-letter topic. */
+  readonly partition?: number
+  /** Up to 10,000 offsets of the dead-letter topic. They need `partition` if it has several. */
+  readonly offsets?: readonly number[]
+}
+
+/** The outcome of {@link Admin.replayDeadLetters}. */
+export interface ReplayResult {
+  /** It omits a page whose response was lost with the connection. */
+  readonly replayed: number
+  /** The selected letters that cannot be replayed. They stay pending. */
+  readonly skipped: number
+  /** Why letters were skipped, or why replayed records have to wait. */
+  readonly warnings: readonly string[]
+}
+
+const selectors = [
+  'group',
+  'source',
+  'key',
+  'error',
+  'since',
+  'until',
+  'partition',
+  'offsets',
+] as const
+const names = {
+  ...Object.fromEntries(selectors.map(name => [name, true])),
+  signal: true,
+  timeoutMs: true,
+}
+const warningsMax = 20
+
+export async function* listDeadLetters(
+  calls: AdminCalls,
+  topic: string,
+  options: DeadLetterOptions,
+): AsyncGenerator<DeadLetter, void> {
+  for await (const page of pages(calls, 'listDeadLetters', topic, options)) yield* page.letters
+}
+
+export async function replayDeadLetters(
+  calls: AdminCalls,
+  topic: string,
+  options: DeadLetterOptions,
+): Promise<ReplayResult> {
+  // A misspelled or undefined selector would replay more than was meant, which cannot be undone.
+  for (const [name, value] of Object.entries(options)) {
+    const isSelector = selectors.some(each => each === name)
+    if (name in names && !(isSelector && (value === undefined || value === null))) continue
+    const problem = isSelector ? `is ${value}` : `is not one of ${selectors.join(', ')}`
+    throw invalidRequest(`replayDeadLetters: option ${name} ${problem}`, { field: name })
+  }
+  let [replayed, skipped] = [0, 0]
+  let firstError: LogloomError | undefined
+  const warnings = new Set<string>()
+  for await (const page of pages(calls, 'replayDeadLetters', topic, options)) {
+    replayed += page.replayed
+    const messages = [...page.warnings]
+    for (const { count, error } of page.skipped) {
+      skipped += count
+      firstError ??= LogloomError.fromWire(error)
+      messages.push(error.hint === undefined ? error.message : `${error.message}: ${error.hint}`)
+    }
+    for (const message of messages) if (warnings.size < warningsMax) warnings.add(message)
+  }
+  if (replayed === 0 && firstError !== undefined) throw firstError
+  return { replayed, skipped, warnings: [...warnings] }
+}
+
+/** Stops at the end offsets found at its start, so that a record that fails again is not replayed again. */
+async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
+  calls: AdminCalls,
+  op: Op,
+  topic: string,
+  options: DeadLetterOptions,
+) {
+  checkOptions({ call: op, names } as KnownOptions<DeadLetterOptions>, options)
+  const { offsets, partition, signal, timeoutMs } = options
+  const callOptions = withoutUndefined({ signal, timeoutMs }) as AdminOptions
+  const selection = selectionOf(options)
+  const listed = withoutUndefined({ topic, partition, at: 'end' })
+  const { offsets: ends } = await calls.query('listOffsets', listed, callOptions)
+  if (offsets !== undefined && ends.length > 1)
+    throw invalidRequest(`${topic} has several partitions, so offsets need a partition`, {
+      field: 'partition',
+    })
+  for (const { partition: number, offset: to } of ends) {
+    for (let from: number | undefined = 0; from !== undefined && from < to; ) {
+      const fields: Frame = { topic, partition: number, from, to, ...selection }
+      const page = await calls.query(op, fields, callOptions).catch(explainOldBroker)
+      from = page.next
+      yield page
+    }
+  }
+}
+
+function selectionOf({
+  error,
+  group,
+  key,
+  offsets,
+  since,
+  source,
+  until,
+}: DeadLetterOptions): Frame {
+  return withoutUndefined({
+    group,
+    error,
+    offsets,
+    source: source === undefined ? undefined : unwrapTopic(source),
+    key: typeof key === 'string' ? new TextEncoder().encode(key) : key,
+    since: since instanceof Date ? since.getTime() : since,
+    until: until instanceof Date ? until.getTime() : until,
+  })
+}
+
+function explainOldBroker(cause: unknown): never {
+  if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
+  const hint = 'upgrade the broker to a release after 0.23.0'
+  throw new LogloomError(
+    'UNKNOWN_OP',
+    'this broker cannot replay dead letters',
+    {},
+    { cause, hint },
+  )
+}

@@ -1,0 +1,43 @@
+// Translates an application's commits for a partition with replayed records.
+//
+// The application sees a replayed record at its original offset. Committing that offset must finish the replay, and
+// must not move the group back. And as a commit covers all earlier records, it also covers the processed replays.
+
+import type { OffsetCommit } from './group-member.ts'
+import type { HeldPartition } from './held-partition.ts'
+
+/** Committed replays that are remembered, because an application may commit their offsets again. */
+const committedMax = 1000
+
+/** The commits of one partition of a replay topic. */
+export class ReplayCommits {
+  readonly #replay: HeldPartition
+  /** For each record that was taken, the offsets after it in its source and in the replay topic. */
+  readonly #taken: (readonly [original: number, stored: number])[] = []
+
+  constructor(replay: HeldPartition) {
+    this.#replay = replay
+  }
+
+  onTaken(originalOffset: number, storedOffset: number): void {
+    const taken = this.#taken
+    // A batch that was put back is taken again.
+    if (storedOffset < (taken.at(-1)?.[1] ?? 0)) return
+    taken.push([originalOffset + 1, storedOffset + 1])
+    const { processed = 0 } = this.#replay
+    if ((taken[2 * committedMax]?.[1] ?? Infinity) <= processed) taken.splice(0, committedMax)
+  }
+
+  /** The commits to send for one of `source`. With `isExplicit`, the application has given its offset as a number. */
+  translate(commit: OffsetCommit, source: HeldPartition, isExplicit: boolean): OffsetCommit[] {
+    const { topic, committed = 0, processed = 0 } = this.#replay
+    const matches = isExplicit ? this.#taken.filter(([next]) => next === commit.offset) : []
+    const [, stored = 0] = matches.find(([, next]) => next > committed) ?? []
+    const offset = Math.max(stored, processed)
+    const { metadata: _, ...owner } = commit
+    const replayCommits = offset > committed ? [{ ...owner, topic, offset }] : []
+    const isAdvance =
+      commit.offset > (source.committed ?? -1) && commit.offset <= (source.processed ?? -1)
+    return matches.length === 0 || isAdvance ? [commit, ...replayCommits] : replayCommits
+  }
+}
