@@ -13,7 +13,8 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
-import { withOriginalPosition } from './replayed-record.ts'
+import { originalOf, withOriginalPosition } from './replayed-record.ts'
+import type { GroupReporter } from './group-reporter.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
@@ -21,6 +22,7 @@ export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
   readonly #settings: ConsumerSettings
   readonly #connection: Connection
+  readonly #reporter: GroupReporter
   /** True from a warning until a dead letter is written. */
   #hasWarned = false
   /** This consumer's dead-letter topics. */
@@ -30,7 +32,13 @@ export class DeadLetterPolicy {
   /** True if that handler writes the stored bytes of records to a topic. */
   needsBytes = false
 
-  constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
+  constructor(
+    deadLetters: DeadLetters,
+    settings: ConsumerSettings,
+    connection: Connection,
+    reporter: GroupReporter,
+  ) {
+    this.#reporter = reporter
     this.#connection = connection
     this.#deadLetters = deadLetters
     this.#settings = settings
@@ -50,6 +58,7 @@ export class DeadLetterPolicy {
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
     this.needsBytes = true
+    this.#reporter.deadLetterTopic = deadLetter
     const { groupId: group } = this.#settings
     return async (record, error) => {
       const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(
@@ -65,10 +74,12 @@ export class DeadLetterPolicy {
   forReader(abort: AbortController, stored: () => StoredBatches | undefined): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
     if (typeof onInvalid === 'object')
-      return (record, error) =>
-        this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
+      return async (record, error) => {
+        await this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
+        this.#reporter.reportOutcome(originalOf(record), error, 'deadLetter', undefined, onInvalid.deadLetter)
+      }
     if (typeof onInvalid === 'function')
       return (record, error) => onInvalid(withOriginalPosition(record), error)
     if (onInvalid !== undefined) return onInvalid
@@ -76,6 +87,7 @@ export class DeadLetterPolicy {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
       await this.onFailure(new ConsumerRecord(record, abort.signal, { stored: stored() }), error)
+      this.#reporter.reportOutcome(record, error, 'deadLetter')
     }
   }
 

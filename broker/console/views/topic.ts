@@ -1,5 +1,6 @@
-// The Topic view: a summary, and tabs for the records, partitions, settings, groups and ACLs.
+// The Topic view: a summary, and tabs for the records, partitions, settings, groups, dead letters and ACLs.
 
+import { deadLettersTab } from './topic-dead-letters.ts'
 import type { TopicDescription } from '../../../client/index.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
@@ -36,6 +37,7 @@ export const topicView: View = (view, [topic = '', tab]) => {
       partitions: { title: 'Partitions', render: () => partitionsTab(context) },
       settings: { title: 'Settings', render: () => settingsTab(context) },
       groups: { title: 'Groups', render: () => groupList(view, topic) },
+      'dead-letters': { title: 'Dead letters', render: () => deadLettersTab(context) },
       acls: { title: 'ACLs', render: () => aclList(view, topic) },
     }),
   )

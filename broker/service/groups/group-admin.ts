@@ -260,6 +260,7 @@ function describePartition(
         : broker.lagRecords(topicId, partition, offset) + replaying,
     ...(replaying > 0 && { replaying }),
     lagMs: offset === undefined ? null : broker.lagMs(topicId, partition, offset),
+    expired: broker.expiredUnread(group, topicId, partition),
     memberId: claim?.owner ?? owners.get(claimKey(topicId, partition))?.member.id ?? null,
     revoking: claim?.owner !== undefined && claim.owner !== claim.target,
     committedAt: commit?.committedAt ?? null,
