@@ -1,4 +1,4 @@
-// Lists and replays dead letters, one page at a time (protocol.md 10.5).
+// Lists and replays dead letters, one page at a time (protocol.md 10.6).
 
 import type { DeadLetter } from '../../wire/dead-letters.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../wire/errors.ts'

@@ -2,9 +2,9 @@
 //
 // Rebalance listeners may be async. An event then waits for the listeners of the earlier ones, up to a timeout.
 
-import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { callHandler } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import { describeError } from './failure-reporter.ts'

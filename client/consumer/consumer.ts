@@ -6,8 +6,8 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
-import { replayedTopicName } from '../../wire/topic-name.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { replayedTopicName } from '../../wire/topic-name.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'

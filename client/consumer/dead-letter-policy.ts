@@ -13,8 +13,8 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
-import { originalOf, withOriginalPosition } from './replayed-record.ts'
 import type { GroupReporter } from './group-reporter.ts'
+import { originalOf, withOriginalPosition } from './replayed-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
@@ -78,7 +78,13 @@ export class DeadLetterPolicy {
         await this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
-        this.#reporter.reportOutcome(originalOf(record), error, 'deadLetter', undefined, onInvalid.deadLetter)
+        this.#reporter.reportOutcome(
+          originalOf(record),
+          error,
+          'deadLetter',
+          undefined,
+          onInvalid.deadLetter,
+        )
       }
     if (typeof onInvalid === 'function')
       return (record, error) => onInvalid(withOriginalPosition(record), error)

@@ -1,8 +1,8 @@
 // The failures of a consumer group's member.
 
-import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { shellCommand } from '../../wire/text/shell-quote.ts'
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { isMissingTopic } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadGap } from '../reader/read-options.ts'
@@ -129,7 +129,9 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       record => record,
       `has been processed for more than ${limit}, and holds up the records and the commits after it`,
     )
-    const paused = [...partitions].filter(held => held.paused && !held.isReplay && (held.hasBuffered || !held.isIdle))
+    const paused = [...partitions].filter(
+      held => held.paused && !held.isReplay && (held.hasBuffered || !held.isIdle),
+    )
     this.#paused = this.#checkEach(
       'paused',
       this.#paused,

@@ -4,6 +4,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import { Notifier } from '../base/notifier.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import { ackOf } from './ack-requests.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords, HeldRecordsOptions } from './held-records.ts'
@@ -67,7 +68,7 @@ export class Dispatcher {
     const { reporter } = this.#options
     reporter.report(
       'crashed',
-      held.raw,
+      originalOf(held.raw),
       `has lost its worker ${expiredLocks} times. Such records run one at a time, and may pause the others: see ` +
         '"Crashes" in docs/reference/sdk.md',
     )

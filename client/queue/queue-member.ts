@@ -3,7 +3,6 @@
 //   Fetcher ──► Receiver ──► Dispatcher ──► handler ──► Settler ──► AckBatcher
 //                   └─────── HeldRecords: locks are renewed ───────┘
 
-import { originalOf } from '../consumer/replayed-record.ts'
 import { type Frame, LogloomError, processTag } from '../../wire/index.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
@@ -11,6 +10,7 @@ import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { limitPause, waitForMove } from '../connection/move-guards.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
 import { isLost } from './ack-requests.ts'

@@ -1,6 +1,5 @@
 // The failures of a queue or a job worker.
 
-import { originalOf } from '../consumer/replayed-record.ts'
 import type { Connection } from '../connection/connection.ts'
 import {
   describeError,
@@ -8,6 +7,7 @@ import {
   nameOf,
   type RecordPosition,
 } from '../consumer/failure-reporter.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import { jobIdOf } from '../jobs/job-headers.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
@@ -58,7 +58,8 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
   reportSettled({ raw }: HeldRecord, error: unknown): void {
     this.warn(
       'settled',
-      () => `the handler threw after it had settled ${nameOf(originalOf(raw))}: ${describeError(error)}`,
+      () =>
+        `the handler threw after it had settled ${nameOf(originalOf(raw))}: ${describeError(error)}`,
     )
   }
 

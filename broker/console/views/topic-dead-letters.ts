@@ -29,12 +29,19 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
       textColumn('Position', l => `${l.partition}:${l.offset}`),
       textColumn('Failed at', l => dateTime(l.timestamp)),
       textColumn('Group', l => l.group),
-      textColumn('Origin', ({ origin }) => origin && `${origin.topic}[${origin.partition}] ${origin.offset}`),
+      textColumn(
+        'Origin',
+        ({ origin }) => origin && `${origin.topic}[${origin.partition}] ${origin.offset}`,
+      ),
       textColumn('Key', l => l.key && truncate(displayBytes(l.key), textLengthMax)),
       textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
       actionsColumn(({ offset, origin, partition }) => {
-        const describe = () => replayAction(context, 'this dead letter', { partition, offsets: [offset] })
-        return origin !== null && actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
+        const describe = () =>
+          replayAction(context, 'this dead letter', { partition, offsets: [offset] })
+        return (
+          origin !== null &&
+          actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
+        )
       }),
     ],
     'No dead letters are pending.',
@@ -47,29 +54,60 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     list.show(letters.slice(0, listedMax))
     const amount = isCut ? `more than ${count(listedMax)}` : count(letters.length)
     const label = Object.keys(listed).length === 0 ? 'all' : 'all selected'
-    const describe = () => replayAction(context, `${label} dead letters (currently ${amount})`, listed)
+    const describe = () =>
+      replayAction(context, `${label} dead letters (currently ${amount})`, listed)
     const canReplay = letters.some(({ origin }) => origin !== null)
-    replayAll.replaceChildren(...(canReplay ? [actionButton(context, `Replay ${label}`, describe, { isMain: true })] : []))
+    replayAll.replaceChildren(
+      ...(canReplay ? [actionButton(context, `Replay ${label}`, describe, { isMain: true })] : []),
+    )
     refill(
       footer,
       isCut && note(`These are the first ${count(listedMax)}.`),
-      letters.some(({ origin }) => origin === null) && note('A record without an origin is not a dead letter, or has lost its headers. It cannot be replayed.'),
+      letters.some(({ origin }) => origin === null) &&
+        note(
+          'A record without an origin is not a dead letter, or has lost its headers. It cannot be replayed.',
+        ),
     )
   })
-  const fields = [field('Group', controls.group), field('Key', controls.key), field('Error contains', controls.error)]
-  return panel(form(select, ...fields, h('button', {}, 'Select'), replayAll), errors, list.element, footer)
+  const fields = [
+    field('Group', controls.group),
+    field('Key', controls.key),
+    field('Error contains', controls.error),
+  ]
+  return panel(
+    form(select, ...fields, h('button', {}, 'Select'), replayAll),
+    errors,
+    list.element,
+    footer,
+  )
 }
 
-function replayAction({ client, topic }: TopicContext, what: Child, selection: DeadLetterOptions): DialogAction {
+function replayAction(
+  { client, topic }: TopicContext,
+  what: Child,
+  selection: DeadLetterOptions,
+): DialogAction {
   return {
     title: 'Replay dead letters?',
     submit: 'Replay',
     body: [
-      h('p', {}, 'This delivers ', what, ' again, to the group or queue that failed and to no other reader.'),
-      h('p', {}, 'A replayed record arrives after the later records of its key that were already processed.'),
+      h(
+        'p',
+        {},
+        'This delivers ',
+        what,
+        ' again, to the group or queue that failed and to no other reader.',
+      ),
+      h(
+        'p',
+        {},
+        'A replayed record arrives after the later records of its key that were already processed.',
+      ),
     ],
     run: async () => {
-      const { replayed, skipped, warnings } = await client.admin().replayDeadLetters(topic, selection)
+      const { replayed, skipped, warnings } = await client
+        .admin()
+        .replayDeadLetters(topic, selection)
       const outcome = `Replayed ${counted(replayed, 'dead letter')}${skipped > 0 ? `, and skipped ${count(skipped)}` : ''}.`
       return [outcome, ...warnings.map(warning => `Warning: ${warning}.`)].join(' ')
     },

@@ -1,6 +1,5 @@
 // The Topic view: a summary, and tabs for the records, partitions, settings, groups, dead letters and ACLs.
 
-import { deadLettersTab } from './topic-dead-letters.ts'
 import type { TopicDescription } from '../../../client/index.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
@@ -13,6 +12,7 @@ import { aclList } from './acls.ts'
 import { groupList } from './groups.ts'
 import { produceButton } from './produce.ts'
 import type { TopicContext } from './topic-context.ts'
+import { deadLettersTab } from './topic-dead-letters.ts'
 import { partitionsTab } from './topic-partitions.ts'
 import { settingsTab } from './topic-settings.ts'
 

@@ -1,8 +1,8 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
 import { invalidRequest } from '../../../wire/errors.ts'
-import { isReplayTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { isReplayTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import { actionsLevel, shareLimitsLevel } from '../../core/state/feature-level.ts'
 import { type Isolation, isolations } from '../../core/state/share/commands.ts'
@@ -139,7 +139,9 @@ function pausedField(
   const { broker } = context
   const group = broker.shareGroup(name)
   if (group === undefined || names === undefined) return {}
-  for (const { id, name: topic, partitions } of subscribedTopics(context, group, { topics: names })) {
+  for (const { id, name: topic, partitions } of subscribedTopics(context, group, {
+    topics: names,
+  })) {
     if (!broker.isSharePaused(id)) continue
     for (const { partition } of partitions) {
       const share = group.partitions.get(topicPartitionKey(id, partition))

@@ -46,7 +46,7 @@ export async function failAll(
   const rules = { deadLetter: 'dlq', deliveryCountLimit: 1, onError: () => {} }
   const member =
     kind === 'group'
-      ? client.consumer({ groupId: group, topics: 'orders', ...earliest })
+      ? client.consumer({ groupId: group, topics: 'orders', ...earliest, onError: () => {} })
       : client.queue({ group, topics: 'orders', ...earliest, ...rules })
   const running = 'groupId' in member ? member.run(fail, { deadLetter: 'dlq' }) : member.run(fail)
   await until(async () => (await pending(client, { group })).length === count)

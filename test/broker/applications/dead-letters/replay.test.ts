@@ -219,12 +219,7 @@ it('selects by key, offsets, time and source, and rejects an option that would s
     { since: new Date(timestamp - 60_000) },
   ]
   expect(await Promise.all(selections.map(count))).toEqual([2, 1, 0, 0, 6])
-  for (const options of [
-    { offsets: [0] },
-    { grup: 'g' },
-    { key: undefined },
-    { since: 'today' },
-  ])
+  for (const options of [{ offsets: [0] }, { grup: 'g' }, { key: undefined }, { since: 'today' }])
     await expect(replay(options)).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
   const results = await Promise.all([
     replay({ key: 'k1' }),
