@@ -1,4 +1,4 @@
-// The headers of dead letters, and the operations that list and replay them (protocol.md 10.6).
+// The headers of dead letters, and the operations that list and replay them (protocol.md 10.7).
 
 import type { WireError } from './errors.ts'
 

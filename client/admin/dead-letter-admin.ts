@@ -1,4 +1,4 @@
-// Lists and replays dead letters, one page at a time (protocol.md 10.6).
+// Lists and replays dead letters, one page at a time (protocol.md 10.7).
 
 import type { DeadLetter } from '../../wire/dead-letters.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../wire/errors.ts'

@@ -333,6 +333,7 @@ export const commandSeeds: SeedTable = {
       'applied sweepGroups',
     ],
   },
+  replays: { seeds: 4, states: ['replayDeadLetters ok', 'restored a partial replay'] },
   'kafka-groups': {
     seeds: 16,
     states: [

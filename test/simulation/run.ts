@@ -30,6 +30,7 @@ import { quorumsScenario } from './quorums-scenario.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
 import { recordsScenario } from './service/records-scenario.ts'
+import { replaysScenario } from './service/replays-scenario.ts'
 import { snapshotsScenario } from './service/snapshots-scenario.ts'
 import { verifiableScenario } from './service/verifiable-scenario.ts'
 import { streamsScenario } from './streams/streams-scenario.ts'
@@ -56,6 +57,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   'kafka-groups': kafkaGroupsScenario,
   records: recordsScenario,
   groups: groupsScenario,
+  replays: replaysScenario,
   admin: adminScenario,
   snapshots: snapshotsScenario,
   verifiable: verifiableScenario,

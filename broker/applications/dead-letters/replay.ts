@@ -1,4 +1,4 @@
-// `replayDeadLetters` (protocol.md 10.6): copies one page of dead letters to the replay topics of their groups.
+// `replayDeadLetters` (protocol.md 10.7): copies one page of dead letters to the replay topics of their groups.
 
 import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'

@@ -257,7 +257,8 @@ export const paths: Readonly<Record<string, WritePath>> = {
 
 /** The operations of applications, and the routes and protocols, that take no record from a client. */
 export const withoutRecords: readonly string[] = [
-  // They copy stored records. A restore needs `alter` on the cluster, and a retry `write` without a key.
+  // They copy stored records. A restore needs `alter` on the cluster, and a retry or replay `write` without a key.
+  'replayDeadLetters',
   'restoreBatches',
   'retryJobs',
   // These append none.
@@ -282,6 +283,7 @@ export const withoutRecords: readonly string[] = [
   'getJobs',
   'grantLease',
   'heartbeatStreams',
+  'listDeadLetters',
   'listJobs',
   'listStreams',
   'listTables',

@@ -231,6 +231,16 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
     { what: 'newest', fields: () => ({ topic: 'wide', order: 'newest' }) },
     { what: 'text', fields: async world => ({ topic: (await deep(world)).topic, text: 'absent' }) },
   ],
+  listDeadLetters: [
+    {
+      fields: async world => ({ topic: (await deep(world)).topic, partition: 0, from: 0, to: 1e9 }),
+    },
+  ],
+  replayDeadLetters: [
+    {
+      fields: async world => ({ topic: (await deep(world)).topic, partition: 0, from: 0, to: 1e9 }),
+    },
+  ],
   listOffsets: [
     { what: 'ends', fields: () => ({ topic: 'wide', at: 'end' }) },
     { what: 'times', fields: () => ({ topic: 'wide', at: { timestamp: 1 } }) },

@@ -1,8 +1,9 @@
 // The origin headers must not prevent dead-lettering a record of the maximum size.
 
 import * as opentelemetry from '@opentelemetry/api'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
+import { incompressibleBytes } from '../../../wire/bytes/incompressible.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { useOpenTelemetry } from '../tracing/open-telemetry.ts'
 
@@ -35,7 +36,7 @@ const failing = (): never => {
   throw new Error('no'.repeat(50))
 }
 
-it('dead letters omit the headers that do not fit, and later records are still handled', async () => {
+it('dead letters keep their origin by compression, and later records are still handled', async () => {
   const one = await client()
   for (const name of ['t', 'dead']) await one.admin().createTopic(name, { config })
   const value = await largest(one, 't')
@@ -46,8 +47,8 @@ it('dead letters omit the headers that do not fit, and later records are still h
   await producer.send('t', { key: 'k', value: 'last', headers: { own: 'kept' } })
   const origins = ['topic', 'partition', 'offset'].map(name => `__dlq.errors.${name}`)
   const expected = [
-    [value, ['own']],
-    [smaller, ['own', ...origins, '__dlq.errors.group']],
+    [value, expect.arrayContaining(['own', ...origins])],
+    [smaller, ['own', ...origins, '__dlq.errors.group', '__dlq.errors.timestamp']],
     ['last', expect.arrayContaining(['own', '__dlq.errors.message'])],
   ]
   const consumer = one.consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
@@ -66,7 +67,7 @@ it('dead letters omit the headers that do not fit, and later records are still h
   await expect
     .poll(async () => (await letters(one)).slice(3))
     .toMatchObject([
-      [value, ['own']],
+      [value, expect.arrayContaining(['own', ...origins])],
       [smaller, expect.arrayContaining(['own', ...origins])],
       ['last', expect.arrayContaining(['own', '__dlq.errors.message'])],
     ])
@@ -74,14 +75,37 @@ it('dead letters omit the headers that do not fit, and later records are still h
   await working
 })
 
-it('dead letters omit the trace headers if those do not fit either', async () => {
+it.each([
+  ['has a warning if it cannot have its origin', true],
+  ['can be replayed from a topic that the SDK has created', false],
+])('the dead letter of the largest incompressible record %s', async (_, exists) => {
   const one = await client()
-  for (const name of ['t', 'dead']) await one.admin().createTopic(name, { config })
-  const value = await largest(one, 't')
+  for (const name of exists ? ['t', 'dead'] : ['t']) await one.admin().createTopic(name, { config })
+  const { length } = await largest(one, 't')
+  const value = incompressibleBytes(length)
+  await one.producer().send('t', { key: 'k', value, headers: { own: 'kept' } })
+  await one.admin().deleteRecords('t', 0, 1)
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
   const traced = await connect(broker().url, { tracing: { api: opentelemetry } })
-  const consumer = traced.consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
-  const running = consumer.run(failing, { deadLetter: 'dead' })
-  await expect.poll(() => letters(one)).toEqual([[value, ['own']]])
+  const consumer = traced.consumer({
+    groupId: 'g',
+    topics: 't',
+    autoOffsetReset: 'earliest',
+    as: 'bytes',
+  })
+  const seen: unknown[] = []
+  const running = consumer.run(record => (record.replayed ? seen.push(record.value) : failing()), {
+    deadLetter: 'dead',
+  })
+  await expect.poll(async () => (await letters(one)).length).toBe(1)
+  if (exists) {
+    expect(await letters(one)).toEqual([[expect.anything(), ['own']]])
+    await expect.poll(() => warn.mock.calls.join()).toContain('t[0] 1 has no room for its origin')
+  } else {
+    await one.admin().replayDeadLetters('dead')
+    await expect.poll(() => seen).toEqual([value])
+  }
   await consumer.close()
   await running
   await traced.close()

@@ -61,6 +61,7 @@ export function sampleValues(operation: string, lsn: number): Fields {
 
 function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<string, Fields>> {
   const location = { partition: 0, topic, offset: 0 }
+  const letters = { from: 0, to: 1000, offsets: undefined, key: undefined }
   const tables = [{ table, checks: [], writes: [{ key: rowKey, value }] }]
   const binding = { name: 'x', principal: otherPrincipal, resource: 'topic', operation: 'read' }
   const secret = Buffer.alloc(32)
@@ -78,6 +79,8 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
       partitions: firstPartitions.map(slot => ({ slot, topic, partition: slot, from: 0 })),
     },
     searchRecords: { text: 'x' },
+    listDeadLetters: letters,
+    replayDeadLetters: { ...letters, error: 'absent' },
     decodeRecords: { records: [{ value: Buffer.from('x') }] },
     listOffsets: { partition: undefined },
     createTopic: { topic: 'created' },

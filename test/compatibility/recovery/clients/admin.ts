@@ -25,6 +25,8 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
     'Admin.createTable': (admin, name) => admin.createTable(name),
     'Admin.listTables': async (admin, name) => mentions(await admin.listTables(), name),
     'Admin.searchRecords': (admin, name) => collect(admin.searchRecords(name, { text: 'a' })),
+    'Admin.listDeadLetters': (admin, name) => collect(admin.listDeadLetters(name)),
+    'Admin.replayDeadLetters': (admin, name) => admin.replayDeadLetters(name),
   },
   'admin-groups': {
     'Admin.createTopics': (admin, name) => admin.createTopics([name]),

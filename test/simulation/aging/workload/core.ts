@@ -63,6 +63,22 @@ export const groups: Activity = async ({ client, name, raw }) => {
   return () => admin.deleteTopic(name)
 }
 
+export const replays: Activity = async ({ client, name }) => {
+  const admin = client.admin()
+  await admin.createTopic(name)
+  const origin = { topic: name, partition: '0', offset: '0' }
+  for (const group of [permanent.group, `${name}.deleted`, `${name}.abandoned`]) {
+    await admin.resetOffsets(group, { to: 'end', topics: [name] })
+    const headers = Object.entries({ ...origin, group }).map(
+      ([field, text]) => [`__dlq.errors.${field}`, text] as const,
+    )
+    await client.transaction(tx => tx.send(`${name}.dlq`, { value: name, headers }))
+  }
+  await admin.replayDeadLetters(`${name}.dlq`)
+  await admin.deleteGroup(`${name}.deleted`)
+  return () => Promise.all([name, `${name}.dlq`].map(topic => admin.deleteTopic(topic)))
+}
+
 export const queues: Activity = async ({ client, name, raw }) => {
   await raw.call('publish', { records: [1, 2, 3].map(() => ({ topic: name, value: name })) })
   for (const group of [permanent.queue, `${name}.deleted`, `${name}.abandoned`]) {

@@ -17,9 +17,17 @@ import { type Activity, permanent } from './round.ts'
 
 export const snapshots: Activity = async ({ client, cluster, name, raw }) => {
   const path = join(cluster.nodes.root, name)
+  // The restore includes the marks of its replayed dead letter.
+  const letters = `${name}.letters`
+  const origin = { topic: letters, partition: '0', offset: '0', group: permanent.group }
+  const headers = Object.entries(origin).map(
+    ([field, text]) => [`__dlq.errors.${field}`, text] as const,
+  )
+  await client.transaction(tx => tx.send(letters, { value: name, headers }))
+  await client.admin().replayDeadLetters(letters)
   const connection = await openConnection(cluster.node('n1').url, { token: adminToken })
   await createSnapshot(connection, path)
-  const selection = { topics: [permanent.table, permanent.jobs], prefix: `${name}.` }
+  const selection = { topics: [permanent.table, permanent.jobs, letters], prefix: `${name}.` }
   const { topics } = await restoreSnapshot(connection, path, selection)
   await connection.close()
   await rm(path)
@@ -28,7 +36,12 @@ export const snapshots: Activity = async ({ client, cluster, name, raw }) => {
   const page = packPage([topicRow({ ...(row as TopicRow), topic: name })])
   await raw.call('restoreTopic', { restore: name, index: 0, page })
   await raw.call('dropRestore', { restore: name })
-  return () => Promise.all(topics.map(({ topic }) => client.admin().deleteTopic(topic)))
+  return () =>
+    Promise.all(
+      [letters, ...topics.map(({ topic }) => topic)].map(topic =>
+        client.admin().deleteTopic(topic),
+      ),
+    )
 }
 
 /** The pages of one kind from a new snapshot, which is then abandoned. */

@@ -237,6 +237,16 @@ export const rows: readonly Row[] = [
     fields: n => ({ topic: n.topic, asOf: 0, partitions: [] }),
   },
   { op: 'searchRecords', needs: topic('read'), fields: n => ({ topic: n.topic, text: 'v' }) },
+  {
+    op: 'listDeadLetters',
+    needs: topic('read'),
+    fields: n => ({ topic: n.topic, partition: 0, from: 0, to: 0 }),
+  },
+  {
+    op: 'replayDeadLetters',
+    needs: topic('read'),
+    fields: n => ({ topic: n.topic, partition: 0, from: 0, to: 0 }),
+  },
   { op: 'listOffsets', needs: topic('describe'), fields: n => ({ topic: n.topic, at: 'end' }) },
   {
     op: 'joinGroup',
