@@ -625,6 +625,12 @@ export class Consumer<V = string, K = string> {
         regained.push({ ...held.regained, offset: held.committed ?? held.regained.offset })
     }
     if (regained.length > 0 && this.#closing === undefined) this.#hold(regained)
+    // A replay partition that was assigned during the revocation continues with the regained partition.
+    for (const { key, partner } of still) {
+      const source = this.#held.get(key)
+      if (source !== undefined && partner?.isReplay && this.#holds(partner))
+        partner.attachTo(source)
+    }
     await this.#member?.release(still.filter(held => held.regained === undefined))
   }
 

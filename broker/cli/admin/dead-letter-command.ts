@@ -137,7 +137,7 @@ function replay(topic: string, flags: Flags, { url, format }: GlobalOptions): Pr
     await writeResult(
       format,
       result,
-      `replayed ${replayed} dead letter${replayed === 1 ? '' : 's'} from ${topic}`,
+      `replayed ${replayed} dead letter${replayed === 1 ? '' : 's'} from ${topic}\n`,
     )
     if (skipped === 0) return
     throw new LogloomError(

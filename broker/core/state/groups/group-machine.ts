@@ -309,8 +309,9 @@ export class GroupMachine {
 
   /** Applies a commit that passed {@link checkCommit}. */
   commit(commit: GroupCommit, { time }: ApplyContext): Outcome {
-    const { group: name, memberId, sequence, offsets } = commit
+    const { group: name, memberId, sequence } = commit
     const group = this.registry.byName.get(name) ?? this.registry.create(name, 'sticky', time)
+    const offsets = this.withoutReplayRewinds(group, commit.offsets)
     const member = memberId === undefined ? undefined : group.members.get(memberId)
     if (member !== undefined && sequence !== undefined) {
       if (sequence <= member.commitSequence) return done
@@ -331,6 +332,23 @@ export class GroupMachine {
       }
     })
     return done
+  }
+
+  /** An offset in a replay topic only advances, because the records before it are finished and may be trimmed. */
+  private withoutReplayRewinds(
+    group: BalancedGroup,
+    offsets: GroupCommit['offsets'],
+  ): GroupCommit['offsets'] {
+    if (this.topics.internal.size === 0) return offsets
+    const highest = new Map<string, number>()
+    return offsets.filter(([topicId, partition, offset]) => {
+      if (!isReplayTopicName(this.topics.byId.get(topicId)?.name ?? '')) return true
+      const key = claimKey(topicId, partition)
+      if (offset <= (highest.get(key) ?? committed(group, topicId, partition)?.offset ?? 0))
+        return false
+      highest.set(key, offset)
+      return true
+    })
   }
 
   /** See `ClassicDependencies.advance`. */

@@ -40,6 +40,7 @@ export async function failAll(
   group: string,
   count: number,
 ) {
+  await client.admin().createTopic('dlq', { ifNotExists: true })
   const fail = (): never => {
     throw new Error('down')
   }

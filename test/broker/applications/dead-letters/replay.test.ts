@@ -312,6 +312,19 @@ it('replays the letters of 0.23.0 by their last headers, and reports those witho
   await expect(replay()).rejects.toMatchObject({ code: 'INVALID_RECORD' })
 })
 
+it('lets a later commit cover the replays, and an earlier one not undo that', async () => {
+  await failAll(client, 'group', 'g', 6)
+  await replay()
+  const seen: GroupRecord<unknown>[] = []
+  void consumerOf({ autoCommit: false }).run(record => seen.push(record))
+  await until(() => seen.length === 6)
+  for (const partition of [0, 1])
+    await client.producer().send('orders', { value: 'new' }, { partition })
+  await until(() => seen.length === 8)
+  for (const record of seen.toReversed()) await record.commit()
+  expect([await lagOf(client, 'g'), await offsets()]).toEqual([0, [4, 4]])
+})
+
 it('follows partitions that were added after the first replay', async () => {
   await failAll(client, 'group', 'g', 6)
   const seen: number[] = []
