@@ -99,9 +99,10 @@ export class DeadLetters {
     }
     const error = (await trySend('plain', 0, 0)) && (await trySend('compressed', 0, 0))
     if (error !== undefined) throw error
+    const name = `${original.topic}[${original.partition}] ${original.offset}`
     warn(
-      `the dead letter of ${original.topic}[${original.partition}] ${original.offset} has no room for its origin, so it ` +
-        `cannot be replayed: raise max.message.bytes of ${to} by ${addedBytesMax}`,
+      `the dead letter of ${name} has no room for its origin, so it cannot be replayed: ` +
+        `raise max.message.bytes of ${to} by ${addedBytesMax}`,
       'LOGLOOM_MISTAKE',
     )
   }

@@ -51,11 +51,12 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
         '--to',
         `${offset + 1}`,
       )
+      // A reset does not affect a replayed record.
+      const orSkip = replayed ? '' : `, or skip it and any earlier records with \`${skip}\``
       const result = {
         retry: 'will be retried',
         deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
-        // A reset does not affect a replayed record.
-        stopped: `has stopped the consumer (set deadLetter${replayed ? '' : `, or skip it and any earlier records with \`${skip}\``})`,
+        stopped: `has stopped the consumer (set deadLetter${orSkip})`,
       }[outcome]
       return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
     })

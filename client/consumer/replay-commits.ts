@@ -4,18 +4,24 @@
 // must not move the group back. And as a commit covers all earlier records, it also covers the processed replays.
 
 import type { OffsetCommit } from './group-member.ts'
-import type { HeldPartition } from './held-partition.ts'
+
+/** The offsets of an assigned partition. */
+interface Progress {
+  readonly topic: string
+  readonly committed: number | undefined
+  readonly processed: number | undefined
+}
 
 /** Committed replays that are remembered, because an application may commit their offsets again. */
 const committedMax = 1000
 
 /** The commits of one partition of a replay topic. */
 export class ReplayCommits {
-  readonly #replay: HeldPartition
+  readonly #replay: Progress
   /** For each record that was taken, the offsets after it in its source and in the replay topic. */
   readonly #taken: (readonly [original: number, stored: number])[] = []
 
-  constructor(replay: HeldPartition) {
+  constructor(replay: Progress) {
     this.#replay = replay
   }
 
@@ -29,7 +35,7 @@ export class ReplayCommits {
   }
 
   /** The commits to send for one of `source`. With `isExplicit`, the application has given its offset as a number. */
-  translate(commit: OffsetCommit, source: HeldPartition, isExplicit: boolean): OffsetCommit[] {
+  translate(commit: OffsetCommit, source: Progress, isExplicit: boolean): OffsetCommit[] {
     const { topic, committed = 0, processed = 0 } = this.#replay
     const matches = isExplicit ? this.#taken.filter(([next]) => next === commit.offset) : []
     const [, stored = 0] = matches.find(([, next]) => next > committed) ?? []

@@ -3,9 +3,9 @@
 import { replayOffsetHeader } from '../../wire/dead-letters.ts'
 import { isReplayTopicName, sourceTopicName } from '../../wire/topic-name.ts'
 import type { Offset } from '../base/positions.ts'
-import type { RawRecord } from './dead-letter.ts'
+import type { ReadRecord } from '../reader/read-record.ts'
 
-type Position = Pick<RawRecord, 'topic' | 'partition' | 'offset' | 'headers'>
+type Position = Pick<ReadRecord<unknown>, 'topic' | 'partition' | 'offset' | 'headers'>
 
 const utf8 = new TextDecoder()
 

@@ -44,12 +44,13 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
 
   /** For an attempt whose outcome cannot be stored, because this member no longer holds the record. */
   reportLost(held: HeldRecord, error: unknown): void {
-    this.count('reassigned', originalOf(held.raw))
+    const record = originalOf(held.raw)
+    this.count('reassigned', record)
     if (this.callOnError(infoOf(held, 'retry'), error)) return
     this.warn(
       'reassigned',
       () =>
-        `${nameOf(originalOf(held.raw))} lost its lock before it was acknowledged, and may run twice. If a handler blocks the ` +
+        `${nameOf(record)} lost its lock before it was acknowledged, and may run twice. If a handler blocks the ` +
         `event loop, use a worker thread or raise recordLockDurationMs (${this.#settings.recordLockDurationMs})`,
     )
   }

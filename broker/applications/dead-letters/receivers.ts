@@ -58,5 +58,8 @@ function checkMembers(group: Group, source: TopicState): string | undefined {
     return `no member of group ${name} subscribes to ${source.name}, so the records wait for one`
   const others = members.filter(({ takesReplays }) => takesReplays !== true).length
   if (others === 0) return undefined
-  return `${others} of the ${members.length} members of group ${name} may not take replays, so the records of their partitions may wait: ${needed}`
+  return (
+    `${others} of the ${members.length} members of group ${name} may not take replays, ` +
+    `so the records of their partitions may wait: ${needed}`
+  )
 }

@@ -108,7 +108,8 @@ function replayAction(
       const { replayed, skipped, warnings } = await client
         .admin()
         .replayDeadLetters(topic, selection)
-      const outcome = `Replayed ${counted(replayed, 'dead letter')}${skipped > 0 ? `, and skipped ${count(skipped)}` : ''}.`
+      const rest = skipped > 0 ? `, and skipped ${count(skipped)}` : ''
+      const outcome = `Replayed ${counted(replayed, 'dead letter')}${rest}.`
       return [outcome, ...warnings.map(warning => `Warning: ${warning}.`)].join(' ')
     },
   }

@@ -1,4 +1,4 @@
-// Reads selected records of a partition, decoded, for operations such as the retry of jobs.
+// Reads selected records of a partition, decoded, for the operations of applications.
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { headerMemoryBytes } from '../../core/batches/batch-part.ts'

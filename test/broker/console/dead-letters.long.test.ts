@@ -38,16 +38,16 @@ it.skipIf(!hasChromium && process.env['CI'] !== 'true')(
     const rows = () => expect.poll(() => ui.rows('Dead letters'), { timeout: 60_000 })
     await rows().toHaveLength(4)
     expect((await ui.rows('Dead letters'))[1]).toMatch(
-      /^0:1\|.*\|billing\|orders\[0\] 1\|bob\|down\|Replay$/,
+      /^0:1\|.*\|billing\|orders\[0\] 1\|bob\|down\|Replay/,
     )
     await screenshot('list')
     expect(await seriousViolations(page)).toEqual([])
-    await ui.act('Replay 0:1', {}, 'Replayed 1 dead letter.')
+    await ui.act(/^Replay.* 0:1/, {}, 'Replayed 1 dead letter.')
     await rows().toHaveLength(3)
     await page.getByLabel('Key', { exact: true }).fill('ann')
     await page.keyboard.press('Enter')
     await rows().toHaveLength(2)
-    await ui.button('Replay all selected').click()
+    await ui.button(/^Replay all selected/).click()
     await screenshot('dialog')
     await ui.submit({})
     await rows().toEqual([])

@@ -49,7 +49,7 @@ async function writeLetters(client: ServiceClient): Promise<void> {
       `__dlq.errors.${name}`,
       `${text}`,
     ])
-    return { topic: 'dlq', value: `${offset}`, headers }
+    return { topic: 'dlq', value: `${offset}`, headers: Object.fromEntries(headers) }
   })
   await client.command('publish', { records })
 }

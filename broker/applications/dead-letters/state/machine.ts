@@ -119,7 +119,7 @@ export class DeadLetterMachine implements ApplicationMachine {
 }
 
 export const deadLetterState: StateApplication<DeadLetterMachine> = {
-  name: 'dead-letters',
+  name: 'replays',
   prefix: 38,
   commands: {
     openReplayTopic: { code: 176, level: consumerFailuresLevel },
