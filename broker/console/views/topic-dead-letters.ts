@@ -1,14 +1,14 @@
 // The Dead letters tab of a topic: the letters that have not been replayed, and the buttons that replay them.
 
 import type { DeadLetter, DeadLetterOptions } from '../../../client/index.ts'
-import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
+import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
 import { type Child, field, form, h, note, panel, refill } from '../dom.ts'
 import { count, counted, dateTime, displayBytes, truncate } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { refresh, repeat } from '../view.ts'
 import type { TopicContext } from './topic-context.ts'
 
-const listedMax = 1000
+const listedMax = 200
 /** Each poll reads the topic. */
 const pollIntervalMs = 10_000
 const textLengthMax = 120
@@ -22,36 +22,31 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     selection = Object.fromEntries(given.map(([name, { value }]) => [name, value]))
     refresh()
   }
-  const [errors, replayAll, footer] = [h('div'), h('span'), h('div')]
-  const list = pagedTable<DeadLetter>(
-    'Dead letters',
-    [
-      textColumn('Position', l => `${l.partition}:${l.offset}`),
-      textColumn('Failed at', l => dateTime(l.timestamp)),
-      textColumn('Group', l => l.group),
-      textColumn(
-        'Origin',
-        ({ origin }) => origin && `${origin.topic}[${origin.partition}] ${origin.offset}`,
-      ),
-      textColumn('Key', l => l.key && truncate(displayBytes(l.key), textLengthMax)),
-      textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
-      actionsColumn(({ offset, origin, partition }) => {
-        const describe = () =>
-          replayAction(context, 'this dead letter', { partition, offsets: [offset] })
-        return (
-          origin !== null &&
-          actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
-        )
-      }),
-    ],
-    'No dead letters are pending.',
-  )
+  const [errors, replayAll, list] = [h('div'), h('span'), h('div')]
+  const columns: readonly Column<DeadLetter>[] = [
+    textColumn('Position', l => `${l.partition}:${l.offset}`),
+    textColumn('Failed at', l => dateTime(l.timestamp)),
+    textColumn('Group', l => l.group),
+    textColumn(
+      'Origin',
+      ({ origin }) => origin && `${origin.topic}[${origin.partition}] ${origin.offset}`,
+    ),
+    textColumn('Key', l => l.key && truncate(displayBytes(l.key), textLengthMax)),
+    textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
+    actionsColumn(({ offset, origin, partition }) => {
+      const describe = () =>
+        replayAction(context, 'this dead letter', { partition, offsets: [offset] })
+      return (
+        origin !== null &&
+        actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
+      )
+    }),
+  ]
   repeat(context, pollIntervalMs, errors, async () => {
     const [listed, letters] = [selection, [] as DeadLetter[]]
     for await (const letter of client.admin().listDeadLetters(topic, { ...listed, signal }))
       if (letters.push(letter) > listedMax) break
     const isCut = letters.length > listedMax
-    list.show(letters.slice(0, listedMax))
     const amount = isCut ? `more than ${count(listedMax)}` : count(letters.length)
     const label = Object.keys(listed).length === 0 ? 'all' : 'all selected'
     const describe = () =>
@@ -61,7 +56,8 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
       ...(canReplay ? [actionButton(context, `Replay ${label}`, describe, { isMain: true })] : []),
     )
     refill(
-      footer,
+      list,
+      table('Dead letters', columns, letters.slice(0, listedMax), 'No dead letters are pending.'),
       isCut && note(`These are the first ${count(listedMax)}.`),
       letters.some(({ origin }) => origin === null) &&
         note(
@@ -74,12 +70,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     field('Key', controls.key),
     field('Error contains', controls.error),
   ]
-  return panel(
-    form(select, ...fields, h('button', {}, 'Select'), replayAll),
-    errors,
-    list.element,
-    footer,
-  )
+  return panel(form(select, ...fields, h('button', {}, 'Select'), replayAll), errors, list)
 }
 
 function replayAction(

@@ -5,7 +5,11 @@
 import { runEvery } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
+import {
+  isInternalTopicName,
+  isManagedTopicName,
+  isReplayTopicName,
+} from '../../../wire/topic-name.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { chunkTypes } from '../../core/snapshot/format.ts'
 import { ItemsError, parseItems } from '../../core/snapshot/items.ts'
@@ -22,7 +26,11 @@ import {
   parseTopics,
   RowsError,
 } from '../../core/snapshot/rows.ts'
-import { internalTopicsLevel, timelinesLevel } from '../../core/state/feature-level.ts'
+import {
+  consumerFailuresLevel,
+  internalTopicsLevel,
+  timelinesLevel,
+} from '../../core/state/feature-level.ts'
 import { lostProducerIds } from '../../core/state/history/recover.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/commands.ts'
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
@@ -145,6 +153,8 @@ export function checkTopicRow(
   const isInternal = isInternalTopicName(row.topic)
   const isManaged = isInternal || isManagedTopicName(row.topic)
   const config = isManaged ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
+  if (isReplayTopicName(row.topic))
+    context.broker.levels.require('a replay topic', consumerFailuresLevel)
   if (isInternal) context.broker.levels.require('an internal topic', internalTopicsLevel)
   else checkPartitions(context, row.ranges.length)
   const command = {

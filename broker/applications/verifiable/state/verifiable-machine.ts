@@ -7,7 +7,7 @@
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { rangeOfPrefix } from '../../../../wire/tables.ts'
-import { isInternalTopicName } from '../../../../wire/topic-name.ts'
+import { isInternalTopicName, isReplayTopicName } from '../../../../wire/topic-name.ts'
 import type {
   ApplicationHost,
   ApplicationMachine,
@@ -24,6 +24,7 @@ import {
   rejected,
   unknownTopic,
 } from '../../../core/state/decisions.ts'
+import { consumerFailuresLevel } from '../../../core/state/feature-level.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { checkConfigChange, isVerifiable, verifiableLevel } from './topic-rules.ts'
@@ -158,6 +159,8 @@ export class VerifiableMachine implements ApplicationMachine {
 
   private check(command: TopicChange, topic: TopicState | undefined): Rejection | undefined {
     if (command.type === 'restoreTopic' && isInternalTopicName(command.topic)) {
+      if (isReplayTopicName(command.topic) && this.host.level() >= consumerFailuresLevel)
+        return undefined
       const isTree = command.epochs.at(-1)?.[0] === treeLevels
       if (isTree && /^\d{1,15}$/.test(command.config['first'] ?? '')) return undefined
       const details = { topic: command.topic }
