@@ -326,6 +326,7 @@ describe('a consumer', () => {
       '__dlq.errors.partition=0',
       `__dlq.errors.offset=${offset}`,
       '__dlq.errors.group=g',
+      expect.stringMatching(/^__dlq\.errors\.timestamp=\d+$/),
       `__dlq.errors.message=${message}`,
       expect.stringMatching(/^__dlq\.errors\.stack=\w*Error: .*\n +at /),
     ]

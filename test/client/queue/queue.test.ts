@@ -159,6 +159,7 @@ describe('a queue', () => {
         'bad',
         {
           '__dlq.errors.topic': 't',
+          '__dlq.errors.timestamp': expect.stringMatching(/^\d+$/),
           '__dlq.errors.partition': '0',
           '__dlq.errors.offset': '1',
           '__dlq.errors.group': 'g',
