@@ -14,9 +14,18 @@ import {
   rawBatch,
   withCrc,
 } from '../../support/broker/gateway/raw-client.ts'
-import { jobOperations, streamOperations } from '../../support/fuzz/request-generator.ts'
+import {
+  deadLetterOperations,
+  jobOperations,
+  streamOperations,
+} from '../../support/fuzz/request-generator.ts'
 
-const covered = [...operations.keys(), ...jobOperations, ...streamOperations]
+const covered = [
+  ...operations.keys(),
+  ...deadLetterOperations,
+  ...jobOperations,
+  ...streamOperations,
+]
 
 let broker: RunningBroker
 let client: RawClient

@@ -9,7 +9,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runQuery } from '../../../broker/applications/sql/query.ts'
 import { SqlSession } from '../../../broker/applications/sql/session/session.ts'
 import { operations } from '../../../broker/gateway/operations.ts'
-import { jobOperations, streamOperations } from '../../support/fuzz/request-generator.ts'
+import {
+  deadLetterOperations,
+  jobOperations,
+  streamOperations,
+} from '../../support/fuzz/request-generator.ts'
 import { commands } from './commands.ts'
 import { type Blocked, longestIteration, sampleMedian } from './loop-probe.ts'
 import { measure, measureLoad } from './measure.ts'
@@ -56,7 +60,7 @@ describe('the largest request of each operation', () => {
 
   it('has a test case', () => {
     expect(Object.keys(commands).sort()).toEqual(
-      [...operations.keys(), ...jobOperations, ...streamOperations].sort(),
+      [...operations.keys(), ...deadLetterOperations, ...jobOperations, ...streamOperations].sort(),
     )
   })
 

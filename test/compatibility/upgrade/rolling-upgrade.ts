@@ -28,6 +28,7 @@ import { draining, kafkaNodeIds } from './operations-gates.ts'
 import { placementGate, topologyArgs } from './placement-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
+import { replays } from './replay-gates.ts'
 import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
@@ -100,7 +101,7 @@ export async function checkRollingUpgrade(
           '0.20.0': [...working, keyIndex, jobSchedules],
           '0.21.0': working,
           '0.22.0': working,
-          [lastRelease]: working,
+          [lastRelease]: [...working, replays],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

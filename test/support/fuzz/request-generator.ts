@@ -312,6 +312,8 @@ const jobFields: Readonly<Record<string, Field>> = {
   producer: mostlyNil(fields['producer'] as Field),
 }
 
+export const deadLetterOperations: readonly string[] = ['listDeadLetters', 'replayDeadLetters']
+
 export const jobOperations: readonly string[] = [
   'openJobs',
   'commitJobs',
