@@ -24,6 +24,30 @@ const privateSymbol: AcceptedDifference = {
   checks: [['exports: logloom/client Job', 'a symbol was removed']],
 }
 
+const sizeTests = 'test/integration/client/consumer/dead-letter-size.test.ts: dead letters omit the'
+const consumerTests =
+  'test/integration/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
+const replayHeaders: AcceptedDifference = {
+  reason:
+    'A dead letter also has `__dlq.errors.timestamp`, and is compressed before it loses its origin.',
+  checks: [
+    [
+      `${sizeTests} headers that do not fit, and later records are still handled`,
+      'to deeply equal',
+    ],
+    [`${sizeTests} trace headers if those do not fit either`, 'to deeply equal'],
+    [
+      `${consumerTests} copies a failed record unchanged with its origin, and commits it`,
+      'to deeply equal',
+    ],
+    [`${consumerTests} dead-letters undecodable records`, '…(7)'],
+    [
+      'test/integration/client/queue/queue.test.ts: a queue dead-letters a record once when it reaches the delivery limit',
+      '…(8)',
+    ],
+  ],
+}
+
 /**
  * The guard covers these releases. A release stays here when it is no longer the last one. A test that several releases
  * share is listed only for the newest of them, because it runs only there.
@@ -39,7 +63,7 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.20.0': [],
   '0.21.0': [privateSymbol],
   '0.22.0': [mockedModule, privateSymbol],
-  '0.23.0': [mockedModule, privateSymbol],
+  '0.23.0': [replayHeaders, mockedModule, privateSymbol],
 }
 
 /** The newest first. */
