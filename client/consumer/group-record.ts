@@ -102,7 +102,7 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   }
 
   /** The offset at which the record was read. For a replayed record, it is that in the replay topic. */
-  static storedOffset(record: GroupRecord<unknown, unknown>): number {
+  static storedOffset(this: void, record: GroupRecord<unknown, unknown>): number {
     return (record as ConsumerRecord<unknown, unknown>).#next - 1
   }
 

@@ -77,7 +77,7 @@ export async function replayDeadLetters(
       if (outcome.warning !== undefined) warnings.push(outcome.warning)
     } catch (error) {
       if (!hasCode(error, targetErrors)) throw error
-      skip(ofTarget.length, error as LogloomError)
+      skip(ofTarget.length, error)
     }
   }
   return { replayed, skipped, warnings, ...(next !== undefined && { next }) }

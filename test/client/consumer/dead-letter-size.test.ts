@@ -101,7 +101,9 @@ it.each([
   await expect.poll(async () => (await letters(one)).length).toBe(1)
   if (exists) {
     expect(await letters(one)).toEqual([[expect.anything(), ['own']]])
-    await expect.poll(() => warn.mock.calls.join()).toContain('t[0] 1 has no room for its origin')
+    await expect
+      .poll(() => warn.mock.calls.map(([text]) => String(text)).join())
+      .toContain('t[0] 1 has no room for its origin')
   } else {
     await one.admin().replayDeadLetters('dead')
     await expect.poll(() => seen).toEqual([value])

@@ -6,7 +6,11 @@ import { failureHeaders } from '../../broker/applications/dead-letters/helpers.t
 
 async function withClient(url: string | undefined, work: (client: Client) => Promise<void>) {
   const client = await connect(url as string, { balance: false })
-  await work(client).finally(() => client.close())
+  try {
+    await work(client)
+  } finally {
+    await client.close()
+  }
 }
 
 export const replays = {

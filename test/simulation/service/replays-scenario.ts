@@ -72,6 +72,6 @@ async function receive(client: ServiceClient, topic: string): Promise<readonly n
     const { records } = await client.write('shareFetch', fields)
     if (records.length === 0) return values.sort((a, b) => a - b)
     for (const item of records.flatMap(({ items }) => items))
-      if ('value' in item) values.push(Number(Buffer.from(item.value as Uint8Array)))
+      if ('value' in item) values.push(Number(Buffer.from(item.value)))
   }
 }

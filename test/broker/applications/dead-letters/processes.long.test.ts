@@ -124,7 +124,7 @@ it.each(['group', 'queue'] as const)(
     for (const key of ['a', 'b']) await source.client.producer().send('orders', { key, value: key })
     await failAll(source.client, kind, 'g', 2)
     await source.client.admin().replayDeadLetters('dlq', { key: 'b' })
-    const path = join(await temporaryDirectory(), 'backup')
+    const path = join(temporaryDirectory(), 'backup')
     expect(await source.cli('snapshot', 'create', path)).toMatchObject({ code: 0 })
     expect(await target.cli('snapshot', 'restore', path)).toMatchObject({ code: 0 })
     const { client, broker } = target

@@ -252,7 +252,7 @@ it('decodes with the typed topic, and replays what onInvalid has dead-lettered',
   void client
     .consumer({ groupId: 'g', topics: fixed })
     .run(({ value }) => seen.push(value?.n ?? -1))
-  await expect.poll(() => seen.toSorted()).toEqual([0, 1, 2, 3, 4, 5])
+  await expect.poll(() => seen.toSorted((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5])
 })
 
 it('holds replays back during a pause, and while a handler of their partition runs', async () => {
@@ -334,7 +334,7 @@ it('follows partitions that were added after the first replay', async () => {
   await client.producer().send('dlq', { value: 'v', headers: failureHeaders('g', 0, 3) })
   await replay()
   await caughtUp(client, 'g')
-  expect(seen.toSorted()).toEqual([0, 0, 0, 1, 1, 1, 3])
+  expect(seen.toSorted((a, b) => a - b)).toEqual([0, 0, 0, 1, 1, 1, 3])
 })
 
 describe.each(['group', 'queue'] as const)('the replay topic of a %s', kind => {

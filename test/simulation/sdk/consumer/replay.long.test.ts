@@ -117,7 +117,7 @@ it.each(Array.from({ length: seeds }, (_, i) => testSeed + i))(
         if (rng.chance(0.5)) commands[0]?.kill()
         if (rng.chance(0.1)) await simulation.outage(500)
         else if (rng.chance(0.3)) members[victim]?.resetConnections()
-        else if (rng.chance(0.3)) {
+        else if (rng.chance(0.35)) {
           members[victim]?.kill()
           members[victim] = await start(victim)
         }
