@@ -4,6 +4,7 @@
 
 import { callHandler } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import { describeError } from './failure-reporter.ts'
@@ -79,7 +80,7 @@ export class ConsumerEvents {
   /** `partitions` is called when the event is emitted, which may be later. */
   rebalance(type: Rebalance, partitions: () => readonly OwnedPartition[]): Listening {
     const emit = (): Listening => {
-      const value = this.#closed.signal.aborted ? [] : partitions().map(plain)
+      const value = this.#closed.signal.aborted ? [] : visible(partitions())
       const running = value.length > 0 ? this.#emit(type, value) : []
       return running.length > 0 ? this.#waitFor(type, running) : undefined
     }
@@ -156,6 +157,11 @@ export class ConsumerEvents {
     }
     return running
   }
+}
+
+/** The application does not see the partitions of replay topics. */
+function visible(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
+  return partitions.filter(({ topic }) => !isReplayTopicName(topic)).map(plain)
 }
 
 function plain({ topic, partition, generation }: OwnedPartition): OwnedPartition {

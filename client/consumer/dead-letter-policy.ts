@@ -14,6 +14,7 @@ import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
 import type { GroupReporter } from './group-reporter.ts'
+import { originalOf, withOriginalPosition } from './replayed-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 import type { StoredBatches } from './stored-batches.ts'
 
@@ -60,7 +61,9 @@ export class DeadLetterPolicy {
     this.#reporter.deadLetterTopic = deadLetter
     const { groupId: group } = this.#settings
     return async (record, error) => {
-      const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(record)
+      const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(
+        ConsumerRecord.storedOffset(record),
+      )
       await this.#withRetry(deadLetter, record.signal, () =>
         this.#deadLetters.send(deadLetter, raw, { group, error }),
       )
@@ -75,8 +78,16 @@ export class DeadLetterPolicy {
         await this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
-        this.#reporter.reportOutcome(record, error, 'deadLetter', undefined, onInvalid.deadLetter)
+        this.#reporter.reportOutcome(
+          originalOf(record),
+          error,
+          'deadLetter',
+          undefined,
+          onInvalid.deadLetter,
+        )
       }
+    if (typeof onInvalid === 'function')
+      return (record, error) => onInvalid(withOriginalPosition(record), error)
     if (onInvalid !== undefined) return onInvalid
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error

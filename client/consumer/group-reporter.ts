@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../wire/index.ts'
 import { shellCommand } from '../../wire/text/shell-quote.ts'
+import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { isMissingTopic } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadGap } from '../reader/read-options.ts'
@@ -34,7 +35,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
 
   /** `attempts` is the most that the record gets. */
   reportOutcome(
-    { topic, partition, offset }: RecordPosition,
+    { topic, partition, offset, replayed }: RecordPosition & { readonly replayed?: true },
     error: unknown,
     outcome: Outcome,
     [deliveryCount, attempts]: readonly [number, number] = [1, 1],
@@ -50,10 +51,12 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
         '--to',
         `${offset + 1}`,
       )
+      // A reset does not affect a replayed record.
+      const orSkip = replayed ? '' : `, or skip it and any earlier records with \`${skip}\``
       const result = {
         retry: 'will be retried',
         deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
-        stopped: `has stopped the consumer (set deadLetter, or skip it and any earlier records with \`${skip}\`)`,
+        stopped: `has stopped the consumer (set deadLetter${orSkip})`,
       }[outcome]
       return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
     })
@@ -61,7 +64,8 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
 
   /** Counts the error that stops the reading of a partition. @returns the error for the application */
   onReadError({ topic, partition, position }: HeldPartition, error: Error): Error {
-    if (!(error instanceof LogloomError)) return error
+    // The offsets of a replay topic mean nothing to the application.
+    if (!(error instanceof LogloomError) || isReplayTopicName(topic)) return error
     const { code, details } = error
     const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
     if (code !== 'OFFSET_TRIMMED') {
@@ -94,6 +98,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
   async onLost(lost: readonly HeldPartition[]): Promise<void> {
     const byTopic = new Map<string, { topicId?: number | undefined; record?: RecordPosition }>()
     for (const { topic, partition, topicId, committed, position } of lost) {
+      if (isReplayTopicName(topic)) continue
       const isRepeated = committed !== undefined && position !== undefined && committed < position
       const record = isRepeated
         ? { topic, partition, offset: committed }
@@ -125,7 +130,9 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       record => record,
       `has been processed for more than ${limit}, and holds up the records and the commits after it`,
     )
-    const paused = [...partitions].filter(held => held.paused && (held.hasBuffered || !held.isIdle))
+    const paused = [...partitions].filter(
+      held => held.paused && !held.isReplay && (held.hasBuffered || !held.isIdle),
+    )
     this.#paused = this.#checkEach(
       'paused',
       this.#paused,

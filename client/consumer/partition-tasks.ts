@@ -4,7 +4,7 @@
 // records count as one key, unless they are unordered. An instance outlives assignments and seeks, so a record also
 // waits for a handler that was started before them.
 
-import type { GroupRecord, TakenBatch } from './group-record.ts'
+import { ConsumerRecord, type GroupRecord, type TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
 
 export interface Task {
@@ -195,8 +195,9 @@ export class PartitionTasks {
   }
 
   #release({ record, held, seekEpoch, bytes }: Task, isFinished: boolean): void {
-    if (isFinished) held.finish(record.offset, seekEpoch)
-    else held.abandon(record.offset, seekEpoch)
+    const offset = ConsumerRecord.storedOffset(record)
+    if (isFinished) held.finish(offset, seekEpoch)
+    else held.abandon(offset, seekEpoch)
     this.#count(-1, -bytes)
   }
 

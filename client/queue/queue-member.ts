@@ -10,6 +10,7 @@ import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { limitPause, waitForMove } from '../connection/move-guards.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
 import { isLost } from './ack-requests.ts'
@@ -222,7 +223,7 @@ export class QueueMember {
     for (const held of records) {
       if (held.isSettled || held.deadlineMs > nowMs) continue
       const error = this.#timeoutError(held)
-      this.reporter.count('hung', held.raw)
+      this.reporter.count('hung', originalOf(held.raw))
       // Settle it first, so that the handler cannot do so when its signal aborts.
       this.settler.failInBackground(held, error)
       held.abort(error)
@@ -237,7 +238,8 @@ export class QueueMember {
     dispatcher.releaseStale(nowMs)
   }
 
-  #timeoutError({ raw: { topic, partition, offset } }: HeldRecord): LogloomError {
+  #timeoutError({ raw }: HeldRecord): LogloomError {
+    const { topic, partition, offset } = originalOf(raw)
     const { group, maxProcessingMs: limit } = this.#options.settings
     return new LogloomError(
       'TIMEOUT',

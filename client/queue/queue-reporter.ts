@@ -7,6 +7,7 @@ import {
   nameOf,
   type RecordPosition,
 } from '../consumer/failure-reporter.ts'
+import { originalOf } from '../consumer/replayed-record.ts'
 import { jobIdOf } from '../jobs/job-headers.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
@@ -43,12 +44,13 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
 
   /** For an attempt whose outcome cannot be stored, because this member no longer holds the record. */
   reportLost(held: HeldRecord, error: unknown): void {
-    this.count('reassigned', held.raw)
+    const record = originalOf(held.raw)
+    this.count('reassigned', record)
     if (this.callOnError(infoOf(held, 'retry'), error)) return
     this.warn(
       'reassigned',
       () =>
-        `${nameOf(held.raw)} lost its lock before it was acknowledged, and may run twice. If a handler blocks the ` +
+        `${nameOf(record)} lost its lock before it was acknowledged, and may run twice. If a handler blocks the ` +
         `event loop, use a worker thread or raise recordLockDurationMs (${this.#settings.recordLockDurationMs})`,
     )
   }
@@ -57,7 +59,8 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
   reportSettled({ raw }: HeldRecord, error: unknown): void {
     this.warn(
       'settled',
-      () => `the handler threw after it had settled ${nameOf(raw)}: ${describeError(error)}`,
+      () =>
+        `the handler threw after it had settled ${nameOf(originalOf(raw))}: ${describeError(error)}`,
     )
   }
 
@@ -78,7 +81,8 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
 }
 
 function infoOf({ raw, deliveryCount }: HeldRecord, outcome: Outcome): QueueErrorInfo {
-  const { topic, partition, offset, value: bytes } = raw
+  const { topic, partition, offset } = originalOf(raw)
+  const bytes = raw.value
   const id = jobIdOf(raw)
   return {
     topic,

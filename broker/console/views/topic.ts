@@ -1,4 +1,4 @@
-// The Topic view: a summary, and tabs for the records, partitions, settings, groups and ACLs.
+// The Topic view: a summary, and tabs for the records, partitions, settings, groups, dead letters and ACLs.
 
 import type { TopicDescription } from '../../../client/index.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
@@ -12,6 +12,7 @@ import { aclList } from './acls.ts'
 import { groupList } from './groups.ts'
 import { produceButton } from './produce.ts'
 import type { TopicContext } from './topic-context.ts'
+import { deadLettersTab } from './topic-dead-letters.ts'
 import { partitionsTab } from './topic-partitions.ts'
 import { settingsTab } from './topic-settings.ts'
 
@@ -36,6 +37,7 @@ export const topicView: View = (view, [topic = '', tab]) => {
       partitions: { title: 'Partitions', render: () => partitionsTab(context) },
       settings: { title: 'Settings', render: () => settingsTab(context) },
       groups: { title: 'Groups', render: () => groupList(view, topic) },
+      'dead-letters': { title: 'Dead letters', render: () => deadLettersTab(context) },
       acls: { title: 'ACLs', render: () => aclList(view, topic) },
     }),
   )

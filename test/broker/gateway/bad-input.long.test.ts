@@ -14,9 +14,18 @@ import {
   rawBatch,
   withCrc,
 } from '../../support/broker/gateway/raw-client.ts'
-import { jobOperations, streamOperations } from '../../support/fuzz/request-generator.ts'
+import {
+  deadLetterOperations,
+  jobOperations,
+  streamOperations,
+} from '../../support/fuzz/request-generator.ts'
 
-const covered = [...operations.keys(), ...jobOperations, ...streamOperations]
+const covered = [
+  ...operations.keys(),
+  ...deadLetterOperations,
+  ...jobOperations,
+  ...streamOperations,
+]
 
 let broker: RunningBroker
 let client: RawClient
@@ -103,6 +112,8 @@ const valid: Readonly<Record<string, () => Frame>> = {
   decodeRecords: () => ({ topic: 'bad', records: [] }),
   fetchMany: () => ({ topic: 'bad', asOf: 0, partitions: [] }),
   searchRecords: () => ({ topic: 'bad', text: 'v' }),
+  listDeadLetters: () => ({ topic: 'bad', partition: 0, from: 0, to: 1 }),
+  replayDeadLetters: () => ({ topic: 'bad', partition: 0, from: 0, to: 1 }),
   listOffsets: () => ({ topic: 'bad', at: 'end' }),
   joinGroup: () => ({ group: 'g', memberId: 'm', topics: ['bad'] }),
   leaveGroup: () => ({ group: 'g', memberId: 'm' }),
@@ -231,6 +242,8 @@ const required: Readonly<Record<string, readonly string[]>> = {
   decodeRecords: ['topic', 'records'],
   fetchMany: ['topic', 'asOf', 'partitions'],
   searchRecords: ['topic'],
+  listDeadLetters: ['topic', 'partition', 'from', 'to'],
+  replayDeadLetters: ['topic', 'partition', 'from', 'to'],
   listOffsets: ['topic', 'at'],
   joinGroup: ['group', 'memberId'],
   leaveGroup: ['group', 'memberId'],
@@ -342,6 +355,8 @@ const optional: Readonly<Record<string, readonly string[]>> = {
     'limit',
     'recordBytesMax',
   ],
+  listDeadLetters: ['since', 'until', 'group'],
+  replayDeadLetters: ['since', 'until', 'group'],
   listOffsets: ['partition', 'asOf'],
   openShareGroup: ['autoOffsetReset', 'deliveryCountLimit', 'keepsDead'],
   shareFetch: ['topics', 'maxRecords', 'maxBytes', 'maxWaitMs', 'recordLockDurationMs', 'codecs'],
