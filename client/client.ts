@@ -9,6 +9,7 @@ import { Admin } from './admin/admin.ts'
 import { checkOptions, checkRun } from './base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
+import { endWith } from './base/pending-writes.ts'
 import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
 import { jsonTopic, type Topic, topicName } from './base/topic.ts'
@@ -51,6 +52,7 @@ import { RevisionTracker } from './table/revision-tracker.ts'
 import { RowCodec } from './table/row.ts'
 import { Table } from './table/table.ts'
 import { type TableOptions, tableOptions } from './table/table-options.ts'
+import { TransactionWrite } from './table/transaction-write.ts'
 import { UpdateQueue } from './table/update-queue.ts'
 import { Transaction, type TransactionOptions, transactionOptions } from './transaction.ts'
 
@@ -113,7 +115,7 @@ export class Client {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },
-        mode === 'traced',
+        { isTraced: mode === 'traced', isInternal: true },
       )
       return this.#deadLetterProducers[mode]
     })
@@ -121,7 +123,7 @@ export class Client {
       connection,
       committer,
       deadLetters: this.#deadLetters,
-      newProducer: metadata => this.#newProducer({}, true, metadata),
+      newProducer: metadata => this.#newProducer({}, { isInternal: true }, metadata),
       newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
     })
     this.#streamWrites = new StreamWrites(connection, deliveryTimeoutMs)
@@ -160,11 +162,11 @@ export class Client {
   }
 
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
-  #newProducer(options: ProducerOptions, isTraced = true, metadata = this.#metadata): Producer {
+  #newProducer(options: ProducerOptions, use: { isTraced?: boolean; isInternal?: boolean } = {}, metadata = this.#metadata): Producer {
     this.#assertUsable()
     return new Producer(this.#connection, metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
-      isTraced,
+      ...use,
       registry: this.#producers,
     })
   }
@@ -340,13 +342,14 @@ export class Client {
       producer = this.#newProducer(transactionalId === undefined ? {} : { transactionalId })
       this.#transactional.set(name, producer)
     }
+    const write = TransactionWrite.begin(this.#connection)
     const run = (): Promise<readonly Ack[]> =>
-      retryOnConflict(this.#tables, signal, attempt => {
+      retryOnConflict(this.#tables, signal, write, attempt => {
         const tx = new Transaction(attempt, this.#jobs)
         return { work: () => work(tx), commit: () => tx.complete(producer, options) }
       })
     const { tracing } = this.#connection
-    return tracing === undefined ? run() : tracing.transaction(run)
+    return endWith(write, tracing === undefined ? run() : tracing.transaction(run))
   }
 
   /**

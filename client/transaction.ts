@@ -207,6 +207,8 @@ export class Transaction {
   /** Used by {@link Client.transaction} to send everything in one append. */
   async complete(producer: Producer, options: TransactionOptions): Promise<readonly Ack[]> {
     const request = this.#attempt.end()
+    // Its commit or ack waits for the pending writes, so it must not be one of them.
+    if (this.#offsets.size + this.#acked.size > 0) this.#attempt.pendingWrite?.end()
     // The request can wait for metadata and earlier commits, also across a reconnect.
     const since = { divergence: this.#attempt.client.connection.divergence }
     const actions = [...this.#added, ...this.#completed.values()]

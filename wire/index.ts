@@ -4,12 +4,14 @@ export {
   callHandler,
   callLockFunction,
   encodeUtf8,
+  hasAsyncContext,
   hasProcessExited,
   heapBytes,
   isInHandler,
   mayBeInLockFunction,
   nextLoopIteration,
   processTag,
+  runningHandlerScope,
   warn,
 } from '#platform'
 export { openSocket, probeHealth } from '#socket'

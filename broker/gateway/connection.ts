@@ -193,8 +193,11 @@ export class Connection
 
   /** Called every `pingIntervalMs`. */
   ping(): void {
-    // Pongs cannot be received while the socket is paused.
-    this.peer.ping(!this.inbound.isPaused && !this.closed)
+    // Pongs cannot be received while the socket is paused. A worker with an extension may block its event loop, so only
+    // TCP keepalive checks it.
+    const session = this.authenticated?.session
+    const mayBlock = session !== undefined && this.context.lockExtensions.hasAny(session)
+    this.peer.ping(!this.inbound.isPaused && !this.closed && !mayBlock)
   }
 
   checkMemory(now: number): string | undefined {

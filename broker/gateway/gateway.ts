@@ -38,6 +38,7 @@ import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
 import { DisconnectReporter } from '../service/share/disconnect-reporter.ts'
+import { LockExtensions } from '../service/share/lock-extensions.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import {
@@ -192,6 +193,7 @@ export class Gateway {
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
       shareWorkers,
+      lockExtensions: new LockExtensions(() => this.context),
       workerDisconnects: new DisconnectReporter({ broker, cluster, nodes, workers: shareWorkers }),
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),

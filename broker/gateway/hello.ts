@@ -14,7 +14,7 @@ import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 /** The operations and fields that older brokers lack, and that a client may use only if they are announced. */
-const features = ['produceMany', 'subscribeMany', 'heartbeats', 'filter', 'control']
+const features = ['produceMany', 'subscribeMany', 'heartbeats', 'filter', 'control', 'extend']
 const clientNameLengthMax = 100
 
 /** What a client says about itself. */

@@ -36,6 +36,7 @@ import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
 import type { BatchSlicer } from './share/batch-slicer.ts'
 import type { DisconnectReporter } from './share/disconnect-reporter.ts'
+import type { LockExtensions } from './share/lock-extensions.ts'
 import type { ShareWorkers } from './share/share-workers.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
@@ -149,6 +150,7 @@ export interface ServiceContext extends ApplicationContext {
   /** Undefined without `schemaRegistryUrl`. */
   readonly schemas: SchemaDecoder | undefined
   readonly shareWorkers: ShareWorkers
+  readonly lockExtensions: LockExtensions
   readonly workerDisconnects: DisconnectReporter
   readonly joins: JoinBatcher
   readonly disconnectedMembers: DisconnectedMembers

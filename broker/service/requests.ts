@@ -201,6 +201,7 @@ export interface Acknowledgement extends RecordRun {
   readonly delayMs?: number | undefined
   readonly deliveryCount?: number | undefined
   readonly recordLockDurationMs?: number | undefined
+  readonly extendMs?: number | undefined
 }
 
 export interface AcknowledgeRequest extends MemberRef, Idempotent {

@@ -4,6 +4,7 @@
 // result from an `Outcome`, of which there is one per batch.
 
 import type { Frame, HeadersInput, LogloomError } from '../../wire/index.ts'
+import type { PendingWrite } from './pending-writes.ts'
 import type { Lsn, Offset, TopicPartition } from './positions.ts'
 
 /**
@@ -143,12 +144,18 @@ export class PendingTicket implements Ticket {
   #promise: Promise<Ack> | undefined
   #resolve: ((ack: Ack) => void) | undefined
   #reject: ((error: Error) => void) | undefined
+  #write: PendingWrite | undefined
+
+  /** The ticket ends `write` with its result. */
+  constructor(write?: PendingWrite) {
+    this.#write = write
+  }
 
   /** Binds the ticket to record `index` of the batch that `outcome` describes. */
   bind(outcome: Outcome, index: number): void {
     this.#outcome = outcome
     this.#index = index
-    if (this.#resolve) outcome.subscribe(this)
+    if (this.#resolve || this.#write) outcome.subscribe(this)
   }
 
   get acked(): Promise<Ack> {
@@ -171,7 +178,15 @@ export class PendingTicket implements Ticket {
 
   /** Rejects a record that never made it into a batch. */
   fail(error: Error): void {
+    this.endWrite(error)
     this.#reject?.(error)
+  }
+
+  /** Idempotent. */
+  endWrite(error?: Error): void {
+    const write = this.#write
+    this.#write = undefined
+    write?.end(error)
   }
 
   /** Called by its outcome. */
@@ -187,6 +202,7 @@ export class PendingTicket implements Ticket {
       return
     }
     const { first, error } = outcome
+    this.endWrite(error)
     if (error) this.#reject?.(error)
     else if (first) {
       const offset = (first.offset < 0 ? first.offset : first.offset + index) as Offset

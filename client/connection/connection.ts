@@ -13,6 +13,7 @@ import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
 import { loadChunk } from '../base/load-chunk.ts'
+import type { WriteTracker } from '../base/pending-writes.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
@@ -92,6 +93,8 @@ export class Connection {
   mayDuplicate = false
   /** Set while a move leaves the client without a link for new work. Resolves to the next link, if usable. */
   moving: Promise<Link | undefined> | undefined
+  /** Set by its first consumer or queue. */
+  writes?: WriteTracker
   #lastChannel: RequestChannel | undefined
   readonly #options: ConnectionOptions
   readonly #stop = new AbortController()

@@ -13,6 +13,7 @@ import { closedError, isMissingTopic } from '../base/failures.ts'
 import { yieldCheckFor } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
+import { WriteTracker } from '../base/pending-writes.ts'
 import { partitionKey } from '../base/positions.ts'
 import {
   type TopicOrName,
@@ -57,6 +58,7 @@ import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import { type AnyBatch, PartitionReader } from './partition-reader.ts'
+import { RecordWrites } from './record-writes.ts'
 import { type Handler, Runner, type RunOptions, runOptions, runRetryOptions } from './runner.ts'
 import { separateSlowMembers } from './slow-partitions.ts'
 import { StallCheck } from './stall-check.ts'
@@ -83,6 +85,7 @@ export class Consumer<V = string, K = string> {
   /** Aborts when closing begins. */
   readonly #stop = new AbortController()
   readonly #committer: OffsetCommitter
+  readonly #writes: RecordWrites
   readonly #changed = new Notifier()
   readonly #stallCheck: StallCheck
   /** Partitions that may have a batch to deliver, longest-waiting first. Idle partitions are never visited. */
@@ -108,11 +111,23 @@ export class Consumer<V = string, K = string> {
     onClosed: (consumer: Consumer<never, never>) => void,
   ) {
     this.#connection = connection
-    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings, connection)
     this.#settings = settings
     this.#onClosed = onClosed
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
     this.#committer = new OffsetCommitter(connection, settings.groupId, () => this.#joined())
+    connection.writes ??= new WriteTracker()
+    this.#writes = new RecordWrites({
+      tracker: connection.writes,
+      groupId: settings.groupId,
+      held: this.#held,
+      seek: ({ topic, partition }, offset) => this.seek(topic, partition, offset),
+    })
+    const { onInvalid } = settings
+    this.#deadLetterPolicy = new DeadLetterPolicy(
+      deadLetters,
+      typeof onInvalid === 'function' ? { ...settings, onInvalid: this.#writes.wrap(onInvalid) } : settings,
+      connection,
+    )
     this.#stallCheck = new StallCheck(connection, this.#events, settings.stalledAfterMs)
     this.#body = new LoopBody(connection.clock)
     this.#closeDeadline = new CloseDeadline(connection.clock)
@@ -210,8 +225,10 @@ export class Consumer<V = string, K = string> {
         for (const item of deliver(taken)) {
           const records = recordsOf<V, K>(item)
           endSpan = tracing?.startProcess({ group, records, isSingle })
+          const writes = this.#writes.tracker.openWindow()
           this.#body.begin()
           yield item
+          this.#writes.add(held, records[0]?.offset ?? 0, seekEpoch, writes)
           endSpan?.()
           endSpan = undefined
           for (const { offset } of records) held.finish(offset, seekEpoch)
@@ -287,10 +304,15 @@ export class Consumer<V = string, K = string> {
    */
   async run(handler: Handler<V, K>, options: RunOptions<unknown> = {}): Promise<void> {
     checkRun(runOptions, handler, options, runRetryOptions)
-    const onFailure = this.#deadLetterPolicy.forHandler(options.deadLetter, [...this.#typed.keys()])
+    const { deadLetter } = options
+    const onFailure = this.#deadLetterPolicy.forHandler(
+      typeof deadLetter === 'function' ? this.#writes.wrap(deadLetter) : deadLetter,
+      [...this.#typed.keys()],
+    )
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
     const runner = new Runner<V, K>(traced, options, {
       onFailure,
+      writes: this.#writes,
       changed: this.#changed,
       ready: this.#ready,
       take: held => this.#takeWhole(held),
@@ -345,6 +367,7 @@ export class Consumer<V = string, K = string> {
       const { generation } = this.#find(topic, partition)
       return { topic, partition, generation, offset, ...withoutUndefined({ metadata }) }
     })
+    this.#writes.onCommitRequest(commits)
     if (commits.length > 0) await this.#committer.commit(commits)
   }
 
@@ -390,6 +413,7 @@ export class Consumer<V = string, K = string> {
     offsets: readonly OffsetCommit[],
     send: (commit: Readonly<Record<string, unknown>>) => Promise<R>,
   ): Promise<R> {
+    this.#writes.onCommitRequest(offsets)
     return this.#joined().withCommit(offsets, send)
   }
 
@@ -455,6 +479,7 @@ export class Consumer<V = string, K = string> {
     this.#member = new GroupMember(this.#connection, this.#settings, {
       onAssignment: assignment => this.#assign(assignment),
       onLost: error => this.#lose([...this.#held.values()], error),
+      beforeCommit: offsets => this.#writes.beforeCommit(offsets),
       onCommitted: offsets => {
         for (const entry of offsets) {
           const held = this.#held.get(partitionKey(entry))
@@ -555,6 +580,7 @@ export class Consumer<V = string, K = string> {
     }
     this.#events.revoked(revoked)
     await Promise.all(revoked.map(held => held.idle()))
+    await Promise.all(revoked.map(held => this.#writes.flush(held)))
     const still = revoked.filter(held => this.#holds(held))
     if (this.#settings.autoCommit) await this.#committer.commitProcessed(still).catch(() => {})
     const regained: AssignedPartition[] = []
@@ -680,6 +706,7 @@ export class Consumer<V = string, K = string> {
     const { seekEpoch } = held
     const { signal } = held.abort
     const memberId = this.#member?.id
+    this.#writes.onBatch(held, source.next, this.#runner !== undefined)
     const context: BatchContext = {
       stored: source.stored,
       originAt: (next, isBatch) => this.#originAt(held, memberId, next, isBatch),
@@ -716,6 +743,7 @@ export class Consumer<V = string, K = string> {
 
   async #commitAt({ check, commit }: Origin): Promise<void> {
     check()
+    this.#writes.onCommitRequest([commit])
     await this.#committer.commit([commit])
   }
 

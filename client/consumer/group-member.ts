@@ -63,6 +63,8 @@ export interface OffsetCommit extends OwnedPartition {
 export type OffsetCommits = readonly OffsetCommit[] | (() => readonly OffsetCommit[])
 
 export interface GroupMemberEvents {
+  /** A commit waits for the result, and fails if that rejects. */
+  readonly beforeCommit: (offsets: readonly OffsetCommit[]) => Promise<void> | undefined
   /** Called before the next commit reads its offsets. */
   readonly onCommitted: (offsets: readonly OffsetCommit[]) => void
   readonly onAssignment: (assignment: Assignment) => void
@@ -193,6 +195,8 @@ export class GroupMember {
     offsets: readonly OffsetCommit[],
     send: (fields: Frame) => Promise<R>,
   ): Promise<R> {
+    const writes = this.#events.beforeCommit(offsets)
+    if (writes !== undefined) await writes
     const stale = offsets.find(({ memberId = this.#id }) => memberId !== this.#id)
     if (stale !== undefined) {
       const { topic, partition, generation: actual } = stale
@@ -221,12 +225,13 @@ export class GroupMember {
     return this.#connection.call(op, fields, { timeoutMs, route: controlRoute })
   }
 
-  /** Releases revoked partitions. */
+  /** Releases revoked partitions, after the earlier commits. */
   async release(revoked: readonly OwnedPartition[]): Promise<void> {
     const { groupId: group } = this.#settings
     const partitions = revoked.map(({ topic, partition, generation }) => {
       return { topic, partition, generation }
     })
+    await this.#committing.settled()
     try {
       for (let at = 0; at < partitions.length; at += partitionsPerRequest) {
         const chunk = partitions.slice(at, at + partitionsPerRequest)

@@ -17,6 +17,7 @@ import { clampedOption } from '../base/validate-number.ts'
 import type { GroupRecord, TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
 import { mayRetry, type PartitionTasks, type Task } from './partition-tasks.ts'
+import type { RecordWrites } from './record-writes.ts'
 import { TaskScheduler } from './task-scheduler.ts'
 
 /** Processes one record for {@link Consumer.run}. It may be async; throwing marks the attempt as failed. */
@@ -87,6 +88,7 @@ export interface RunnerContext {
   readonly onStarved: () => void
   /** Called when the handlers have used up their time slice. */
   readonly onYield: () => void
+  readonly writes: RecordWrites
   readonly clock: ClientClock
   readonly maxBytes: number
   /** Aborts when the consumer starts to close. Queued records are then no longer started. */
@@ -201,11 +203,21 @@ export class Runner<V, K> {
   #start(tasks: PartitionTasks, task: Task): void {
     this.#running++
     tasks.running++
+    const { writes } = this.#context
+    const { held, record, seekEpoch } = task
+    const scope = writes.tracker.openHandler()
     void callHandler(
       this.#handler,
-      task.record as GroupRecord<V, K>,
-      () => this.#onHandled(tasks, task),
-      (error: unknown) => this.#onFailed(tasks, task, error),
+      record as GroupRecord<V, K>,
+      () => {
+        writes.add(held, record.offset, seekEpoch, scope)
+        this.#onHandled(tasks, task)
+      },
+      (error: unknown) => {
+        writes.add(held, record.offset, seekEpoch, scope)
+        return this.#onFailed(tasks, task, error)
+      },
+      scope,
     )
     const nextSlice = this.#yieldIfNeeded()
     if (nextSlice === undefined) return

@@ -83,12 +83,12 @@ export class Job<V, Result = unknown> {
   }
 
   /**
-   * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. After a crash,
-   * the job is still retried within `recordLockDurationMs`.
+   * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`, and even if
+   * it blocks the event loop. Once the worker disconnects, the job is retried within `recordLockDurationMs`.
    */
   readonly extend = (ms: number): Promise<void> => {
     const { member, held } = originOf(this.#record)
-    return ignorable(member.settler.extend(held, ms, 'attempt'))
+    return ignorable(member.settler.extend(held, ms))
   }
 
   /** The queue record of a job; undefined for other values. */

@@ -35,6 +35,7 @@ import {
   type WorkOptions,
   workOptions,
 } from './job-options.ts'
+import { endWith } from '../base/pending-writes.ts'
 import { type JobHandler, runWorker, workerQueue } from './worker.ts'
 
 /** The state of a job with an id. */
@@ -93,13 +94,13 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined) {
       // Returning the promise would create two more.
-      const isAdded = await client.write([action], ([traced]) => client.commit(traced as JobAction))
+      const isAdded = await this.#track(client.write([action], ([traced]) => client.commit(traced as JobAction)))
       return isAdded
     }
     const record = {
       value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
     }
-    await client.withOpen([this.name], () => client.producer.send(this.name, record))
+    await this.#write(() => client.producer.send(this.name, record))
     return true
   }
 
@@ -111,7 +112,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   async repeat(id: string, value: Input, when: JobRepeat): Promise<void> {
     this.#client.options.committer.assertOpen()
     const fields = { ...repeatFields(when), id: checkJobId(id), value: this.#encode(value) }
-    if (await this.#client.withOpen([this.name], () => this.#commit(fields.type, fields))) return
+    if (await this.#write(() => this.#commit(fields.type, fields))) return
     throw new LogloomError(
       'CONFLICT',
       `${this.name} has an unfinished job with the id ${id}, which does not repeat`,
@@ -225,12 +226,12 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * @returns how many
    */
   retry(jobs: FailedJobs): Promise<number> {
-    return this.#resolve('retryJobs', jobs)
+    return this.#track(this.#resolve('retryJobs', jobs))
   }
 
   /** Removes failed jobs from the list. @returns how many */
   discard(jobs: FailedJobs): Promise<number> {
-    return this.#resolve('discardJobs', jobs)
+    return this.#track(this.#resolve('discardJobs', jobs))
   }
 
   /**
@@ -245,24 +246,24 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
         hint: "it removes waiting and scheduled jobs; for others, use discard('all') or removeFinished()",
       })
     }
-    return this.#remove('clearJobs', {})
+    return this.#track(this.#remove('clearJobs', {}))
   }
 
   /** Removes the ids and results of finished jobs. Discard failed jobs first. @returns how many */
   async removeFinished(jobs: FinishedJobs = 'all'): Promise<number> {
-    return this.#remove('removeFinishedJobs', finishedFields(jobs))
+    return this.#track(this.#remove('removeFinishedJobs', finishedFields(jobs)))
   }
 
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
   async pause(): Promise<void> {
-    await this.#client.withOpen([this.name], () =>
+    await this.#write(() =>
       this.#alter({ config: { [pausedConfigKey]: 'true' } }),
     )
   }
 
   async resume(): Promise<void> {
     const change = { config: {}, unset: [pausedConfigKey] }
-    await this.#client.inOrder(this.name, () => this.#alter(change)).catch(ifMissing(undefined))
+    await this.#track(this.#client.inOrder(this.name, () => this.#alter(change))).catch(ifMissing(undefined))
   }
 
   /**
@@ -271,7 +272,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    */
   async limit(limit: JobLimit): Promise<void> {
     const change = limitFields(limit)
-    await this.#client.withOpen([this.name], () => this.#alter(change))
+    await this.#write(() => this.#alter(change))
   }
 
   /** Closes the workers of this object gracefully, like {@link Queue.close}. Its other methods stay usable. */
@@ -283,6 +284,16 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     return this.close()
   }
 
+  /** Runs a write that creates the topic if it is missing. */
+  #write<R>(write: () => Promise<R>): Promise<R> {
+    return this.#track(this.#client.withOpen([this.name], write))
+  }
+
+  /** Makes the ack or commit of the calling handler wait for the write. */
+  #track<R>(written: Promise<R>): Promise<R> {
+    return endWith(this.#client.options.connection.writes?.begin(), written)
+  }
+
   #addAction(value: Input, options: AddJobOptions): JobAction {
     return Object.assign(addFields(options), { topic: this.name, value: this.#encode(value) })
   }
@@ -290,7 +301,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   async #change(type: string, id: string): Promise<boolean> {
     this.#client.options.committer.assertOpen()
     const fields = { id: checkJobId(id) }
-    return this.#client.inOrder(this.name, () => this.#commit(type, fields)).catch(ifMissing(false))
+    return this.#track(this.#client.inOrder(this.name, () => this.#commit(type, fields))).catch(ifMissing(false))
   }
 
   #commit(type: string, fields: object): Promise<boolean> {

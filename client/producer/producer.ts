@@ -11,6 +11,7 @@ import {
   checkTopicName,
   type HeadersInput,
   LogloomError,
+  nextLoopIteration,
   type RecordInput,
   readBatchHeader,
 } from '../../wire/index.ts'
@@ -23,6 +24,7 @@ import {
   notStarted,
   partialFailure,
 } from '../base/failures.ts'
+import { endWith, type PendingWrite } from '../base/pending-writes.ts'
 import {
   type Ack,
   Outcome,
@@ -84,6 +86,10 @@ export class Producer {
   readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
   readonly #registry: ProducerRegistry
+  readonly #isInternal: boolean
+  /** Undefined unless the application has set a linger, which an ack must not wait for. */
+  readonly #endLinger: (() => void) | undefined
+  #isFlushScheduled = false
   /** Undefined while it is released: nothing in the client refers to it then, and its routes retain no metadata. */
   #stopListening: (() => void) | undefined
   /** Atomic batches in flight. */
@@ -106,6 +112,8 @@ export class Producer {
       readonly registry?: ProducerRegistry
       /** Whether to create spans and trace headers. Default: true if the connection has tracing. */
       readonly isTraced?: boolean
+      /** True if acks and commits need not wait for its writes. */
+      readonly isInternal?: boolean
     },
   ) {
     this.#connection = connection
@@ -137,6 +145,8 @@ export class Producer {
     // Without acks, neither the requests in flight nor the latency are known.
     const isAdaptive = options.lingerMs === undefined && acks !== 0
     this.#linger = new Linger(lingerMs, clock, isAdaptive ? load : undefined)
+    this.#isInternal = defaults.isInternal === true
+    this.#endLinger = isAdaptive || lingerMs === 0 ? undefined : () => this.#flushSoon()
     this.#owner = this.#laneOwner()
     this.#register()
   }
@@ -162,12 +172,15 @@ export class Producer {
       checkOptions(sendOptions, options)
       this.#throwIfClosing()
       if (options.signal !== undefined)
-        return this.#sendUntil(topic, record, options, options.signal)
-      const ticket = new PendingTicket()
+        return endWith(this.#beginWrite(), this.#sendUntil(topic, record, options, options.signal))
+      const ticket = new PendingTicket(this.#beginWrite())
       const acked = ticket.toPromise()
       if (this.#window.isBusy) {
         const rejection = this.#window.wait(this.#toWaitingRecord(topic, record, options, ticket))
-        if (rejection) return rejection
+        if (rejection) {
+          ticket.endWrite()
+          return rejection
+        }
       } else this.#enqueue(topic, record, options, ticket, sentRecordBytes)
       // Tracing attaches its own handler to the promise. Return a derived one so that an ignored failure is still an
       // unhandled rejection.
@@ -175,6 +188,20 @@ export class Producer {
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  #beginWrite(): PendingWrite | undefined {
+    return this.#isInternal ? undefined : this.#connection.writes?.begin(this.#endLinger)
+  }
+
+  /** Not at once, so that the handlers of all records from one fetch can share the batches. */
+  #flushSoon(): void {
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
+    void nextLoopIteration().then(() => {
+      this.#isFlushScheduled = false
+      return this.flush()
+    })
   }
 
   async #sendUntil<T>(
@@ -229,7 +256,7 @@ export class Producer {
     checkOptions(sendOptions, options)
     this.#throwIfClosing()
     this.#window.assertCapacity()
-    const ticket = new PendingTicket()
+    const ticket = new PendingTicket(this.#beginWrite())
     this.#enqueue(topic, record, options, ticket, 0)
     return ticket
   }
@@ -376,7 +403,7 @@ export class Producer {
           )
           return
         }
-        const ticket = new PendingTicket()
+        const ticket = new PendingTicket(this.#beginWrite())
         ticket.listen(onSettled, onSettled)
         this.#enqueue(topic, record, options, ticket, sentRecordBytes)
       })
@@ -408,7 +435,7 @@ export class Producer {
     }
     published.then(forget, forget)
     span?.end(published)
-    return published
+    return endWith(this.#beginWrite(), published)
   }
 
   /** Sends a copy of a batch that was encoded with `encodeBatch`, overwriting its producer fields. */
@@ -422,11 +449,13 @@ export class Producer {
     const { count } = readBatchHeader(batch)
     // Copy, because the bytes will be stamped and the caller could modify them before they are sent.
     const bytes = new Uint8Array(batch)
-    const outcome = await this.#window.admit(() => {
-      return this.#lane(this.#routes.use(topicName(topic)), partition).addEncoded(bytes, count)
-        .outcome
-    }, options.signal)
-    const ticket = new PendingTicket()
+    const ticket = new PendingTicket(this.#beginWrite())
+    const add = (): Outcome =>
+      this.#lane(this.#routes.use(topicName(topic)), partition).addEncoded(bytes, count).outcome
+    const outcome = await this.#window.admit(add, options.signal).catch((error: unknown) => {
+      ticket.endWrite(error as Error)
+      throw error
+    })
     ticket.bind(outcome, 0)
     return options.signal ? abortable(ticket.acked, options.signal) : ticket.acked
   }

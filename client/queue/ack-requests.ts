@@ -32,6 +32,8 @@ export interface OffsetAck extends PartitionOffset {
   readonly type: AckKind
   /** The redelivery delay of a release, or the lock duration of a renewal, in ms. */
   readonly ms: number
+  /** How long the broker repeats a renewal while this member is connected, in ms. */
+  readonly extendMs?: number | undefined
   /** A release names its delivery, so that it does not end the next one if it arrives late. */
   readonly deliveryCount?: number | undefined
   /** If it settles a record: when the lock may expire, in monotonic ms. */
@@ -172,14 +174,15 @@ export function rangesOf(acks: readonly OffsetAck[]): readonly Frame[] {
       last.ack.offset + last.count === ack.offset &&
       last.ack.type === ack.type &&
       last.ack.deliveryCount === ack.deliveryCount &&
+      last.ack.extendMs === ack.extendMs &&
       last.ack.ms === ack.ms
     if (isNext) last.count++
     else ranges.push({ ack, count: 1 })
   }
   return ranges.map(
-    ({ ack: { topic, topicId, partition, offset, type, ms, deliveryCount }, count }) => ({
+    ({ ack: { topic, topicId, partition, offset, type, ms, deliveryCount, extendMs }, count }) => ({
       topic,
-      ...withoutUndefined({ topicId, deliveryCount }),
+      ...withoutUndefined({ topicId, deliveryCount, extendMs }),
       partition,
       offset,
       type,

@@ -1,6 +1,7 @@
 // A record that this member has acquired. It holds the record until it acknowledges it or the lock expires.
 
 import type { Frame, LogloomError } from '../../wire/index.ts'
+import type { WriteScope } from '../base/pending-writes.ts'
 import type { RawRecord } from '../consumer/dead-letter.ts'
 
 /** What a response says about the records of one partition. */
@@ -19,6 +20,8 @@ export class HeldRecord {
   readonly deliveryCount: number
   /** The earliest time at which the lock can expire, in monotonic ms. */
   lockedUntilMs: number
+  /** The end of the application's extension, in monotonic ms. */
+  extendedUntilMs?: number
   /** Since when no renewal has been confirmed although one was sent, in ms. */
   renewingSinceMs: number | undefined
   readonly fetched: Fetched
@@ -28,6 +31,8 @@ export class HeldRecord {
   deferMs: number | undefined
   /** A write that must end before the record is accepted. */
   pendingWrite: Promise<unknown> | undefined
+  /** The application's writes for this attempt, which its outcome waits for. */
+  writes?: WriteScope | undefined
   onRemoved: (() => void) | undefined
   needsStartReport: boolean
   /** When the record entered the buffer, in ms. */

@@ -3,8 +3,9 @@
 import type { LogloomError } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
 import type { PartitionOffset } from '../base/positions.ts'
+import type { Link } from '../connection/link.ts'
 import type { AckBatcher } from './ack-batcher.ts'
-import { ackOf, isLost, notHeld } from './ack-requests.ts'
+import { ackOf, isLost, notHeld, type OffsetAck } from './ack-requests.ts'
 import type { FailureReporter } from './failure-reporter.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { Isolation } from './isolation.ts'
@@ -23,6 +24,7 @@ export interface HeldRecordsOptions {
   readonly acks: AckBatcher
   readonly isolation: Isolation
   readonly reporter: FailureReporter
+  readonly connection: { readonly link: Pick<Link, 'features'> | undefined }
   readonly onRemoved: () => void
 }
 
@@ -42,6 +44,10 @@ export class HeldRecords {
 
   [Symbol.iterator](): Iterator<HeldRecord> {
     return this.#records.values()
+  }
+
+  has(held: HeldRecord): boolean {
+    return this.#records.has(held)
   }
 
   add(held: HeldRecord): void {
@@ -113,12 +119,25 @@ export class HeldRecords {
     for (const held of this.#records) {
       if (held.lockedUntilMs - nowMs > lockMs * leftRatioMax) continue
       held.renewingSinceMs ??= nowMs
-      acks.enqueue(ackOf(held, 'renew', lockMs), true, error => {
+      const renewal = this.renewalOf(held, nowMs)
+      acks.enqueue(renewal, true, error => {
         if (error !== undefined) return this.#loseIfNotHeld(held, error)
-        held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + lockMs)
+        held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + renewal.ms)
         held.renewingSinceMs = undefined
       })
     }
+  }
+
+  /** Each renewal repeats what is left of an extension, because a broker forgets it at a disconnect. */
+  renewalOf(held: HeldRecord, nowMs: number): OffsetAck {
+    const { connection, settings } = this.#options
+    const lockMs = settings.recordLockDurationMs
+    const extendMs = Math.round((held.extendedUntilMs ?? nowMs) - nowMs)
+    if (extendMs <= 0) return ackOf(held, 'renew', lockMs)
+    // An earlier release can only make the lock itself longer.
+    if (connection.link?.features.has('extend') === false)
+      return ackOf(held, 'renew', Math.max(lockMs, extendMs))
+    return { ...ackOf(held, 'renew', lockMs), extendMs }
   }
 
   /**
@@ -131,6 +150,8 @@ export class HeldRecords {
       if (lockedUntilMs > nowMs + abortAheadMs || nowMs - renewingSinceMs < renewalWaitMsMin)
         continue
       if (held.isSettled || !held.hasSignal) continue
+      // The broker has renewed it, also while the event loop was blocked.
+      if (nowMs < (held.extendedUntilMs ?? 0) && this.#options.connection.link) continue
       this.needsRelease = true
       this.lose(held)
     }

@@ -75,7 +75,7 @@ export class QueueMember {
     const isolation = Isolation.shared(clock)
     const reporter = new FailureReporter(clock, settings)
     const wake = (): void => this.#fetcher.wake()
-    const records = new HeldRecords({ clock, settings, acks, isolation, reporter, onRemoved: wake })
+    const records = new HeldRecords({ clock, connection, settings, acks, isolation, reporter, onRemoved: wake })
     const fullLog = new FullLogRetries(connection.clock, wake)
     const parts = {
       ...options,
@@ -221,6 +221,8 @@ export class QueueMember {
     for (const held of records) {
       if (held.isSettled || held.deadlineMs > nowMs) continue
       const error = this.#timeoutError(held)
+      // A write may be what the handler hangs on.
+      held.writes = undefined
       // Settle it first, so that the handler cannot do so when its signal aborts.
       this.settler.failInBackground(held, error)
       held.abort(error)

@@ -18,7 +18,10 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
   readonly deliveryCount: number
   /** Aborts if this member loses the record's lock, after `maxProcessingMs`, or when a close stops waiting for it. */
   readonly signal: AbortSignal
-  /** Acknowledges the record as processed. @throws INVALID_RECORD_STATE if this member no longer holds it */
+  /**
+   * Acknowledges the record as processed, after the writes that were begun for it.
+   * @throws INVALID_RECORD_STATE if this member no longer holds it; the error of such a write if it times out
+   */
   ack(): Promise<void>
   /**
    * Releases the record for redelivery after `delayMs` (default 0, at most one day). If it has reached the delivery
@@ -32,7 +35,8 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
    */
   reject(error?: unknown): Promise<void>
   /**
-   * Extends the record's lock to at least `ms` from now (at most one hour), even beyond `maxProcessingMs`.
+   * Keeps the record for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`, and even if the event
+   * loop is blocked. Once the member disconnects, the record is redelivered within `recordLockDurationMs`.
    * @throws INVALID_RECORD_STATE, INVALID_REQUEST
    */
   extend(ms: number): Promise<void>

@@ -16,6 +16,7 @@ import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError } from '../base/failures.ts'
 import { yieldCheckFor, yieldInOrder } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
+import { WriteTracker } from '../base/pending-writes.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import { controlRoute } from '../connection/control-link.ts'
@@ -50,6 +51,7 @@ export class Queue<V = string, K = string> {
   readonly #deliveryTimeoutMs: number
   readonly #decoders: ReadonlyMap<string, Decoder>
   readonly #body: LoopBody
+  readonly #writes: WriteTracker
   readonly #closeDeadline: CloseDeadline
   /** Created when the queue is first used. */
   #member: QueueMember | undefined
@@ -63,7 +65,7 @@ export class Queue<V = string, K = string> {
     ack: held => this.#settler.ack(held),
     nack: (held, delayMs) => this.#settler.nack(held, delayMs),
     reject: (held, error) => this.#settler.reject(held, error ?? 'rejected'),
-    extend: (held, ms) => this.#settler.extend(held, ms, 'lock'),
+    extend: (held, ms) => this.#settler.extend(held, ms),
   }
 
   /** Use {@link Client.queue} instead. */
@@ -80,6 +82,7 @@ export class Queue<V = string, K = string> {
     this.#deadLetters = deadLetters
     this.#settings = settings
     this.#onClosed = o.onClosed
+    this.#writes = connection.writes ??= new WriteTracker()
     this.#body = new LoopBody(connection.clock)
     this.#closeDeadline = new CloseDeadline(connection.clock)
     this.#deliveryTimeoutMs = o.deliveryTimeoutMs
@@ -131,6 +134,7 @@ export class Queue<V = string, K = string> {
           const record = await this.#decodeOrDeadLetter(held)
           if (record === undefined) continue
           received?.({ group: this.group, records: [record], isSingle: true })
+          held.writes = this.#writes.openWindow()
           this.#body.begin()
           yield record
         } finally {
@@ -158,6 +162,7 @@ export class Queue<V = string, K = string> {
         decode: held => this.#decode(held),
         yieldIfNeeded: yieldCheckFor(this.#connection.clock),
         hasDeadLetter: this.#settings.deadLetter !== undefined,
+        writes: this.#writes,
       })
     } finally {
       await this.close()

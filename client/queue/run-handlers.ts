@@ -2,6 +2,7 @@
 
 import { callHandler, LogloomError } from '../../wire/index.ts'
 import { type YieldCheck, yieldInOrder } from '../base/handler-slice.ts'
+import type { WriteTracker } from '../base/pending-writes.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueMember } from './queue-member.ts'
 import type { QueueHandler, QueueRecord } from './queue-record.ts'
@@ -12,6 +13,7 @@ export interface HandlerOptions<V, K> {
   readonly decode: (held: HeldRecord) => QueueRecord<V, K>
   readonly yieldIfNeeded: YieldCheck
   readonly hasDeadLetter: boolean
+  readonly writes: WriteTracker
 }
 
 /**
@@ -39,7 +41,7 @@ export async function runHandlers<V, K>(
 async function work<V, K>(
   member: QueueMember,
   first: HeldRecord,
-  { handler, decode, hasDeadLetter, yieldIfNeeded }: HandlerOptions<V, K>,
+  { handler, decode, hasDeadLetter, writes, yieldIfNeeded }: HandlerOptions<V, K>,
 ): Promise<void> {
   const { dispatcher, records, settler } = member
   for (let held: HeldRecord | undefined = first; held !== undefined; held = dispatcher.poll()) {
@@ -47,7 +49,8 @@ async function work<V, K>(
     try {
       const record = decode(held)
       isDecoded = true
-      await callHandler(handler, record)
+      held.writes = writes.openHandler()
+      await callHandler(handler, record, undefined, undefined, held.writes)
       settler.deferIfRequested(held)
       if (!held.isSettled) settler.ackInBackground(held)
     } catch (error) {

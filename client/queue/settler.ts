@@ -1,5 +1,6 @@
 // Settles a member's records: it acknowledges, releases, dead-letters or drops them, and reports each failure.
 //
+// An outcome first waits for the writes that the application has begun for the record, whose lock is renewed meanwhile.
 // A dead letter is written atomically with its acknowledgment. If that fails, the member still holds the record.
 // Outcomes that the application does not await outlast an outage, so only a permanent error stops the queue.
 
@@ -9,6 +10,7 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
+import type { WriteWait } from '../base/pending-writes.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { formatValue } from '../base/values.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
@@ -31,6 +33,8 @@ export interface SettlerOptions {
   readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly fullLog: FullLogRetries
   readonly reporter: FailureReporter
+  /** Aborts when the queue starts to close. */
+  readonly signal: AbortSignal
   /** True once nothing can be sent any more. */
   readonly isClosed: () => boolean
   /** Receives the errors of acknowledgments that nobody awaits. */
@@ -60,8 +64,9 @@ export class Settler {
   /** Acknowledges a record without waiting, which would limit a handler to one record per round trip. */
   ackInBackground(held: HeldRecord): void {
     held.isSettled = true
-    if (held.pendingWrite === undefined) this.#accept(held)
-    else this.#acceptAfter(held, held.pendingWrite)
+    const writes = held.writes?.pending()
+    if (writes !== undefined) void this.#track(this.#acceptAfterWrites(held, writes))
+    else this.#acceptAfterProgress(held)
   }
 
   /** Validates the delay here, because an invalid one would fail the other acknowledgments in the same request. */
@@ -161,22 +166,19 @@ export class Settler {
   }
 
   /**
-   * Moves the attempt's deadline, and with `'lock'` the end of the lock too. It shortens neither. The lock is always
-   * renewed, to confirm that it is still held.
+   * Moves the attempt's deadline, and has the broker keep the lock until then while this member is connected. It
+   * shortens neither. The lock is always renewed, to confirm that it is still held.
    */
-  async extend(held: HeldRecord, requested: number, target: 'attempt' | 'lock'): Promise<void> {
+  async extend(held: HeldRecord, requested: number): Promise<void> {
     const ms = durationOf('ms', requested, 1, recordLockDurationMsMax)
-    const { acks, clock, settings } = this.#options
+    const { acks, clock, records, settings } = this.#options
     if (held.isSettled) throw notHeld(held.raw, settings.group)
     const sentMs = clock.nowMs()
     held.deadlineMs = Math.max(held.deadlineMs, sentMs + ms)
-    const extendedMs = target === 'lock' ? Math.max(ms, Math.floor(held.lockedUntilMs - sentMs)) : 0
-    const lockMs = Math.min(
-      Math.max(settings.recordLockDurationMs, extendedMs),
-      recordLockDurationMsMax,
-    )
-    await acks.add(ackOf(held, 'renew', lockMs))
-    held.lockedUntilMs = Math.max(held.lockedUntilMs, sentMs + lockMs)
+    held.extendedUntilMs = Math.max(held.extendedUntilMs ?? 0, sentMs + ms)
+    const renewal = records.renewalOf(held, sentMs)
+    await acks.add(renewal)
+    held.lockedUntilMs = Math.max(held.lockedUntilMs, sentMs + renewal.ms)
   }
 
   /** Calls `send` with the `ack` field of a publish that acknowledges the records. They are settled if it resolves. */
@@ -204,6 +206,39 @@ export class Settler {
     const forget = (): boolean => this.#sending.delete(work)
     work.then(forget, forget)
     return work
+  }
+
+  async #acceptAfterWrites(held: HeldRecord, writes: WriteWait): Promise<void> {
+    const { isClosed, records, reporter, settings } = this.#options
+    const error = await writes.flush()
+    if (!records.has(held)) {
+      if (!isClosed()) reporter.reportLost(held, notHeld(held.raw, settings.group))
+    } else if (error === undefined) this.#acceptAfterProgress(held)
+    else this.#failAfterWrite(held, error)
+  }
+
+  #acceptAfterProgress(held: HeldRecord): void {
+    if (held.pendingWrite === undefined) this.#accept(held)
+    else this.#acceptAfter(held, held.pendingWrite)
+  }
+
+  /** The attempt fails as if its handler had awaited the write, unless a close has interrupted that. */
+  #failAfterWrite(held: HeldRecord, error: LogloomError): void {
+    const { records, signal } = this.#options
+    held.isSettled = false
+    if (signal.aborted) records.abandon(held)
+    else this.failInBackground(held, error)
+  }
+
+  /**
+   * Waits before an outcome is sent.
+   * @throws INVALID_RECORD_STATE if it was lost meanwhile; for an accept, the error of a write that has timed out
+   */
+  async #awaitWrites(held: HeldRecord, writes: WriteWait, isAccepted: boolean): Promise<void> {
+    const { records, settings } = this.#options
+    const error = await writes.flush()
+    if (!records.has(held)) throw notHeld(held.raw, settings.group)
+    if (error !== undefined && isAccepted) throw error
   }
 
   #accept(held: HeldRecord): void {
@@ -263,6 +298,11 @@ export class Settler {
     const { memberId, records, settings } = this.#options
     const acks = settled.map(held => ackOf(held, type))
     try {
+      const waits = settled.flatMap(held => {
+        const writes = held.writes?.pending()
+        return writes ? [this.#awaitWrites(held, writes, type === 'accept')] : []
+      })
+      if (waits.length > 0) await Promise.all(waits)
       const sent = await send({
         group: settings.group,
         memberId: memberId(),
@@ -276,10 +316,23 @@ export class Settler {
     }
   }
 
-  async #acknowledge(held: HeldRecord, type: AckKind, ms: number): Promise<void> {
-    const { acks, records, settings } = this.#options
-    if (held.isSettled) throw notHeld(held.raw, settings.group)
+  #acknowledge(held: HeldRecord, type: AckKind, ms: number): Promise<void> {
+    if (held.isSettled) return Promise.reject(notHeld(held.raw, this.#options.settings.group))
     held.isSettled = true
+    const writes = held.writes?.pending()
+    if (writes === undefined) return this.#send(held, type, ms)
+    const sent = this.#awaitWrites(held, writes, type === 'accept').then(
+      () => this.#send(held, type, ms),
+      (error: LogloomError) => {
+        if (this.#options.records.has(held)) this.#failAfterWrite(held, error)
+        throw error
+      },
+    )
+    return this.#track(sent)
+  }
+
+  async #send(held: HeldRecord, type: AckKind, ms: number): Promise<void> {
+    const { acks, records } = this.#options
     records.remove(held)
     try {
       await acks.add(ackOf(held, type, ms))

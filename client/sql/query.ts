@@ -18,6 +18,7 @@ import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
+import { endWith } from '../base/pending-writes.ts'
 import type { Connection } from '../connection/connection.ts'
 import { fetchPages, interrupted, type SqlProgress } from './cursor.ts'
 import { decodeRows, parametersOf, type SqlValue } from './values.ts'
@@ -89,7 +90,8 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
     this.#source = this.#run(client, text, values, options)
     const buffering = this.#buffer()
     if (this.#isWrite) client.writes.add(buffering)
-    this.#buffered = buffering.finally(() => client.writes.delete(buffering))
+    const write = this.#isWrite ? client.connection.writes?.begin() : undefined
+    this.#buffered = endWith(write, buffering).finally(() => client.writes.delete(buffering))
   }
 
   /** Empty until the first row, or the end. */

@@ -9,6 +9,7 @@ import { streamLimits } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { asLogloomError, closedError, isTransient, notStarted } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
+import type { PendingWrite } from '../base/pending-writes.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
@@ -26,6 +27,8 @@ export interface Write {
     | { readonly close: 'failed'; readonly reason: string }
   /** The offset of an earlier value. The write fails if the log has lost that value. */
   readonly after?: () => number | undefined
+  /** Set while it is queued. */
+  pending?: PendingWrite | undefined
   succeed(offset: number, response: Frame): void
   fail(error: LogloomError): void
 }
@@ -77,6 +80,7 @@ export class StreamWrites {
     if (write.close?.close !== 'failed') this.closing.throwIfAborted()
     if (write.value !== undefined) this.#checkSize(write.value)
     this.queuedBytes += heldBytes(write)
+    write.pending = this.connection.writes?.begin()
     const { name } = write.target
     const queue = this.#queues.get(name)
     if (queue !== undefined) queue.push(write)
@@ -127,14 +131,15 @@ export class StreamWrites {
         // Another handle's writes, such as a close, do not depend on these.
         const later = queue.splice(0)
         for (const write of later) (write.target === target ? writes : queue).push(write)
-        for (const write of writes) this.#release(write).fail(error)
+        for (const write of writes) this.#release(write, error).fail(error)
       }
     }
     this.#queues.delete(name)
     this.#idle.notify()
   }
 
-  #release(write: Write): Write {
+  #release(write: Write, error?: LogloomError): Write {
+    write.pending?.end(error)
     this.queuedBytes -= heldBytes(write)
     return write
   }

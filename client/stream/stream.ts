@@ -7,6 +7,7 @@ import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { isMissingTopic } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
+import { endWith } from '../base/pending-writes.ts'
 import { randomId } from '../base/random-id.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
@@ -98,9 +99,9 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
         ? undefined
         : numberOption('ttlMs', options.ttlMs, ttlMsDefault, ttlMsMin, streamLimits.streamTtlMsMax)
     const fields = { stream: this.name, contentType, ttlMs, ifNotExists, requestId: randomId() }
-    const response = await this.#writes.connection
-      .call('createStream', withoutUndefined(fields), { signal })
-      .catch(explainNoStreams)
+    const { connection } = this.#writes
+    const created = connection.call('createStream', withoutUndefined(fields), { signal })
+    const response = await endWith(connection.writes?.begin(), created).catch(explainNoStreams)
     this.#target = { name: this.name, topicId: uintOf(response, 'topicId') }
     return response['created'] === true
   }
@@ -171,6 +172,10 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
 
   /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
   async delete({ signal }: StreamCallOptions = {}): Promise<void> {
+    await endWith(this.#writes.connection.writes?.begin(), this.#delete(signal))
+  }
+
+  async #delete(signal: AbortSignal | undefined): Promise<void> {
     // With the id, a retry cannot delete a later stream of this name.
     const topicId = this.#target.topicId ?? (await this.describe({ signal }))?.topicId
     if (topicId === undefined) return

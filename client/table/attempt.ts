@@ -14,11 +14,13 @@ import type { Requirement, TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
 import { toBytes } from './row.ts'
 import { TableView, type TransactionRow } from './table-view.ts'
+import type { TransactionWrite } from './transaction-write.ts'
 
 const conflictBackoff = { baseMs: 2, maxMs: 250 }
 
 export class Attempt {
   readonly client: TableClient
+  readonly pendingWrite?: TransactionWrite | undefined
   readonly #signal: AbortSignal | undefined
   readonly #views = new Map<string, TableView>()
   /** The keys of the records for topics that have no view, at least so far. */
@@ -27,8 +29,9 @@ export class Attempt {
   #pendingReads = 0
   #hasEnded = false
 
-  constructor(client: TableClient, signal: AbortSignal | undefined) {
+  constructor(client: TableClient, signal: AbortSignal | undefined, write?: TransactionWrite) {
     this.client = client
+    this.pendingWrite = write
     this.#signal = signal
     this.#divergence = client.connection.divergence
   }
@@ -159,13 +162,14 @@ export class Attempt {
   async #lookup(table: string, fields: Frame): Promise<Page> {
     this.assertOpen()
     this.#pendingReads++
+    this.pendingWrite?.setInFunction(false)
     try {
       const { committer, connection } = this.client
       const page = await lookup(connection, fields, this.#signal, committer.stepTimeoutMs)
       for (const { revision } of page.rows) this.client.revisions.add(table, revision)
       return page
     } finally {
-      this.#pendingReads--
+      if (--this.#pendingReads === 0) this.pendingWrite?.setInFunction(!this.#hasEnded)
     }
   }
 }
@@ -181,18 +185,21 @@ export interface Phases<T, R> {
 export async function retryOnConflict<T, R>(
   client: TableClient,
   signal: AbortSignal | undefined,
+  write: TransactionWrite | undefined,
   start: (attempt: Attempt) => Phases<T, R>,
 ): Promise<R> {
   const { clock } = client.connection
   const { deliveryTimeoutMs, closed } = client.committer
   const deadlineMs = clock.nowMs() + deliveryTimeoutMs
   for (let retries = 0; ; retries++) {
-    const attempt = new Attempt(client, signal)
+    const attempt = new Attempt(client, signal, write)
     const phases = start(attempt)
     let hasReturned = false
     let failure: unknown
     try {
+      write?.setInFunction(true)
       const result = await phases.work()
+      write?.setInFunction(false)
       hasReturned = true
       return await phases.commit(result)
     } catch (error) {

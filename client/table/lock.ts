@@ -109,15 +109,12 @@ export class LockRequest<V, K, R> {
   }
 
   async run(): Promise<R> {
-    const { clock } = this.#context.connection
     const timeoutMs = numberOption('timeoutMs', this.#options.timeoutMs, Infinity, 1)
-    const timeout = new AbortController()
-    const cancelTimeout = clock.schedule(timeoutMs, () => {
-      const message = `${this.#name} was not acquired within its timeoutMs of ${timeoutMs}`
-      const hint =
-        'another client holds it, or the broker is unreachable: wait longer, or use tryLock'
-      timeout.abort(new LogloomError('TIMEOUT', message, { outcome: 'not-written' }, { hint }))
-    })
+    const timeout = this.#startTimeout(
+      timeoutMs,
+      'its timeoutMs',
+      'another client holds it, or the broker is unreachable: wait longer, or use tryLock',
+    )
     const { signal, lease } = this.#options
     const stop = linkSignals(signal, lease?.signal, timeout.signal)
     try {
@@ -127,15 +124,33 @@ export class LockRequest<V, K, R> {
         (await waiters.run(name, this.#key, () => this.#wait(stop.signal), stop.signal))
       return await this.#runWith(acquired, stop.signal)
     } finally {
-      cancelTimeout()
+      timeout.cancel()
       stop.release()
     }
   }
 
   async tryRun(signal: AbortSignal | undefined): Promise<TryLockResult<R>> {
-    const acquired = await this.#acquire(signal, this.#context.committer.deliveryTimeoutMs)
+    const timeout = this.#startTimeout(
+      this.#context.connection.requestTimeoutMs,
+      'the requestTimeoutMs',
+      'the broker is unreachable or slow: try again, or use lock',
+    )
+    const stop = linkSignals(signal, timeout.signal)
+    const acquired = await this.#acquire(stop.signal).finally(() => {
+      timeout.cancel()
+      stop.release()
+    })
     if (acquired === undefined) return { acquired: false }
     return { acquired: true, result: await this.#runWith(acquired, signal) }
+  }
+
+  #startTimeout(ms: number, option: string, hint: string) {
+    const timeout = new AbortController()
+    const cancel = this.#context.connection.clock.schedule(ms, () => {
+      const message = `${this.#name} was not acquired within ${option} of ${ms}`
+      timeout.abort(new LogloomError('TIMEOUT', message, { outcome: 'not-written' }, { hint }))
+    })
+    return { signal: timeout.signal, cancel }
   }
 
   async #wait(signal: AbortSignal): Promise<Acquisition> {
@@ -147,25 +162,23 @@ export class LockRequest<V, K, R> {
   }
 
   /**
-   * Repeats the attempts that an outage ends, for `timeoutMs`.
+   * Repeats the attempts that an outage ends, until `signal` aborts.
    * @returns undefined if the lock is taken
    */
   async #acquire(
-    signal: AbortSignal | undefined,
-    timeoutMs = Infinity,
+    signal: AbortSignal,
   ): Promise<Acquisition | undefined> {
     const { committer, connection, leases } = this.#context
     const { clock, retries } = connection
-    const deadlineMs = clock.nowMs() + timeoutMs
     for (let attempt = 0; ; attempt++) {
       try {
         return await this.#attempt(signal)
       } catch (error) {
-        signal?.throwIfAborted()
+        signal.throwIfAborted()
         committer.assertOpen()
         leases.assertOpen()
         const hasOwnLeaseExpired = !this.#options.lease && hasCode(error, ['LEASE_EXPIRED'])
-        if (!(hasOwnLeaseExpired || isTransient(error)) || clock.nowMs() >= deadlineMs) throw error
+        if (!hasOwnLeaseExpired && !isTransient(error)) throw error
         if (attempt === 0)
           warn(`cannot acquire ${this.#name}, retrying: ${String(error)}`, 'LOGLOOM_CONNECTION')
         await sleep(clock, retries.delayMs(attempt), signal, committer.closed)

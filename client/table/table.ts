@@ -13,6 +13,8 @@ import {
   type Write,
 } from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
+import { endWith } from '../base/pending-writes.ts'
+import { TransactionWrite } from './transaction-write.ts'
 import { retryOnConflict } from './attempt.ts'
 import { type TableContext, tableContexts } from './context.ts'
 import {
@@ -148,20 +150,22 @@ export class Table<V = string, K = string, in Input = V> {
     const { name, committer, updates, connection } = this.#context
     const bytes = encodeKey(key)
     committer.assertOpen()
-    const run = (): Promise<UpdatedRow<V, K> | undefined> => this.#update(bytes, change, options)
+    const write = TransactionWrite.begin(connection)
+    const run = (): Promise<UpdatedRow<V, K> | undefined> => this.#update(bytes, change, options, write)
     const queued = (): Promise<UpdatedRow<V, K> | undefined> =>
       updates.run(name, bytes, run, options.signal, committer.closed)
-    return committer.track(connection.tracing?.transaction(queued) ?? queued())
+    return endWith(write, committer.track(connection.tracing?.transaction(queued) ?? queued()))
   }
 
   #update(
     key: Uint8Array,
     change: Change<V, Input>,
     options: UpdateOptions,
+    write: TransactionWrite | undefined,
   ): Promise<UpdatedRow<V, K> | undefined> {
     const { codec, committer } = this.#context
     const { signal } = options
-    return retryOnConflict(this.#context, signal, attempt => ({
+    return retryOnConflict(this.#context, signal, write, attempt => ({
       work: async () => {
         const row = await attempt.get(this.#context, key)
         const value = await change(row?.value)
@@ -198,7 +202,10 @@ export class Table<V = string, K = string, in Input = V> {
     return new LockRequest(this.#context, key, work, options, lockOptions).run()
   }
 
-  /** Like {@link lock}, but does not run `work` if the lock is taken. */
+  /**
+   * Like {@link lock}, but does not run `work` if the lock is taken.
+   * @throws TIMEOUT if the broker has not responded within `requestTimeoutMs`
+   */
   async tryLock<R>(
     key: K,
     work: (lock: Lock) => R | PromiseLike<R>,
@@ -228,7 +235,7 @@ export class Table<V = string, K = string, in Input = V> {
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
     span?.end(sent.then(ackOf))
-    return sent.then(response => ({ revision: this.#revisionOf(response) }))
+    return endWith(connection.writes?.begin(), sent).then(response => ({ revision: this.#revisionOf(response) }))
   }
 
   #revisionOf(response: Frame): number {

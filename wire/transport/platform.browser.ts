@@ -104,6 +104,7 @@ export function callHandler<R>(
   record: R,
   onHandled?: () => void,
   onFailed?: (error: unknown) => Promise<void>,
+  _scope?: unknown,
 ): Promise<void> {
   return handlerFrame.logloomHandler(handler, record).then(onHandled, onFailed)
 }
@@ -119,6 +120,10 @@ export function isInHandler(): boolean {
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
   return String(stack).includes(handlerFrame.logloomHandler.name)
 }
+
+export const hasAsyncContext: boolean = false
+
+export const runningHandlerScope = (): unknown => undefined
 
 export const callLockFunction = async <R>(work: () => R | PromiseLike<R>): Promise<R> => work()
 

@@ -113,7 +113,9 @@ export function warn(message: string, code: WarningCode): void {
 }
 
 /** The async context outlives its handler in timers and sockets that the handler created, hence the flag. */
-const handlerContext = new AsyncLocalStorage<{ isRunning: boolean }>()
+const handlerContext = new AsyncLocalStorage<{ isRunning: boolean; readonly scope: unknown }>()
+
+export const hasAsyncContext: boolean = true
 
 /**
  * Runs a record handler so that {@link isInHandler} can detect calls made from it. The callbacks are like those of
@@ -124,8 +126,9 @@ export function callHandler<R>(
   record: R,
   onHandled?: () => void,
   onFailed?: (error: unknown) => Promise<void>,
+  scope?: unknown,
 ): Promise<void> {
-  const call = { isRunning: true }
+  const call = { isRunning: true, scope }
   let result: unknown
   try {
     result = handlerContext.run(call, handler, record)
@@ -148,6 +151,12 @@ export function callHandler<R>(
 /** True if the caller was started by a handler that is still running, and may therefore be waiting for the caller. */
 export function isInHandler(): boolean {
   return handlerContext.getStore()?.isRunning === true
+}
+
+/** The `scope` of the call of {@link callHandler} that has started the caller, while its handler is running. */
+export function runningHandlerScope(): unknown {
+  const call = handlerContext.getStore()
+  return call?.isRunning === true ? call.scope : undefined
 }
 
 /** Separate from the handlers' context, because a lock's function must be able to await a consumer's close. */

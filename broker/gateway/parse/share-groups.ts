@@ -66,6 +66,7 @@ export function acknowledge(frame: Frame): AcknowledgeRequest {
       delayMs: optUint(row, 'delayMs'),
       deliveryCount: optUint(row, 'deliveryCount'),
       recordLockDurationMs: optUint(row, 'recordLockDurationMs'),
+      extendMs: optUint(row, 'extendMs'),
     })),
     producer: producerOf(frame),
   }

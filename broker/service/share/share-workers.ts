@@ -85,6 +85,10 @@ export class ShareWorkers {
     for (const caller of worker.idleAt.keys()) this.detach(worker, caller)
   }
 
+  workersOf(caller: WorkerCaller): Iterable<WorkerRef> {
+    return this.byCaller.get(caller) ?? []
+  }
+
   /** Whether the worker has a connection to this broker. */
   isConnected({ group, memberId }: WorkerRef): boolean {
     return this.workers.has(memberKey(group, memberId))

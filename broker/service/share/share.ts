@@ -16,6 +16,7 @@ import {
 import {
   acksPerRequestMax,
   deliveryCountLimitMax,
+  recordLockDurationMsMax,
   releaseDelayMsMax,
 } from '../../core/state/share-limits.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
@@ -32,6 +33,7 @@ import {
   checkRange,
 } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
+import type { ExtensionRequest } from './lock-extensions.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import { abortFetch, lockMsOf } from './share-fetch.ts'
 import { proposerTimeField } from './share-poll.ts'
@@ -77,7 +79,8 @@ export const openShareGroup: OpHandler<'openShareGroup'> = async (context, reque
 export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, request, caller) => {
   // Records of a deleted topic are not held by any member, but the other acknowledgments must still take effect.
   const missing: RecordRun[] = []
-  const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
+  const extensions: ExtensionRequest[] = []
+  const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing, extensions)
   return runOnLane(context, request, caller, prepare, async (producer, ack) => {
     // A busy worker that has reconnected does not fetch.
     if (request.records.some(({ type }) => type === 'renew'))
@@ -95,6 +98,7 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
     const { refused = [] } = resultOf<{ refused?: readonly OffsetRun[] }>(decision, {
       optional: ['refused'],
     })
+    if (extensions.length > 0) context.lockExtensions.add(ack, extensions)
     const nameOf = (topicId: number): string => context.broker.topicById(topicId)?.name ?? ''
     return {
       refused: [
@@ -162,13 +166,15 @@ async function expireLocks(context: ServiceContext, group: string, memberId: str
 }
 
 /**
- * Also used by publish. Runs of topics that do not exist are added to `missing`, if it is given.
+ * Also used by publish. Runs of topics that do not exist are added to `missing`, and renewals with `extendMs` to
+ * `extensions`, if those are given.
  * @throws INVALID_REQUEST, UNKNOWN_TOPIC, LIMIT_EXCEEDED
  */
 export async function shareAckOf(
   context: ServiceContext,
   request: AcknowledgeRequest,
   missing?: RecordRun[],
+  extensions?: ExtensionRequest[],
 ): Promise<ShareAck> {
   const acks: AckRun[] = []
   for (const row of boundedRows(request.records, 'records')) {
@@ -191,6 +197,8 @@ export async function shareAckOf(
       )
     const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)
     const ack = [topic.id, partition, row.offset, runLength(row), type, ms] as const
+    if (name === 'renew' && row.extendMs !== undefined)
+      extensions?.push([ack, checkRange(row, 'extendMs', 1, recordLockDurationMsMax)])
     const { deliveryCount } = row
     const isChecked = deliveryCount !== undefined && context.broker.levels.has(timelinesLevel)
     acks.push(isChecked ? [...ack, deliveryCount] : ack)

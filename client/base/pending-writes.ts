@@ -1,0 +1,183 @@
+// Tracks the writes that a handler has begun, so that its ack or commit can wait for them (sdk.md, "Renewals and acks").
+//
+// In Node, the async context says which handler has begun a write, and each call of a handler has its own list. The
+// body of a `for await` loop has no such context, and nor has a browser. Their scope is a time window: all writes of the
+// client since the delivery, other than those of Node's handlers.
+//
+//   list     [3 writes] ── [1 write] ── [2 writes]       Consecutive writes share one counter.
+//   windows  A ─────────────────────────────────►
+//                          B ───────────────────►
+
+import { hasCode, type LogloomError } from '../../wire/errors.ts'
+import { hasAsyncContext, runningHandlerScope } from '../../wire/index.ts'
+
+/** The write may have succeeded on a better connection. Any other error would only recur in the next attempt. */
+const undeliveredCodes = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED'] as const
+
+/** A write that has begun. */
+export interface PendingWrite {
+  /** Call this once, before the application learns the result. */
+  end(error?: unknown): void
+}
+
+/** Makes a producer send the records that linger. */
+type Flush = () => void
+
+/** A client has one, from its first consumer or queue on. */
+export class WriteTracker {
+  #shared: WriteList | undefined
+
+  /** The scope to pass to `callHandler`. */
+  openHandler(): WriteScope {
+    return hasAsyncContext ? new WriteScope(this, undefined) : this.openWindow()
+  }
+
+  /** The scope of the writes that begin from now on. */
+  openWindow(): WriteScope {
+    const list = this.#handlerList()
+    if (list !== undefined) return new WriteScope(this, list)
+    this.#shared ??= new WriteList()
+    return new WriteScope(this, this.#shared)
+  }
+
+  /** The scope of the handler that the caller runs in, if that is known. */
+  get handlerScope(): WriteScope | undefined {
+    const scope = runningHandlerScope() as WriteScope | undefined
+    return scope?.tracker === this ? scope : undefined
+  }
+
+  /** @returns undefined if nothing can wait for the write */
+  begin(flush?: Flush): PendingWrite | undefined {
+    return (this.#handlerList() ?? this.#shared)?.begin(flush)
+  }
+
+  #handlerList(): WriteList | undefined {
+    const scope = this.handlerScope
+    if (scope === undefined) return undefined
+    scope.list ??= new WriteList()
+    return scope.list
+  }
+}
+
+/** The writes that belong to the processing of one record or batch. */
+export class WriteScope {
+  readonly tracker: WriteTracker
+  /** Undefined until a handler writes. */
+  list: WriteList | undefined
+  readonly #from: number
+
+  constructor(tracker: WriteTracker, list: WriteList | undefined) {
+    this.tracker = tracker
+    this.list = list
+    this.#from = list?.mark() ?? 0
+  }
+
+  /** The writes that have not ended yet; undefined if there are none. */
+  pending(): WriteWait | undefined {
+    return this.list?.since(this.#from)
+  }
+}
+
+/** Waits for a fixed set of writes. Their own timeouts bound the wait. */
+export class WriteWait {
+  /** Called when all have ended. It saves a promise for each record. */
+  onEnded: (() => void) | undefined
+  /** Set once one of them has timed out or was interrupted. */
+  error: LogloomError | undefined
+  readonly #counters: readonly WriteCounter[]
+  #left: number
+  #ended: Promise<LogloomError | undefined> | undefined
+  #resolve: ((error: LogloomError | undefined) => void) | undefined
+
+  constructor(counters: readonly WriteCounter[]) {
+    this.#counters = counters
+    this.#left = counters.length
+    for (const counter of counters) counter.waits.push(this)
+  }
+
+  /** Ends their linger, and resolves with {@link error} once all have ended. */
+  flush(): Promise<LogloomError | undefined> {
+    if (this.#left === 0) return Promise.resolve(this.error)
+    for (const { flushes = [] } of this.#counters) for (const flush of flushes) flush()
+    this.#ended ??= new Promise(resolve => (this.#resolve = resolve))
+    return this.#ended
+  }
+
+  onCounterEnded(): void {
+    if (--this.#left > 0) return
+    this.onEnded?.()
+    this.#resolve?.(this.error)
+  }
+}
+
+/** The counters that are not 0, as a linked list. */
+class WriteList {
+  #last: WriteCounter | undefined
+  #id = 0
+
+  begin(flush: Flush | undefined): PendingWrite {
+    if (this.#last?.id !== this.#id) this.#last = new WriteCounter(this, this.#id, this.#last)
+    const counter = this.#last
+    counter.count++
+    if (flush !== undefined) counter.flushes = (counter.flushes ?? new Set()).add(flush)
+    return counter
+  }
+
+  /** Starts a new counter for later writes. @returns its ID */
+  mark(): number {
+    return ++this.#id
+  }
+
+  since(id: number): WriteWait | undefined {
+    if (this.#last === undefined || this.#last.id < id) return undefined
+    this.mark()
+    const counters: WriteCounter[] = []
+    for (let each = this.#last as WriteCounter | undefined; each && each.id >= id; each = each.previous)
+      counters.push(each)
+    return new WriteWait(counters)
+  }
+
+  remove({ previous, next }: WriteCounter): void {
+    if (previous !== undefined) previous.next = next
+    if (next === undefined) this.#last = previous
+    else next.previous = previous
+  }
+}
+
+class WriteCounter implements PendingWrite {
+  readonly id: number
+  readonly waits: WriteWait[] = []
+  flushes: Set<Flush> | undefined
+  previous: WriteCounter | undefined
+  next: WriteCounter | undefined
+  count = 0
+  readonly #list: WriteList
+
+  constructor(list: WriteList, id: number, previous: WriteCounter | undefined) {
+    this.#list = list
+    this.id = id
+    this.previous = previous
+    if (previous !== undefined) previous.next = this
+  }
+
+  end(error?: unknown): void {
+    if (error !== undefined && hasCode(error, undeliveredCodes))
+      for (const wait of this.waits) wait.error ??= error
+    if (--this.count > 0) return
+    this.#list.remove(this)
+    this.previous = this.next = undefined
+    for (const wait of this.waits) wait.onCounterEnded()
+  }
+}
+
+/** Ends `write` with `result`. Use the returned promise instead, so that an ignored failure is still unhandled. */
+export function endWith<R>(write: PendingWrite | undefined, result: Promise<R>): Promise<R> {
+  if (write === undefined) return result
+  return result.then(
+    value => (write.end(), value),
+    (error: unknown) => {
+      write.end(error)
+      throw error
+    },
+  )
+}

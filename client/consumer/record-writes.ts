@@ -1,0 +1,149 @@
+// Keeps a consumer's commits behind the writes that were begun for their records (pending-writes.ts).
+//
+// If such a write times out, the commits that wait for it fail, and the partition is read again from its record.
+
+import { getOrInsert } from '../../wire/get-or-insert.ts'
+import { callHandler, hasAsyncContext, type LogloomError, warn } from '../../wire/index.ts'
+import type { WriteScope, WriteTracker, WriteWait } from '../base/pending-writes.ts'
+import { type PartitionOffset, partitionKey } from '../base/positions.ts'
+import type { OffsetCommit } from './group-member.ts'
+import type { HeldPartition } from './held-partition.ts'
+
+export interface RecordWritesOptions {
+  readonly tracker: WriteTracker
+  readonly groupId: string
+  /** By `partitionKey`. */
+  readonly held: ReadonlyMap<string, HeldPartition>
+  readonly seek: (held: HeldPartition, offset: number) => void
+}
+
+interface RecordWait {
+  readonly offset: number
+  readonly seekEpoch: number
+  readonly wait: WriteWait
+}
+
+interface PartitionWrites {
+  readonly waits: Set<RecordWait>
+  /** Set from a failed write until its record is delivered again. */
+  failure?: { readonly offset: number; readonly error: LogloomError } | undefined
+  /** For commits without an async context: the writes since the first delivery that no commit covers. */
+  window?: WriteScope
+  /** The offset after the last batch, and that of the application's last commit. */
+  delivered: number
+  requested: number
+}
+
+export class RecordWrites {
+  readonly tracker: WriteTracker
+  readonly #options: RecordWritesOptions
+  readonly #partitions = new WeakMap<HeldPartition, PartitionWrites>()
+
+  constructor(options: RecordWritesOptions) {
+    this.tracker = options.tracker
+    this.#options = options
+  }
+
+  /** Call this before a batch is delivered. `next` is the offset after it. */
+  onBatch(held: HeldPartition, next: number, hasHandler: boolean): void {
+    const state = this.#stateOf(held)
+    const isCovered = Math.max(state.requested, held.committed ?? 0) >= state.delivered
+    if (isCovered && !(hasHandler && hasAsyncContext))
+      state.window = this.tracker.openWindow()
+    state.delivered = next
+    state.failure = undefined
+  }
+
+  /** Makes the commits beyond `offset` wait for the scope's pending writes. Call it before the record finishes. */
+  add(held: HeldPartition, offset: number, seekEpoch: number, scope: WriteScope | undefined): void {
+    const wait = scope?.pending()
+    if (wait === undefined) return
+    const state = this.#stateOf(held)
+    const entry = { offset, seekEpoch, wait }
+    state.waits.add(entry)
+    wait.onEnded = () => {
+      state.waits.delete(entry)
+      if (wait.error !== undefined) this.#readAgain(held, entry, wait.error)
+    }
+  }
+
+  /** Wraps a callback for a record that has failed, so that commits wait for its writes like for a handler's. */
+  wrap<R extends PartitionOffset, A extends readonly unknown[]>(
+    callback: (record: R, ...rest: A) => unknown,
+  ): (record: R, ...rest: A) => Promise<void> {
+    return (record, ...rest) => {
+      const held = this.#options.held.get(partitionKey(record))
+      const seekEpoch = held?.seekEpoch ?? 0
+      const scope = this.tracker.openHandler()
+      const onHandled = (): void => held && this.add(held, record.offset, seekEpoch, scope)
+      return callHandler(() => callback(record, ...rest), record, onHandled, undefined, scope)
+    }
+  }
+
+  /** Call this when the application requests a commit, whose records may still be in flight. */
+  onCommitRequest(commits: readonly OffsetCommit[]): void {
+    const { handlerScope } = this.tracker
+    for (const commit of commits) {
+      const held = this.#find(commit)
+      if (held === undefined) continue
+      const state = this.#stateOf(held)
+      state.requested = commit.offset
+      this.add(held, commit.offset - 1, held.seekEpoch, handlerScope ?? state.window)
+      if (state.window && !handlerScope) state.window = this.tracker.openWindow()
+    }
+  }
+
+  /** Undefined if the commit can be sent now. The promise rejects with the error of a write that it would pass. */
+  beforeCommit(commits: readonly OffsetCommit[]): Promise<void> | undefined {
+    const results: Promise<LogloomError | undefined>[] = []
+    for (const commit of commits) {
+      const held = this.#find(commit)
+      const { failure, waits = [] } = (held && this.#partitions.get(held)) ?? {}
+      if (failure && failure.offset < commit.offset) return Promise.reject(failure.error)
+      for (const { offset, wait } of waits) if (offset < commit.offset) results.push(wait.flush())
+    }
+    if (results.length === 0) return undefined
+    return Promise.all(results).then(errors => {
+      for (const error of errors) if (error !== undefined) throw error
+    })
+  }
+
+  /** Resolves when the writes for the partition's finished records have ended. */
+  async flush(held: HeldPartition): Promise<void> {
+    await Promise.all([...this.#stateOf(held).waits].map(({ wait }) => wait.flush()))
+  }
+
+  #readAgain(held: HeldPartition, failed: RecordWait, error: LogloomError): void {
+    const { groupId, seek } = this.#options
+    const { committed = 0, processed = failed.offset, seekEpoch } = held
+    // After a seek, earlier deliveries no longer count.
+    if (failed.seekEpoch !== seekEpoch || failed.offset < committed) return
+    const state = this.#stateOf(held)
+    if (state.failure !== undefined && state.failure.offset <= failed.offset) return
+    let offset = Math.min(failed.offset, processed)
+    for (const each of state.waits)
+      if (each.seekEpoch === seekEpoch) offset = Math.min(offset, each.offset)
+    offset = Math.max(offset, committed)
+    state.failure = { offset, error }
+    const record = `${held.topic}[${held.partition}] ${failed.offset}`
+    warn(
+      `group ${groupId}: ${record} will be delivered again, because a write that was begun for it has failed: ` +
+        error.message,
+      'LOGLOOM_CONNECTION',
+    )
+    if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
+  }
+
+  #find(commit: OffsetCommit): HeldPartition | undefined {
+    const held = this.#options.held.get(partitionKey(commit))
+    return held?.generation === commit.generation ? held : undefined
+  }
+
+  #stateOf(held: HeldPartition): PartitionWrites {
+    return getOrInsert(this.#partitions, held, () => ({
+      waits: new Set(),
+      delivered: 0,
+      requested: 0,
+    }))
+  }
+}
