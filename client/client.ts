@@ -162,7 +162,11 @@ export class Client {
   }
 
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
-  #newProducer(options: ProducerOptions, use: { isTraced?: boolean; isInternal?: boolean } = {}, metadata = this.#metadata): Producer {
+  #newProducer(
+    options: ProducerOptions,
+    use: { isTraced?: boolean; isInternal?: boolean } = {},
+    metadata = this.#metadata,
+  ): Producer {
     this.#assertUsable()
     return new Producer(this.#connection, metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,

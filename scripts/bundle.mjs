@@ -17,8 +17,11 @@ const entryPoints = {
   loglets: './dist/loglets/index.js',
   react: './dist/client/react/index.js',
 }
-// An application that bundles these files again may have no `__dirname`.
-const check = `if (typeof __dirname === 'string' && require('./inputs.cjs').isBundleStale(__dirname))
+// Only a checkout is checked, so that importing an installed package reads no files. Deno may install it outside
+// node_modules. An application that bundles these files again has another `__dirname`, or none.
+const check = `const dir = typeof __dirname === 'string' ? __dirname.replaceAll('\\\\', '/') : ''
+const isCheckout = dir.endsWith('/dist/broker/bundle') && !dir.includes('/node_modules/') && !('Deno' in globalThis)
+if (isCheckout && require('./inputs.cjs').isBundleStale(__dirname))
   throw new Error('logloom: the bundle is older than the compiled modules; run \`npm run build\`')\n`
 
 const root = fileURLToPath(new URL('../', import.meta.url))

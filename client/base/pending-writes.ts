@@ -132,7 +132,11 @@ class WriteList {
     if (this.#last === undefined || this.#last.id < id) return undefined
     this.mark()
     const counters: WriteCounter[] = []
-    for (let each = this.#last as WriteCounter | undefined; each && each.id >= id; each = each.previous)
+    for (
+      let each = this.#last as WriteCounter | undefined;
+      each && each.id >= id;
+      each = each.previous
+    )
       counters.push(each)
     return new WriteWait(counters)
   }

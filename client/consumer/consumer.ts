@@ -125,7 +125,9 @@ export class Consumer<V = string, K = string> {
     const { onInvalid } = settings
     this.#deadLetterPolicy = new DeadLetterPolicy(
       deadLetters,
-      typeof onInvalid === 'function' ? { ...settings, onInvalid: this.#writes.wrap(onInvalid) } : settings,
+      typeof onInvalid === 'function'
+        ? { ...settings, onInvalid: this.#writes.wrap(onInvalid) }
+        : settings,
       connection,
     )
     this.#stallCheck = new StallCheck(connection, this.#events, settings.stalledAfterMs)

@@ -38,6 +38,8 @@ export class RecordWrites {
   readonly tracker: WriteTracker
   readonly #options: RecordWritesOptions
   readonly #partitions = new WeakMap<HeldPartition, PartitionWrites>()
+  /** The partitions with a pending or failed write. A commit can still be queued when a close has given them up. */
+  readonly #writing = new Map<string, HeldPartition>()
 
   constructor(options: RecordWritesOptions) {
     this.tracker = options.tracker
@@ -48,8 +50,7 @@ export class RecordWrites {
   onBatch(held: HeldPartition, next: number, hasHandler: boolean): void {
     const state = this.#stateOf(held)
     const isCovered = Math.max(state.requested, held.committed ?? 0) >= state.delivered
-    if (isCovered && !(hasHandler && hasAsyncContext))
-      state.window = this.tracker.openWindow()
+    if (isCovered && !(hasHandler && hasAsyncContext)) state.window = this.tracker.openWindow()
     state.delivered = next
     state.failure = undefined
   }
@@ -61,9 +62,12 @@ export class RecordWrites {
     const state = this.#stateOf(held)
     const entry = { offset, seekEpoch, wait }
     state.waits.add(entry)
+    this.#writing.set(held.key, held)
     wait.onEnded = () => {
       state.waits.delete(entry)
       if (wait.error !== undefined) this.#readAgain(held, entry, wait.error)
+      const isDone = state.waits.size === 0 && state.failure === undefined
+      if (isDone && this.#writing.get(held.key) === held) this.#writing.delete(held.key)
     }
   }
 
@@ -84,7 +88,7 @@ export class RecordWrites {
   onCommitRequest(commits: readonly OffsetCommit[]): void {
     const { handlerScope } = this.tracker
     for (const commit of commits) {
-      const held = this.#find(commit)
+      const held = findIn(this.#options.held, commit)
       if (held === undefined) continue
       const state = this.#stateOf(held)
       state.requested = commit.offset
@@ -97,7 +101,7 @@ export class RecordWrites {
   beforeCommit(commits: readonly OffsetCommit[]): Promise<void> | undefined {
     const results: Promise<LogloomError | undefined>[] = []
     for (const commit of commits) {
-      const held = this.#find(commit)
+      const held = findIn(this.#writing, commit)
       const { failure, waits = [] } = (held && this.#partitions.get(held)) ?? {}
       if (failure && failure.offset < commit.offset) return Promise.reject(failure.error)
       for (const { offset, wait } of waits) if (offset < commit.offset) results.push(wait.flush())
@@ -134,11 +138,6 @@ export class RecordWrites {
     if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
   }
 
-  #find(commit: OffsetCommit): HeldPartition | undefined {
-    const held = this.#options.held.get(partitionKey(commit))
-    return held?.generation === commit.generation ? held : undefined
-  }
-
   #stateOf(held: HeldPartition): PartitionWrites {
     return getOrInsert(this.#partitions, held, () => ({
       waits: new Set(),
@@ -146,4 +145,9 @@ export class RecordWrites {
       requested: 0,
     }))
   }
+}
+
+function findIn(partitions: ReadonlyMap<string, HeldPartition>, commit: OffsetCommit): HeldPartition | undefined {
+  const held = partitions.get(partitionKey(commit))
+  return held?.generation === commit.generation ? held : undefined
 }

@@ -15,6 +15,7 @@ import {
 import { checkRun } from '../base/check-options.ts'
 import type { CloseOptions } from '../base/close-deadline.ts'
 import { ifMissing } from '../base/failures.ts'
+import { endWith } from '../base/pending-writes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
 import { formatValue } from '../base/values.ts'
@@ -35,7 +36,6 @@ import {
   type WorkOptions,
   workOptions,
 } from './job-options.ts'
-import { endWith } from '../base/pending-writes.ts'
 import { type JobHandler, runWorker, workerQueue } from './worker.ts'
 
 /** The state of a job with an id. */
@@ -94,7 +94,9 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined) {
       // Returning the promise would create two more.
-      const isAdded = await this.#track(client.write([action], ([traced]) => client.commit(traced as JobAction)))
+      const isAdded = await this.#track(
+        client.write([action], ([traced]) => client.commit(traced as JobAction)),
+      )
       return isAdded
     }
     const record = {
@@ -256,14 +258,14 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
 
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
   async pause(): Promise<void> {
-    await this.#write(() =>
-      this.#alter({ config: { [pausedConfigKey]: 'true' } }),
-    )
+    await this.#write(() => this.#alter({ config: { [pausedConfigKey]: 'true' } }))
   }
 
   async resume(): Promise<void> {
     const change = { config: {}, unset: [pausedConfigKey] }
-    await this.#track(this.#client.inOrder(this.name, () => this.#alter(change))).catch(ifMissing(undefined))
+    await this.#track(this.#client.inOrder(this.name, () => this.#alter(change))).catch(
+      ifMissing(undefined),
+    )
   }
 
   /**
@@ -301,7 +303,9 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   async #change(type: string, id: string): Promise<boolean> {
     this.#client.options.committer.assertOpen()
     const fields = { id: checkJobId(id) }
-    return this.#track(this.#client.inOrder(this.name, () => this.#commit(type, fields))).catch(ifMissing(false))
+    return this.#track(this.#client.inOrder(this.name, () => this.#commit(type, fields))).catch(
+      ifMissing(false),
+    )
   }
 
   #commit(type: string, fields: object): Promise<boolean> {

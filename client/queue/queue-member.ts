@@ -75,7 +75,15 @@ export class QueueMember {
     const isolation = Isolation.shared(clock)
     const reporter = new FailureReporter(clock, settings)
     const wake = (): void => this.#fetcher.wake()
-    const records = new HeldRecords({ clock, connection, settings, acks, isolation, reporter, onRemoved: wake })
+    const records = new HeldRecords({
+      clock,
+      connection,
+      settings,
+      acks,
+      isolation,
+      reporter,
+      onRemoved: wake,
+    })
     const fullLog = new FullLogRetries(connection.clock, wake)
     const parts = {
       ...options,

@@ -165,9 +165,7 @@ export class LockRequest<V, K, R> {
    * Repeats the attempts that an outage ends, until `signal` aborts.
    * @returns undefined if the lock is taken
    */
-  async #acquire(
-    signal: AbortSignal,
-  ): Promise<Acquisition | undefined> {
+  async #acquire(signal: AbortSignal): Promise<Acquisition | undefined> {
     const { committer, connection, leases } = this.#context
     const { clock, retries } = connection
     for (let attempt = 0; ; attempt++) {

@@ -3,6 +3,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { typeName } from '../base/values.ts'
@@ -13,8 +14,6 @@ import {
   type Write,
 } from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
-import { endWith } from '../base/pending-writes.ts'
-import { TransactionWrite } from './transaction-write.ts'
 import { retryOnConflict } from './attempt.ts'
 import { type TableContext, tableContexts } from './context.ts'
 import {
@@ -41,6 +40,7 @@ import {
   type UpdateOptions,
   updateOptions,
 } from './table-options.ts'
+import { TransactionWrite } from './transaction-write.ts'
 import { type TableState, type WatchOptions, watchTable } from './watch.ts'
 
 type Change<V, Input> = (value: V | undefined) => Input | undefined | PromiseLike<Input | undefined>
@@ -151,7 +151,8 @@ export class Table<V = string, K = string, in Input = V> {
     const bytes = encodeKey(key)
     committer.assertOpen()
     const write = TransactionWrite.begin(connection)
-    const run = (): Promise<UpdatedRow<V, K> | undefined> => this.#update(bytes, change, options, write)
+    const run = (): Promise<UpdatedRow<V, K> | undefined> =>
+      this.#update(bytes, change, options, write)
     const queued = (): Promise<UpdatedRow<V, K> | undefined> =>
       updates.run(name, bytes, run, options.signal, committer.closed)
     return endWith(write, committer.track(connection.tracing?.transaction(queued) ?? queued()))
@@ -235,7 +236,9 @@ export class Table<V = string, K = string, in Input = V> {
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
     span?.end(sent.then(ackOf))
-    return endWith(connection.writes?.begin(), sent).then(response => ({ revision: this.#revisionOf(response) }))
+    return endWith(connection.writes?.begin(), sent).then(response => ({
+      revision: this.#revisionOf(response),
+    }))
   }
 
   #revisionOf(response: Frame): number {

@@ -179,6 +179,11 @@ class SocketConnection implements Connection {
         : 'correct kafkaAuthFile'
     const exchange: SaslExchange = async message => {
       const response = await this.sendNow(saslAuthenticate, { authBytes: Buffer.from(message) })
+      // MSK reports its limit on new connections as a failed login, and only the message tells the two apart.
+      if (response.errorCode !== 0 && response.errorMessage?.includes('Too many connects'))
+        throw new KafkaError(`${this.name} limits new connections (${response.errorMessage})`, {
+          outcome: 'refused',
+        })
       if (response.errorCode !== 0)
         throw permanentError(
           `${this.name} rejected the credentials (${response.errorMessage}): ${remedy}`,

@@ -4,7 +4,7 @@
 import { type KafkaEndpoint, usesToken } from '../../../loglets/kafka/address.ts'
 import { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
 import { connectKafka, type KafkaCredentials } from '../../../loglets/kafka/connection.ts'
-import { permanentError } from '../../../loglets/kafka/errors.ts'
+import { KafkaError, permanentError } from '../../../loglets/kafka/errors.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { AwsEnvironment } from '../../core/backends/aws-environment.ts'
 import {
@@ -35,19 +35,50 @@ export function openSource(
 ): SourceCluster {
   const files = { ...noFiles, ...flags }
   checkFiles(endpoint, files)
-  const credentials: KafkaCredentials = {
+  const credentials = retryOnceObtained({
     auth: () => readAuth(files, 'kafka'),
     tls: () => readTls(files, 'kafka'),
     token:
       endpoint.sasl === 'aws-msk-iam'
         ? createMskSigner(endpoint, warn)
         : async () => readToken('kafkaAuthFile', files.kafkaAuthFile),
-  }
+  })
   return new KafkaCluster(
     endpoint,
     host => connectKafka(host, endpoint, credentials, sourceVersionsMin),
     nodeClock,
   )
+}
+
+/**
+ * Makes a failure transient if those credentials have been obtained before: a file is being replaced, or AWS cannot be
+ * reached. A failure of the first attempt is more likely a mistake, and stays permanent.
+ */
+export function retryOnceObtained(source: Required<KafkaCredentials>): Required<KafkaCredentials> {
+  const obtained = new Set<keyof KafkaCredentials>()
+  const rethrow = (kind: keyof KafkaCredentials, error: unknown): never => {
+    if (!obtained.has(kind)) throw error
+    const message = `cannot obtain the credentials for Kafka: ${(error as Error).message}`
+    throw new KafkaError(message, { outcome: 'refused' })
+  }
+  const read = <T>(kind: 'auth' | 'tls', get: () => T): T => {
+    try {
+      const value = get()
+      obtained.add(kind)
+      return value
+    } catch (error) {
+      return rethrow(kind, error)
+    }
+  }
+  return {
+    auth: () => read('auth', source.auth),
+    tls: () => read('tls', source.tls),
+    token: () =>
+      source.token().then(
+        token => (obtained.add('token'), token),
+        (error: unknown) => rethrow('token', error),
+      ),
+  }
 }
 
 function checkFiles({ sasl, tls }: KafkaEndpoint, files: Files): void {

@@ -110,7 +110,11 @@ export class LockExtensions {
   }
 
   /** If it fails, the next check tries again. Never rejects. */
-  private async renew(worker: ExtendedWorker, due: readonly Extension[], now: number): Promise<void> {
+  private async renew(
+    worker: ExtendedWorker,
+    due: readonly Extension[],
+    now: number,
+  ): Promise<void> {
     const context = this.context()
     const { group, memberId } = worker
     const acks: ShareAck['acks'] = due.map(({ topicId, partition, offset, lockMs }) => {
@@ -133,7 +137,9 @@ export class LockExtensions {
     { topicId, partition, offset }: Pick<Extension, 'topicId' | 'partition' | 'offset'>,
   ): number | undefined {
     const share = this.context().broker.shareGroup(group)
-    const delivery = share?.partitions.get(topicPartitionKey(topicId, partition))?.records.get(offset)
+    const delivery = share?.partitions
+      .get(topicPartitionKey(topicId, partition))
+      ?.records.get(offset)
     return delivery?.holder === memberId ? delivery.count : undefined
   }
 }

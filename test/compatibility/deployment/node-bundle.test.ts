@@ -159,6 +159,30 @@ it('names functions in a stack trace, and with source maps their modules and lin
   expect(readFileSync(path, 'utf8').split('\n')[Number(line) - 1]).toContain('new LogloomError')
 })
 
+it('reads no files when it is imported from an installed package', async () => {
+  const app = temporaryDirectory()
+  const installed = join(app, 'node_modules/logloom')
+  for (const path of ['package.json', 'dist/broker/bundle']) {
+    cpSync(join(rootDirectory, path), join(installed, path), { recursive: true })
+  }
+  symlinkSync(join(rootDirectory, 'node_modules'), join(installed, 'node_modules'))
+  // The loader and the dependencies are the callers of all other reads.
+  const code = `const fs = require('node:fs')
+    const reads = []
+    for (const [name, call] of Object.entries(fs)) {
+      if (!name.endsWith('Sync') || typeof call !== 'function') continue
+      fs[name] = Object.assign((...args) => {
+        const caller = new Error().stack.split('\\n').slice(2).find(line => !line.includes('<anonymous>'))
+        if (caller?.includes('dist/broker/bundle')) reads.push(name + ' ' + args[0])
+        return call(...args)
+      }, call)
+    }
+    require('node:module').syncBuiltinESMExports()
+    for (const specifier of ${specifiers}) require(specifier)
+    console.log(JSON.stringify(reads))`
+  expect(JSON.parse(await runNode(['-e', code], app))).toEqual([])
+})
+
 it('is not used after the compiler has changed the modules', async () => {
   const checkout = temporaryDirectory()
   const buildInfo = ['wire', 'loglets', 'client', 'broker', 'broker/cli'].map(

@@ -139,7 +139,7 @@ function increment(
   })
 }
 
-/** A lock may be lost once its function has started, but acquiring it must not fail. */
+/** A lock may be lost once its function has started, but acquiring it must not fail. `tryLock` may time out. */
 async function withLock(
   { table }: CallContext,
   method: 'lock' | 'tryLock',
@@ -149,6 +149,7 @@ async function withLock(
   try {
     await table[method]('lock', lock => ((hasStarted = true), work(lock)))
   } catch (error) {
+    if (method === 'tryLock' && !hasStarted && hasCode(error, ['TIMEOUT'])) return
     if (!hasStarted || !hasCode(error, ['LEASE_EXPIRED', 'CONFLICT'])) throw error
   }
 }

@@ -81,3 +81,22 @@ it('a failed release does not release another lock of the same lease', () =>
       rival.table('t').lock('long', () => expect(simulation.now).toBeGreaterThan(endsAt)),
     ])
   }))
+
+it.each(['its own', 'a given'])(
+  'tryLock with %s lease fails after requestTimeoutMs of an outage',
+  kind =>
+    simulate(1, {}, async simulation => {
+      const client = await simulation.spawn().connect({ requestTimeoutMs: 2000 })
+      await client.admin().createTable('t')
+      const options = kind === 'a given' ? { lease: await client.lease({ ttlMs: 600_000 }) } : {}
+      const outage = simulation.outage(20_000)
+      const startedAt = simulation.now
+      let runs = 0
+      const tryLock = () => client.table('t').tryLock('k', () => ++runs, options)
+      await expect(tryLock()).rejects.toMatchObject({ code: 'TIMEOUT' })
+      expect(simulation.now - startedAt).toBeLessThan(2100)
+      await outage
+      await simulation.sleep(20_000)
+      expect(await tryLock()).toEqual({ acquired: true, result: 1 })
+    }),
+)

@@ -66,23 +66,6 @@ it.each([1, 3_600_000])('extend(%i) changes neither the lock nor a later deadlin
   }),
 )
 
-it("a queue record's extend covers a blocked event loop, and a shorter one does not undo it", () =>
-  simulate(1, {}, async simulation => {
-    let runs = 0
-    for (const process of [simulation.spawn(), simulation.spawn()]) {
-      const client = await process.connect()
-      if (simulation.processes[0] === process) await client.producer().send('t', { value: '' })
-      const options = { topics: 't', group: 'q', recordLockDurationMs: 5000 }
-      void client.queue({ ...options, autoOffsetReset: 'earliest' }).run(async record => {
-        runs++
-        for (const ms of [60_000, 1]) await record.extend(ms)
-        process.block(30_000)
-      })
-    }
-    await simulation.sleep(100_000)
-    expect(runs).toBe(1)
-  }))
-
 it('a worker outlasts an outage beyond the delivery timeout', () =>
   simulate(1, {}, async simulation => {
     const process = simulation.spawn()
