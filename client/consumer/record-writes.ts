@@ -3,15 +3,16 @@
 // If such a write times out, the commits that wait for it fail, and the partition is read again from its record.
 
 import { getOrInsert } from '../../wire/get-or-insert.ts'
-import { callHandler, hasAsyncContext, type LogloomError, warn } from '../../wire/index.ts'
+import { callHandler, hasAsyncContext, type LogloomError } from '../../wire/index.ts'
 import type { WriteScope, WriteTracker, WriteWait } from '../base/pending-writes.ts'
 import { type PartitionOffset, partitionKey } from '../base/positions.ts'
 import type { OffsetCommit } from './group-member.ts'
+import type { GroupReporter } from './group-reporter.ts'
 import type { HeldPartition } from './held-partition.ts'
 
 export interface RecordWritesOptions {
   readonly tracker: WriteTracker
-  readonly groupId: string
+  readonly reporter: Pick<GroupReporter, 'report'>
   /** By `partitionKey`. */
   readonly held: ReadonlyMap<string, HeldPartition>
   readonly seek: (held: HeldPartition, offset: number) => void
@@ -118,7 +119,7 @@ export class RecordWrites {
   }
 
   #readAgain(held: HeldPartition, failed: RecordWait, error: LogloomError): void {
-    const { groupId, seek } = this.#options
+    const { reporter, seek } = this.#options
     const { committed = 0, processed = failed.offset, seekEpoch } = held
     // After a seek, earlier deliveries no longer count.
     if (failed.seekEpoch !== seekEpoch || failed.offset < committed) return
@@ -129,11 +130,10 @@ export class RecordWrites {
       if (each.seekEpoch === seekEpoch) offset = Math.min(offset, each.offset)
     offset = Math.max(offset, committed)
     state.failure = { offset, error }
-    const record = `${held.topic}[${held.partition}] ${failed.offset}`
-    warn(
-      `group ${groupId}: ${record} will be delivered again, because a write that was begun for it has failed: ` +
-        error.message,
-      'LOGLOOM_CONNECTION',
+    reporter.report(
+      'retry',
+      { topic: held.topic, partition: held.partition, offset: failed.offset },
+      `will be delivered again, because a write that was begun for it has failed: ${error.message}`,
     )
     if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
   }
@@ -147,7 +147,10 @@ export class RecordWrites {
   }
 }
 
-function findIn(partitions: ReadonlyMap<string, HeldPartition>, commit: OffsetCommit): HeldPartition | undefined {
+function findIn(
+  partitions: ReadonlyMap<string, HeldPartition>,
+  commit: OffsetCommit,
+): HeldPartition | undefined {
   const held = partitions.get(partitionKey(commit))
   return held?.generation === commit.generation ? held : undefined
 }

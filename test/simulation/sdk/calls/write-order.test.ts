@@ -278,6 +278,21 @@ it.each([true, false])('a revocation waits for the write, with autoCommit: %s', 
   }),
 )
 
+it('the commit of a revocation waits for a write of its listener', () =>
+  withScene('auto-commit', async ({ client, peer, simulation, upload }) => {
+    await peer.admin().createTopic('wide', { partitions: 2 })
+    const options = { ...group, topics: 'wide' }
+    const consumer = client.consumer(options)
+    let isStored = false
+    consumer.on('revoked', () => void upload().then(() => (isStored = true)))
+    void consumer.run(() => {})
+    await simulation.sleep(2000)
+    const successor = peer.consumer(options)
+    void successor.run(() => {})
+    await simulation.until('the partition moves', 200_000, () => successor.assignment.length > 0)
+    expect(isStored).toBe(true)
+  }))
+
 it('a commit that is still queued after a close waits for its write', () =>
   withScene('auto-commit', async ({ client, peer, simulation, upload }) => {
     const consumer = client.consumer({ ...group, groupInstanceId: 'static' })
