@@ -131,7 +131,7 @@ export class RecordWrites {
     offset = Math.max(offset, committed)
     state.failure = { offset, error }
     reporter.report(
-      'retry',
+      'retried',
       { topic: held.topic, partition: held.partition, offset: failed.offset },
       `will be delivered again, because a write that was begun for it has failed: ${error.message}`,
     )
