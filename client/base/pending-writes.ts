@@ -72,35 +72,56 @@ export class WriteScope {
     this.#from = list?.mark() ?? 0
   }
 
+  get hasPending(): boolean {
+    return this.list?.hasSince(this.#from) === true
+  }
+
+  /** Adds the writes that have not ended yet to `wait`. */
+  addTo(wait: WriteWait): WriteWait {
+    this.list?.addSince(this.#from, wait)
+    return wait
+  }
+
   /** The writes that have not ended yet; undefined if there are none. */
   pending(): WriteWait | undefined {
-    return this.list?.since(this.#from)
+    return this.hasPending ? this.addTo(new WriteWait()) : undefined
   }
 }
 
-/** Waits for a fixed set of writes. Their own timeouts bound the wait. */
+/** Waits for a set of writes. Their own timeouts bound the wait. */
 export class WriteWait {
-  /** Called when all have ended. It saves a promise for each record. */
+  /** Called when all have ended. */
   onEnded: (() => void) | undefined
   /** Set once one of them has timed out or was interrupted. */
   error: LogloomError | undefined
-  readonly #counters: readonly WriteCounter[]
-  #left: number
+  #flushes: Set<Flush> | undefined
+  #left = 0
   #ended: Promise<LogloomError | undefined> | undefined
   #resolve: ((error: LogloomError | undefined) => void) | undefined
 
-  constructor(counters: readonly WriteCounter[]) {
-    this.#counters = counters
-    this.#left = counters.length
-    for (const counter of counters) counter.waits.push(this)
+  /** True while more writes may be added, which would otherwise keep {@link flush} from resolving. */
+  get isOpen(): boolean {
+    return this.#left > 0 && this.#ended === undefined
   }
 
   /** Ends their linger, and resolves with {@link error} once all have ended. */
   flush(): Promise<LogloomError | undefined> {
     if (this.#left === 0) return Promise.resolve(this.error)
-    for (const { flushes = [] } of this.#counters) for (const flush of flushes) flush()
+    for (const flush of this.#flushes ?? []) flush()
     this.#ended ??= new Promise(resolve => (this.#resolve = resolve))
     return this.#ended
+  }
+
+  add(counter: WriteCounter): void {
+    this.#left++
+    if (counter.wait === undefined) counter.wait = this
+    else {
+      counter.otherWaits ??= []
+      counter.otherWaits.push(this)
+    }
+    if (counter.flushes === undefined) return
+    this.#flushes ??= new Set()
+    for (const flush of counter.flushes) this.#flushes.add(flush)
   }
 
   onCounterEnded(): void {
@@ -128,17 +149,13 @@ class WriteList {
     return ++this.#id
   }
 
-  since(id: number): WriteWait | undefined {
-    if (this.#last === undefined || this.#last.id < id) return undefined
+  hasSince(id: number): boolean {
+    return this.#last !== undefined && this.#last.id >= id
+  }
+
+  addSince(id: number, wait: WriteWait): void {
     this.mark()
-    const counters: WriteCounter[] = []
-    for (
-      let each = this.#last as WriteCounter | undefined;
-      each && each.id >= id;
-      each = each.previous
-    )
-      counters.push(each)
-    return new WriteWait(counters)
+    for (let each = this.#last; each && each.id >= id; each = each.previous) wait.add(each)
   }
 
   remove({ previous, next }: WriteCounter): void {
@@ -150,7 +167,9 @@ class WriteList {
 
 class WriteCounter implements PendingWrite {
   readonly id: number
-  readonly waits: WriteWait[] = []
+  /** There can be a counter for each record, and most have one wait, which needs no array. */
+  wait: WriteWait | undefined
+  otherWaits: WriteWait[] | undefined
   flushes: Set<Flush> | undefined
   previous: WriteCounter | undefined
   next: WriteCounter | undefined
@@ -166,11 +185,12 @@ class WriteCounter implements PendingWrite {
 
   end(error?: unknown): void {
     if (error !== undefined && hasCode(error, undeliveredCodes))
-      for (const wait of this.waits) wait.error ??= error
+      for (const wait of [this.wait, ...(this.otherWaits ?? [])]) if (wait) wait.error ??= error
     if (--this.count > 0) return
     this.#list.remove(this)
     this.previous = this.next = undefined
-    for (const wait of this.waits) wait.onCounterEnded()
+    this.wait?.onCounterEnded()
+    if (this.otherWaits) for (const wait of this.otherWaits) wait.onCounterEnded()
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { callHandler, hasAsyncContext, type LogloomError } from '../../wire/index.ts'
-import type { WriteScope, WriteTracker, WriteWait } from '../base/pending-writes.ts'
+import { type WriteScope, type WriteTracker, WriteWait } from '../base/pending-writes.ts'
 import { type PartitionOffset, partitionKey } from '../base/positions.ts'
 import type { OffsetCommit } from './group-member.ts'
 import type { GroupReporter } from './group-reporter.ts'
@@ -18,14 +18,18 @@ export interface RecordWritesOptions {
   readonly seek: (held: HeldPartition, offset: number) => void
 }
 
+/** The writes for the records from `offset` to `lastOffset`. One wait for each record would cost more than its send. */
 interface RecordWait {
-  readonly offset: number
+  offset: number
+  lastOffset: number
   readonly seekEpoch: number
   readonly wait: WriteWait
 }
 
 interface PartitionWrites {
   readonly waits: Set<RecordWait>
+  /** The wait that further records can join, until the next batch. */
+  latest?: RecordWait | undefined
   /** Set from a failed write until its record is delivered again. */
   failure?: { readonly offset: number; readonly error: LogloomError } | undefined
   /** For commits without an async context: the writes since the first delivery that no commit covers. */
@@ -53,15 +57,30 @@ export class RecordWrites {
     const isCovered = Math.max(state.requested, held.committed ?? 0) >= state.delivered
     if (isCovered && !(hasHandler && hasAsyncContext)) state.window = this.tracker.openWindow()
     state.delivered = next
-    state.failure = undefined
+    state.failure = state.latest = undefined
   }
 
   /** Makes the commits beyond `offset` wait for the scope's pending writes. Call it before the record finishes. */
   add(held: HeldPartition, offset: number, seekEpoch: number, scope: WriteScope | undefined): void {
-    const wait = scope?.pending()
-    if (wait === undefined) return
+    if (scope?.hasPending !== true) return
     const state = this.#stateOf(held)
-    const entry = { offset, seekEpoch, wait }
+    const { latest } = state
+    const canJoin = latest?.wait.isOpen === true && latest.seekEpoch === seekEpoch
+    const entry = canJoin ? latest : this.#addWait(held, state, offset, seekEpoch)
+    entry.offset = Math.min(entry.offset, offset)
+    entry.lastOffset = Math.max(entry.lastOffset, offset)
+    scope.addTo(entry.wait)
+  }
+
+  #addWait(
+    held: HeldPartition,
+    state: PartitionWrites,
+    offset: number,
+    seekEpoch: number,
+  ): RecordWait {
+    const wait = new WriteWait()
+    const entry = { offset, lastOffset: offset, seekEpoch, wait }
+    state.latest = entry
     state.waits.add(entry)
     this.#writing.set(held.key, held)
     wait.onEnded = () => {
@@ -70,6 +89,7 @@ export class RecordWrites {
       const isDone = state.waits.size === 0 && state.failure === undefined
       if (isDone && this.#writing.get(held.key) === held) this.#writing.delete(held.key)
     }
+    return entry
   }
 
   /** Wraps a callback for a record that has failed, so that commits wait for its writes like for a handler's. */
@@ -122,7 +142,7 @@ export class RecordWrites {
     const { reporter, seek } = this.#options
     const { committed = 0, processed = failed.offset, seekEpoch } = held
     // After a seek, earlier deliveries no longer count.
-    if (failed.seekEpoch !== seekEpoch || failed.offset < committed) return
+    if (failed.seekEpoch !== seekEpoch || failed.lastOffset < committed) return
     const state = this.#stateOf(held)
     if (state.failure !== undefined && state.failure.offset <= failed.offset) return
     let offset = Math.min(failed.offset, processed)
@@ -132,8 +152,8 @@ export class RecordWrites {
     state.failure = { offset, error }
     reporter.report(
       'retried',
-      { topic: held.topic, partition: held.partition, offset: failed.offset },
-      `will be delivered again, because a write that was begun for it has failed: ${error.message}`,
+      { topic: held.topic, partition: held.partition, offset },
+      `will be delivered again, because a write for it or a later record has failed: ${error.message}`,
     )
     if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
   }
