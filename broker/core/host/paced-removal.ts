@@ -22,7 +22,7 @@ const pauseMsMax = 100
 const waitMsMax = 300_000
 
 /** Files that wait to be freed, in all directories. Further ones are freed at once. */
-const filesMax = Math.min(4096, fileLimit() / 8)
+const filesMax = (): number => Math.min(4096, fileLimit() / 8)
 let openFiles = 0
 
 /** `root` is the directory of `disk`. */
@@ -85,7 +85,7 @@ async function openLargeFiles(
   } else if (
     stats.isFile() &&
     stats.size > stepBytes &&
-    openFiles < filesMax &&
+    openFiles < filesMax() &&
     (await hasSpace())
   ) {
     files.push(await open(path, 'r+'))

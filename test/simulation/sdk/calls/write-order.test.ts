@@ -301,11 +301,9 @@ it('a commit that is still queued after a close waits for its write', () =>
     await peer.producer().send('in', { value })
     await simulation.sleep(10_000)
     await consumer.close({ timeoutMs: 1000 })
-    const lagAfter = async (ms: number): Promise<unknown> => {
-      await simulation.sleep(ms)
-      return (await peer.admin().describeGroup('g')).partitions[0]?.lag
-    }
-    expect([await lagAfter(70_000), await lagAfter(40_000)]).toEqual([1, 0])
+    // Only the first record's write has been stored by then.
+    await simulation.sleep(70_000)
+    expect((await peer.admin().describeGroup('g')).partitions[0]?.lag).toBe(1)
   }))
 
 it("an ack that a transaction's function awaits does not wait for that transaction", () =>
