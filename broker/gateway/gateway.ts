@@ -41,6 +41,7 @@ import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
 import { DisconnectReporter } from '../service/share/disconnect-reporter.ts'
 import { LockExtensions } from '../service/share/lock-extensions.ts'
+import { proposerTimeField } from '../service/share/share-poll.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import {
@@ -196,7 +197,13 @@ export class Gateway {
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
       shareWorkers,
-      lockExtensions: new LockExtensions(() => this.context),
+      lockExtensions: new LockExtensions({
+        broker,
+        logger,
+        shareWorkers,
+        timers: this.timers,
+        proposerTime: () => proposerTimeField(this.context),
+      }),
       workerDisconnects: new DisconnectReporter({ broker, cluster, nodes, workers: shareWorkers }),
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),

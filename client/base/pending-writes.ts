@@ -1,8 +1,8 @@
-// Tracks the writes that a handler has begun, so that its ack or commit can wait for them (sdk.md, "Renewals and acks").
+// Tracks the writes that a handler has begun, so that its ack or commit can wait for them.
 //
 // In Node, the async context says which handler has begun a write, and each call of a handler has its own list. The
-// body of a `for await` loop has no such context, and nor has a browser. Their scope is a time window: all writes of the
-// client since the delivery, other than those of Node's handlers.
+// body of a `for await` loop has no such context, and nor has a browser. Their scope is a time window: all writes of
+// the client since the delivery, other than those of Node's handlers.
 //
 //   list     [3 writes] ── [1 write] ── [2 writes]       Consecutive writes share one counter.
 //   windows  A ─────────────────────────────────►

@@ -35,8 +35,8 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
    */
   reject(error?: unknown): Promise<void>
   /**
-   * Keeps the record for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`, and even if the event
-   * loop is blocked. Once the member disconnects, the record is redelivered within `recordLockDurationMs`.
+   * Keeps the record for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`, and even if the
+   * event loop is blocked. Once the member disconnects, it is redelivered within `recordLockDurationMs`.
    * @throws INVALID_RECORD_STATE, INVALID_REQUEST
    */
   extend(ms: number): Promise<void>

@@ -4,18 +4,32 @@
 // of the broker: the renewals stop, and the lock expires as usual. A worker that reconnects repeats its extensions.
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
-import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
-import { type AckRun, ackTypes, type ShareAck } from '../../core/state/share/commands.ts'
+import type { BrokerCore } from '../../core/api.ts'
+import {
+  logUnexpected,
+  type RetryContext,
+  unavailableCodes,
+} from '../../core/host/background-proposals.ts'
+import {
+  type AckRun,
+  ackTypes,
+  type ProposerTime,
+  type ShareAck,
+} from '../../core/state/share/commands.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { acksPerRequestMax } from '../../core/state/share-limits.ts'
-import type { ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import type { WorkerRef } from './disconnected-workers.ts'
-import { proposerTimeField } from './share-poll.ts'
-import type { WorkerCaller } from './share-workers.ts'
+import type { ShareWorkers, WorkerCaller } from './share-workers.ts'
 
 /** A `renew` of records, and how long the broker repeats it. */
 export type ExtensionRequest = readonly [renewal: AckRun, extendMs: number]
+
+interface Dependencies extends RetryContext {
+  readonly broker: Pick<BrokerCore, 'clock' | 'propose' | 'shareGroup'>
+  readonly shareWorkers: Pick<ShareWorkers, 'isConnected' | 'workersOf'>
+  readonly proposerTime: () => ProposerTime
+}
 
 /** The times are monotonic. */
 interface Extension {
@@ -40,17 +54,17 @@ const checkIntervalMsMin = 50
 const checkIntervalMsMax = 1000
 
 export class LockExtensions {
-  private readonly context: () => ServiceContext
+  private readonly dependencies: Dependencies
   /** By `memberKey`. */
   private readonly workers = new Map<string, ExtendedWorker>()
 
-  constructor(context: () => ServiceContext) {
-    this.context = context
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
   }
 
   /** Call this once the renewals have been applied. It ignores the records that the worker does not hold. */
   add({ group, memberId }: WorkerRef, requests: readonly ExtensionRequest[]): void {
-    const now = this.context().broker.clock.now()
+    const now = this.dependencies.broker.clock.now()
     const worker = getOrInsert(this.workers, memberKey(group, memberId), () => ({
       group,
       memberId,
@@ -76,19 +90,19 @@ export class LockExtensions {
   /** Whether a worker on this connection has an extension. It may then be unable to respond to pings. */
   hasAny(caller: WorkerCaller): boolean {
     if (this.workers.size === 0) return false
-    return [...this.context().shareWorkers.workersOf(caller)].some(({ group, memberId }) =>
+    return [...this.dependencies.shareWorkers.workersOf(caller)].some(({ group, memberId }) =>
       this.workers.has(memberKey(group, memberId)),
     )
   }
 
   private scheduleCheck(worker: ExtendedWorker, lockMs: number): void {
     const delayMs = Math.min(Math.max(lockMs / 8, checkIntervalMsMin), checkIntervalMsMax)
-    this.context().timers.after(delayMs, () => this.check(worker))
+    this.dependencies.timers.after(delayMs, () => this.check(worker))
   }
 
   /** A worker that is not blocked renews after a third of the duration, so that nothing is proposed here. */
   private check(worker: ExtendedWorker): void {
-    const { broker, shareWorkers } = this.context()
+    const { broker, shareWorkers } = this.dependencies
     const now = broker.clock.now()
     const due: Extension[] = []
     let lockMsMin = Infinity
@@ -115,18 +129,18 @@ export class LockExtensions {
     due: readonly Extension[],
     now: number,
   ): Promise<void> {
-    const context = this.context()
+    const { broker, logger, proposerTime } = this.dependencies
     const { group, memberId } = worker
     const acks: ShareAck['acks'] = due.map(({ topicId, partition, offset, lockMs }) => {
       return [topicId, partition, offset, 1, ackTypes.renew, lockMs]
     })
     worker.isRenewing = true
     try {
-      const fields = { group, memberId, acks, ...proposerTimeField(context) }
-      await context.broker.propose({ type: 'acknowledgeRecords', ...fields })
+      const fields = { group, memberId, acks, ...proposerTime() }
+      await broker.propose({ type: 'acknowledgeRecords', ...fields })
       for (const extension of due) extension.renewedAt = now
     } catch (error) {
-      logUnexpected(context.logger, 'renew an extended lock', unavailableCodes)(error)
+      logUnexpected(logger, 'renew an extended lock', unavailableCodes)(error)
     }
     worker.isRenewing = false
   }
@@ -136,7 +150,7 @@ export class LockExtensions {
     { group, memberId }: WorkerRef,
     { topicId, partition, offset }: Pick<Extension, 'topicId' | 'partition' | 'offset'>,
   ): number | undefined {
-    const share = this.context().broker.shareGroup(group)
+    const share = this.dependencies.broker.shareGroup(group)
     const delivery = share?.partitions
       .get(topicPartitionKey(topicId, partition))
       ?.records.get(offset)

@@ -40,7 +40,10 @@ const handlers = {
 
 const loops = {
   'record.ack in a loop': async (client, work) => {
-    for await (const record of client.queue(queue)) await work(), void record.ack()
+    for await (const record of client.queue(queue)) {
+      await work()
+      void record.ack()
+    }
   },
   'auto-commit in a loop': async (client, work) => {
     for await (const _ of client.consumer(group)) await work()
@@ -50,12 +53,17 @@ const loops = {
   },
   'record.commit after the body': async (client, work) => {
     for await (const record of client.consumer(manual))
-      void Promise.resolve(client.snapshot()).then(work).then(record.commit)
+      void client
+        .snapshot()
+        .then(work)
+        .then(() => record.commit())
   },
   'consumer.commit with an offset': async (client, work) => {
     const consumer = client.consumer(manual)
-    for await (const { topic, partition, offset } of consumer)
-      await work(), await consumer.commit({ topic, partition, offset: offset + 1 })
+    for await (const { topic, partition, offset } of consumer) {
+      await work()
+      await consumer.commit({ topic, partition, offset: offset + 1 })
+    }
   },
 } satisfies Record<string, Worker>
 
@@ -122,9 +130,9 @@ function withScene(name: WorkerName, run: (scene: Scene) => Promise<void>): Prom
     const isFinished = async (): Promise<boolean> => {
       const groupId = name.startsWith('a job') ? 'in.workers' : 'g'
       const isQueue = /queue|\.ack|reject|job/.test(name)
-      const { partitions } = await peer
-        .admin()
-        [isQueue ? 'describeShareGroup' : 'describeGroup'](groupId)
+      const { partitions } = await (isQueue
+        ? peer.admin().describeShareGroup(groupId)
+        : peer.admin().describeGroup(groupId))
       return partitions.length > 0 && partitions.every(({ lag }) => lag === 0)
     }
     const finished = async (): Promise<number> => {
