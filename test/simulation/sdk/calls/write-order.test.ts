@@ -49,7 +49,10 @@ const loops = {
     for await (const _ of client.consumer(group)) await work()
   },
   'batch.commit': async (client, work) => {
-    for await (const batch of client.consumer(manual).batches()) await work(), await batch.commit()
+    for await (const batch of client.consumer(manual).batches()) {
+      await work()
+      await batch.commit()
+    }
   },
   'record.commit after the body': async (client, work) => {
     for await (const record of client.consumer(manual))
