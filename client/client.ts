@@ -115,7 +115,7 @@ export class Client {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },
-        { isTraced: mode === 'traced', isInternal: true },
+        { isTraced: mode === 'traced', isBackground: true, isInternal: true },
       )
       return this.#deadLetterProducers[mode]
     })
@@ -164,7 +164,7 @@ export class Client {
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
   #newProducer(
     options: ProducerOptions,
-    use: { isTraced?: boolean; isInternal?: boolean } = {},
+    use: { isTraced?: boolean; isBackground?: boolean; isInternal?: boolean } = {},
     metadata = this.#metadata,
   ): Producer {
     this.#assertUsable()

@@ -44,6 +44,7 @@ import { LockExtensions } from '../service/share/lock-extensions.ts'
 import { proposerTimeField } from '../service/share/share-poll.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
+import { IdempotencyMarkers } from '../service/write/idempotency-markers.ts'
 import {
   type Application,
   type ProtocolListener,
@@ -186,6 +187,7 @@ export class Gateway {
       authenticator: options.authenticator,
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
+      idempotencyMarkers: new IdempotencyMarkers(),
       reads: new SharedReads(broker, converter),
       filtered: new FilteredReads(broker, this.timers, this.keyIndexes, logger),
       pushLoop: new PushLoop(this.clock),

@@ -41,6 +41,7 @@ import type { LockExtensions } from './share/lock-extensions.ts'
 import type { ShareWorkers } from './share/share-workers.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
+import type { IdempotencyMarkers } from './write/idempotency-markers.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -142,6 +143,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly stats: GatewayStats
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory
+  readonly idempotencyMarkers: IdempotencyMarkers
   readonly reads: SharedReads
   readonly filtered: FilteredReads
   readonly pushLoop: PushLoop

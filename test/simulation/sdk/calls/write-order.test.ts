@@ -93,6 +93,8 @@ const writes = {
   'a send that lingers': client => client.producer({ lingerMs: 100_000 }).send('out', { value }),
   'a send with a signal': client =>
     client.producer().send('out', { value }, { signal: new AbortController().signal }),
+  'a send with an idempotency key': client =>
+    client.producer().send('out', { value }, { idempotencyKey: 'a' }),
   enqueue: client => client.producer().enqueue('out', { value }).acked,
   sendBatch: client => client.producer().sendBatch([{ topic: 'out', value }]),
   'an atomic batch': client =>
