@@ -102,8 +102,8 @@ export class ConsumerEvents {
 
   /** Resolves once no listener is running. One of them may be the caller. */
   async settled(): Promise<void> {
-    do await Promise.resolve(this.#pending)
-    while (this.#pending !== undefined)
+    await Promise.resolve()
+    while (this.#pending !== undefined) await this.#pending
   }
 
   /** Ends the waits. */

@@ -15,6 +15,7 @@ import { closedError, isMissingTopic } from '../base/failures.ts'
 import { yieldCheckFor } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
+import { WriteTracker } from '../base/pending-writes.ts'
 import { partitionKey } from '../base/positions.ts'
 import {
   type TopicOrName,
@@ -60,6 +61,7 @@ import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import { type AnyBatch, PartitionReader } from './partition-reader.ts'
+import { RecordWrites } from './record-writes.ts'
 import { type Handler, Runner, type RunOptions, runOptions, runRetryOptions } from './runner.ts'
 import { separateSlowMembers } from './slow-partitions.ts'
 import { StallCheck } from './stall-check.ts'
@@ -90,6 +92,7 @@ export class Consumer<V = string, K = string> {
   /** Aborts when closing begins. */
   readonly #stop = new AbortController()
   readonly #committer: OffsetCommitter
+  readonly #writes: RecordWrites
   readonly #changed = new Notifier()
   readonly #stallCheck: StallCheck
   /** Partitions that may have a batch to deliver, longest-waiting first. Idle partitions are never visited. */
@@ -119,11 +122,26 @@ export class Consumer<V = string, K = string> {
     this.#connection = connection
     this.#reporter = new GroupReporter(connection, settings)
     this.#events = new ConsumerEvents(connection.clock, this.#reporter, settings.rebalanceTimeoutMs)
-    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings, connection, this.#reporter)
     this.#settings = settings
     this.#onClosed = onClosed
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
     this.#committer = new OffsetCommitter(connection, settings.groupId, () => this.#joined())
+    connection.writes ??= new WriteTracker()
+    this.#writes = new RecordWrites({
+      tracker: connection.writes,
+      reporter: this.#reporter,
+      held: this.#held,
+      seek: ({ topic, partition }, offset) => this.seek(topic, partition, offset),
+    })
+    const { onInvalid } = settings
+    this.#deadLetterPolicy = new DeadLetterPolicy(
+      deadLetters,
+      typeof onInvalid === 'function'
+        ? { ...settings, onInvalid: this.#writes.wrap(onInvalid) }
+        : settings,
+      connection,
+      this.#reporter,
+    )
     this.#stallCheck = new StallCheck(connection, this.#events, settings.stalledAfterMs)
     this.#body = new LoopBody(connection.clock)
     this.#closeDeadline = new CloseDeadline(connection.clock)
@@ -225,9 +243,12 @@ export class Consumer<V = string, K = string> {
         for (const item of deliver(taken)) {
           const records = recordsOf<V, K>(item)
           endSpan = tracing?.startProcess({ group, records, isSingle })
+          const writes = this.#writes.tracker.openWindow()
           this.#body.begin()
-          this.#inBody = records[0]
+          const first = records[0] as GroupRecord<V, K>
+          this.#inBody = first
           yield item
+          this.#writes.add(held, storedOffset(first), seekEpoch, writes)
           this.#inBody = undefined
           endSpan?.()
           endSpan = undefined
@@ -305,10 +326,15 @@ export class Consumer<V = string, K = string> {
    */
   async run(handler: Handler<V, K>, options: RunOptions = {}): Promise<void> {
     checkRun(runOptions, handler, options, runRetryOptions)
-    const onFailure = this.#deadLetterPolicy.forHandler(options.deadLetter, [...this.#typed.keys()])
+    const { deadLetter } = options
+    const onFailure = this.#deadLetterPolicy.forHandler(
+      typeof deadLetter === 'function' ? this.#writes.wrap(deadLetter) : deadLetter,
+      [...this.#typed.keys()],
+    )
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
     const runner = new Runner<V, K>(traced, options, {
       onFailure,
+      writes: this.#writes,
       reporter: this.#reporter,
       changed: this.#changed,
       ready: this.#ready,
@@ -365,6 +391,7 @@ export class Consumer<V = string, K = string> {
       const commit = { topic, partition, generation, offset, ...withoutUndefined({ metadata }) }
       return this.#withReplays(commit, true)
     })
+    this.#writes.onCommitRequest(commits)
     if (commits.length > 0) await this.#committer.commit(commits)
   }
 
@@ -425,10 +452,9 @@ export class Consumer<V = string, K = string> {
     offsets: readonly OffsetCommit[],
     send: (commit: Readonly<Record<string, unknown>>) => Promise<R>,
   ): Promise<R> {
-    return this.#joined().withCommit(
-      offsets.flatMap(commit => this.#withReplays(commit)),
-      send,
-    )
+    const commits = offsets.flatMap(commit => this.#withReplays(commit))
+    this.#writes.onCommitRequest(commits)
+    return this.#joined().withCommit(commits, send)
   }
 
   /**
@@ -496,6 +522,7 @@ export class Consumer<V = string, K = string> {
     this.#member = new GroupMember(this.#connection, this.#settings, {
       onAssignment: assignment => this.#assign(assignment),
       onLost: error => this.#lose([...this.#held.values()], error),
+      beforeCommit: offsets => this.#writes.beforeCommit(offsets),
       onCrashes: warning => this.#reporter.warn('crashed', () => warning),
       onCommitted: offsets => {
         for (const entry of offsets) {
@@ -612,9 +639,13 @@ export class Consumer<V = string, K = string> {
       held.stop()
       held.abort.abort(staleGeneration('the partition is being revoked'))
     }
+    const writes = this.#events.has('revoked') ? this.#writes.tracker.openWindow() : undefined
     const listening = this.#events.rebalance('revoked', () => revoked)
     if (listening !== undefined) await listening
+    // A listener may have written the results of any records that are not committed yet.
+    for (const held of revoked) this.#writes.add(held, held.committed ?? 0, held.seekEpoch, writes)
     await Promise.all(revoked.map(held => held.idle()))
+    await Promise.all(revoked.map(held => this.#writes.flush(held)))
     const still = revoked.filter(held => this.#holds(held))
     if (this.#settings.autoCommit)
       await this.#committer.inBackground(() => this.#committer.commitProcessed(still))
@@ -752,6 +783,7 @@ export class Consumer<V = string, K = string> {
     const { seekEpoch } = held
     const { signal } = held.abort
     const memberId = this.#member?.id
+    this.#writes.onBatch(held, source.next, this.#runner !== undefined)
     const context: BatchContext = {
       stored: source.stored,
       originAt: (next, isBatch) => this.#originAt(held, memberId, next, isBatch),
@@ -790,7 +822,9 @@ export class Consumer<V = string, K = string> {
 
   async #commitAt({ check, commit }: Origin): Promise<void> {
     check()
-    await this.#committer.commit(this.#withReplays(commit))
+    const commits = this.#withReplays(commit)
+    this.#writes.onCommitRequest(commits)
+    await this.#committer.commit(commits)
   }
 
   #withReplays(commit: OffsetCommit, isExplicit = false): readonly OffsetCommit[] {

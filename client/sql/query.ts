@@ -16,6 +16,7 @@ import {
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { interruptible } from '../base/interruptible.ts'
+import { endWith } from '../base/pending-writes.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -89,7 +90,8 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
     this.#source = this.#run(client, text, values, options)
     const buffering = this.#buffer()
     if (this.#isWrite) client.writes.add(buffering)
-    this.#buffered = buffering.finally(() => client.writes.delete(buffering))
+    const write = this.#isWrite ? client.connection.writes?.begin() : undefined
+    this.#buffered = endWith(write, buffering).finally(() => client.writes.delete(buffering))
   }
 
   /** Empty until the first row, or the end. */

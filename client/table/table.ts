@@ -3,6 +3,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { typeName } from '../base/values.ts'
@@ -39,6 +40,7 @@ import {
   type UpdateOptions,
   updateOptions,
 } from './table-options.ts'
+import { TransactionWrite } from './transaction-write.ts'
 import { type TableState, type WatchOptions, watchTable } from './watch.ts'
 
 type Change<V, Input> = (value: V | undefined) => Input | undefined | PromiseLike<Input | undefined>
@@ -148,20 +150,23 @@ export class Table<V = string, K = string, in Input = V> {
     const { name, committer, updates, connection } = this.#context
     const bytes = encodeKey(key)
     committer.assertOpen()
-    const run = (): Promise<UpdatedRow<V, K> | undefined> => this.#update(bytes, change, options)
+    const write = TransactionWrite.begin(connection)
+    const run = (): Promise<UpdatedRow<V, K> | undefined> =>
+      this.#update(bytes, change, options, write)
     const queued = (): Promise<UpdatedRow<V, K> | undefined> =>
       updates.run(name, bytes, run, options.signal, committer.closed)
-    return committer.track(connection.tracing?.transaction(queued) ?? queued())
+    return endWith(write, committer.track(connection.tracing?.transaction(queued) ?? queued()))
   }
 
   #update(
     key: Uint8Array,
     change: Change<V, Input>,
     options: UpdateOptions,
+    write: TransactionWrite | undefined,
   ): Promise<UpdatedRow<V, K> | undefined> {
     const { codec, committer } = this.#context
     const { signal } = options
-    return retryOnConflict(this.#context, signal, attempt => ({
+    return retryOnConflict(this.#context, signal, write, attempt => ({
       work: async () => {
         const row = await attempt.get(this.#context, key)
         const value = await change(row?.value)
@@ -198,7 +203,10 @@ export class Table<V = string, K = string, in Input = V> {
     return new LockRequest(this.#context, key, work, options, lockOptions).run()
   }
 
-  /** Like {@link lock}, but does not run `work` if the lock is taken. */
+  /**
+   * Like {@link lock}, but does not run `work` if the lock is taken.
+   * @throws TIMEOUT if the broker has not responded within `requestTimeoutMs`
+   */
   async tryLock<R>(
     key: K,
     work: (lock: Lock) => R | PromiseLike<R>,
@@ -228,7 +236,9 @@ export class Table<V = string, K = string, in Input = V> {
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
     span?.end(sent.then(ackOf))
-    return sent.then(response => ({ revision: this.#revisionOf(response) }))
+    return endWith(connection.writes?.begin(), sent).then(response => ({
+      revision: this.#revisionOf(response),
+    }))
   }
 
   #revisionOf(response: Frame): number {

@@ -21,8 +21,10 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'service: a disconnect does not detach the member',
     file: 'broker/service/groups/membership.ts',
-    find: `caller.onClosing(() => this.detach())`,
-    replace: `caller.onClosing(() => this.end())`,
+    find: `        this.detach()
+      }),`,
+    replace: `        this.end()
+      }),`,
     scenario: 'groups',
   },
   {

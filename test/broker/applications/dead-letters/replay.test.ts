@@ -375,3 +375,25 @@ it('points to retry for failed jobs', async () => {
     hint: expect.stringContaining('logloom job retry mail'),
   })
 })
+
+it.each(['run', 'a loop', 'deadLetter'])(
+  'commits a replay only after an unawaited write of %s',
+  async way => {
+    await failAll(client, 'group', 'g', 6)
+    await client.admin().createTopic('out')
+    await replay({
+      offsets: [(await pending(client)).find(each => each.origin?.offset === 2)?.offset],
+    })
+    const producer = client.producer({ lingerMs: 60_000 })
+    const consumer = consumerOf({ onError: () => {} })
+    const write = (): void => void producer.enqueue('out', { value: 'result' })
+    const fail = (): never => expect.unreachable()
+    const loop = async (): Promise<void> => {
+      for await (const _ of consumer) write()
+    }
+    if (way === 'a loop') void loop()
+    else void (way === 'run' ? consumer.run(write) : consumer.run(fail, { deadLetter: write }))
+    await caughtUp(client, 'g')
+    expect((await readAll(client, 'out')).length).toBeGreaterThan(0)
+  },
+)

@@ -19,6 +19,11 @@ const mockedModule: AcceptedDifference = {
   ],
 }
 
+const optionalAttempts: AcceptedDifference = {
+  reason: '`RunOptions` rejected `maxRetries`, because it required the deprecated `attempts`.',
+  checks: [['exports: logloom/client RunOptions', 'retry is not assignable to its old type']],
+}
+
 const privateSymbol: AcceptedDifference = {
   reason: 'The symbol is not exported, and each copy of its declaration is a different type.',
   checks: [['exports: logloom/client Job', 'a symbol was removed']],
