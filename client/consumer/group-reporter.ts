@@ -73,7 +73,8 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       return error
     }
     const { groupId: group } = this.#settings
-    const text = `was deleted by retention or a trim before it was read: the partition starts at ${Number(details['start'])}`
+    const start = Number(details['start'])
+    const text = `was deleted by retention or a trim before it was read: the partition starts at ${start}`
     const hint =
       `skip the deleted records: stop the group and run \`${this.#resetCommand('--to', 'shift:0')}\`, ` +
       "or set onTrimmed: 'skip'"
@@ -94,7 +95,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     onGap?.(gap)
   }
 
-  /** Call this before partitions that the member has lost are stopped. Either their topic is gone, or they have moved. */
+  /** Call this before lost partitions are stopped. Either their topic is gone, or they have moved. */
   async onLost(lost: readonly HeldPartition[]): Promise<void> {
     const byTopic = new Map<string, { topicId?: number | undefined; record?: RecordPosition }>()
     for (const { topic, partition, topicId, committed, position } of lost) {

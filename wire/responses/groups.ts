@@ -42,7 +42,7 @@ export interface GroupPartition extends TopicPartition {
   readonly replaying?: number
   /** Age of the first uncommitted record, from its append time, in ms. */
   readonly lagMs: number | null
-  /** Unread records that retention or a trim has deleted, until the group skips them. Absent from brokers up to 0.23.0. */
+  /** Unread records that retention has deleted, until the group skips them. Absent from brokers up to 0.23.0. */
   readonly expired?: number
   readonly memberId: string | null
   /** True while the partition is being revoked from the member. */

@@ -94,5 +94,6 @@ function describe(losses: readonly Loss[]): string {
   const records = losses.reduce((sum, loss) => sum + loss.records, 0)
   const others =
     losses.length === 1 ? '' : ` and in ${pluralize(losses.length - 1, 'more partition')}`
-  return `retention or a trim has deleted ${pluralize(records, 'unread record')}, from ${topic}[${partition}] ${offset} on${others}`
+  const deleted = pluralize(records, 'unread record')
+  return `retention or a trim has deleted ${deleted}, from ${topic}[${partition}] ${offset} on${others}`
 }

@@ -79,9 +79,9 @@ export const findingCodes = {
   GROUP_RECORDS_EXPIRED: {
     level: 'note',
     runbook:
-      'Retention or a trim has deleted records before a consumer group or a queue read them, and the consumers of such ' +
-      "a group stop with `OFFSET_TRIMMED`. Stop the group's members, and skip the deleted records with `logloom group " +
-      'reset GROUP --to shift:0`. A queue skips them when a worker runs. Then raise the retention, or add consumers.',
+      'Retention or a trim has [deleted records](failures.md#expired-records) before a consumer group or a queue ' +
+      "read them. Stop the group's members, and skip those records with `logloom group reset GROUP --to shift:0`. " +
+      'A queue skips them when a worker runs. Then raise the retention, or add consumers.',
   },
 
   // The log
