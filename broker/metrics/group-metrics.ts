@@ -2,6 +2,7 @@
 // replicated state, so that sums over brokers do not count it twice. Series are built at scrape time, so deleted groups
 // disappear. A bare `yield` lets the scrape pause (scans.ts).
 
+import { replayedTopicName } from '../../wire/topic-name.ts'
 import type { BrokerCore } from '../core/api.ts'
 import { labelCap, overflowLabel, type Series } from '../core/load/metric-registry.ts'
 import { claimKey } from '../core/state/groups/claim.ts'
@@ -145,7 +146,7 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
   )
 }
 
-/** Lag by group and topic: the number of uncommitted records, or the age of the oldest one in seconds. */
+/** Lag by group and topic: the number of uncommitted records, or the age of the oldest in seconds, with replays. */
 function* topicLag(
   { broker, gateway }: MetricSources,
   groups: Iterable<Group>,
@@ -154,14 +155,18 @@ function* topicLag(
   const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const label = groupLabel(group.name)
+    const replayTopics = broker.replayTopics(group.name)
     let others: number | undefined
     for (const { id, name } of groupTopics(broker, group)) {
       const topic = topicLabel(name)
       let lag = topic === overflowLabel ? (others ?? 0) : 0
-      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
-        if (unit === 'records') lag += broker.lagRecords(id, partition, offset)
-        else lag = Math.max(lag, broker.lagMs(id, partition, offset) / 1000)
-        yield
+      const replayId = replayTopics.get(name)?.id
+      for (const each of replayId === undefined ? [id] : [id, replayId]) {
+        for (const [partition, { offset }] of committedOffsets(broker, group, each)) {
+          if (unit === 'records') lag += broker.lagRecords(each, partition, offset)
+          else lag = Math.max(lag, broker.lagMs(each, partition, offset) / 1000)
+          yield
+        }
       }
       if (!bothExist(broker, group, id)) continue
       if (topic === overflowLabel) others = lag
@@ -264,9 +269,11 @@ function* sumByTopic(
   for (const group of groups) {
     const sums = new Map<number, number>()
     yield* forEachPartition(group, partition => {
-      const { topicId } = partition
-      if (broker.topicById(topicId) === undefined) return
-      sums.set(topicId, (sums.get(topicId) ?? 0) + count(group, partition))
+      const name = broker.deliveredTopic(partition.topicId)?.name
+      const topicId =
+        name === undefined ? undefined : broker.topicByName(replayedTopicName(name))?.id
+      if (topicId !== undefined)
+        sums.set(topicId, (sums.get(topicId) ?? 0) + count(group, partition))
     })
     if (broker.shareGroup(group.name) !== group) continue
     const label = groupLabel(group.name)

@@ -39,12 +39,12 @@ export function* groupTopics(broker: Topics, group: Group): Generator<TopicState
 
 /** Ends early if the topic is deleted. */
 export function* committedOffsets(
-  broker: Topics,
+  broker: Pick<BrokerCore, 'deliveredTopic'>,
   group: Group,
   topicId: number,
 ): Generator<readonly [partition: number, commit: CommittedOffset]> {
   for (const partition of Array.from(group.offsets.get(topicId)?.keys() ?? [])) {
-    if (broker.topicById(topicId) === undefined) return
+    if (broker.deliveredTopic(topicId) === undefined) return
     const commit = committed(group, topicId, partition)
     if (commit !== undefined) yield [partition, commit]
   }

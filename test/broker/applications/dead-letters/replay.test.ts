@@ -381,9 +381,8 @@ it.each(['run', 'a loop', 'deadLetter'])(
   async way => {
     await failAll(client, 'group', 'g', 6)
     await client.admin().createTopic('out')
-    await replay({
-      offsets: [(await pending(client)).find(each => each.origin?.offset === 2)?.offset],
-    })
+    const letter = (await pending(client)).find(({ origin }) => origin?.offset === 2)
+    await replay({ partition: letter?.partition, offsets: [letter?.offset] })
     const producer = client.producer({ lingerMs: 60_000 })
     const consumer = consumerOf({ onError: () => {} })
     const write = (): void => void producer.enqueue('out', { value: 'result' })
@@ -394,6 +393,16 @@ it.each(['run', 'a loop', 'deadLetter'])(
     if (way === 'a loop') void loop()
     else void (way === 'run' ? consumer.run(write) : consumer.run(fail, { deadLetter: write }))
     await caughtUp(client, 'g')
-    expect((await readAll(client, 'out')).length).toBeGreaterThan(0)
+    expect(await readAll(client, 'out')).toHaveLength(1)
   },
 )
+
+it.each([
+  ['group', 'consumer'],
+  ['queue', 'share'],
+] as const)('counts the pending replays of a %s in its lag metric', async (kind, type) => {
+  await failAll(client, kind, 'g', 6)
+  await replay()
+  const metrics = await (await fetch(`http://127.0.0.1:${broker().port}/metrics`)).text()
+  expect(metrics).toContain(`logloom_${type}_group_lag_records{group="g",topic="orders"} 6\n`)
+})
