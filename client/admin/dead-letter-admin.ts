@@ -67,11 +67,17 @@ export async function replayDeadLetters(
   topic: string,
   options: DeadLetterOptions,
 ): Promise<ReplayResult> {
-  // A misspelled or undefined selector would replay more than was meant, which cannot be undone.
+  // A misspelled, undefined or empty selector would replay more than was meant, which cannot be undone.
   for (const [name, value] of Object.entries(options)) {
     const isSelector = selectors.some(each => each === name)
-    if (name in names && !(isSelector && (value === undefined || value === null))) continue
-    const problem = isSelector ? `is ${value}` : `is not one of ${selectors.join(', ')}`
+    if (
+      name in names &&
+      !(isSelector && (value === undefined || value === null || (value === '' && name !== 'key')))
+    )
+      continue
+    const problem = isSelector
+      ? `is ${value === '' ? 'empty' : value}`
+      : `is not one of ${selectors.join(', ')}`
     throw invalidRequest(`replayDeadLetters: option ${name} ${problem}`, { field: name })
   }
   let [replayed, skipped] = [0, 0]

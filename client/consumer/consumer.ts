@@ -5,7 +5,7 @@
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { LogloomError } from '../../wire/index.ts'
+import { isInHandler, LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { replayedTopicName } from '../../wire/topic-name.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
@@ -36,7 +36,7 @@ import { SubscriptionSet } from '../reader/subscription-set.ts'
 import { ConsumerEvents, type ConsumerListener } from './consumer-events.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import type { DeadLetters } from './dead-letter.ts'
-import { DeadLetterPolicy } from './dead-letter-policy.ts'
+import { DeadLetterPolicy, warnOfTopicName } from './dead-letter-policy.ts'
 import {
   type AssignedPartition,
   type Assignment,
@@ -328,7 +328,9 @@ export class Consumer<V = string, K = string> {
     checkRun(runOptions, handler, options, runRetryOptions)
     const { deadLetter } = options
     const onFailure = this.#deadLetterPolicy.forHandler(
-      typeof deadLetter === 'function' ? this.#writes.wrap(deadLetter) : deadLetter,
+      typeof deadLetter === 'function'
+        ? this.#writes.wrap(warnOfTopicName(deadLetter))
+        : deadLetter,
       [...this.#typed.keys()],
     )
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
@@ -829,7 +831,14 @@ export class Consumer<V = string, K = string> {
 
   #withReplays(commit: OffsetCommit, isExplicit = false): readonly OffsetCommit[] {
     const held = this.#held.get(partitionKey(commit))
-    return held?.partner?.replayCommits?.translate(commit, held, isExplicit) ?? [commit]
+    const replay = held?.partner
+    if (held === undefined || replay?.replayCommits === undefined) return [commit]
+    if (!isExplicit) return replay.replayCommits.translate(commit, held)
+    // A number finishes only the replays that the caller is processing, and in a loop only if it is not the group's own.
+    const { processed = 0, position = 0 } = replay
+    const inLoop = commit.offset < (held.committed ?? 0) ? position : processed
+    const reach = this.#runner === undefined ? inLoop : processed + Number(isInHandler())
+    return replay.replayCommits.translate(commit, held, reach)
   }
 
   #onProgress(held: HeldPartition): void {

@@ -5,6 +5,7 @@
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type LogloomError, warn } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { sleep } from '../base/clock.ts'
 import { isTransient } from '../base/failures.ts'
 import { unwrapTopic } from '../base/topic.ts'
@@ -78,13 +79,9 @@ export class DeadLetterPolicy {
         await this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
-        this.#reporter.reportOutcome(
-          originalOf(record),
-          error,
-          'deadLetter',
-          undefined,
-          onInvalid.deadLetter,
-        )
+        this.#reporter.reportOutcome(originalOf(record), error, 'deadLetter', {
+          to: onInvalid.deadLetter,
+        })
       }
     if (typeof onInvalid === 'function')
       return (record, error) => onInvalid(withOriginalPosition(record), error)
@@ -117,5 +114,19 @@ export class DeadLetterPolicy {
         )
       }
     }
+  }
+}
+
+/** Wraps a dead-letter function, which may have been written as if it chose a topic. */
+export function warnOfTopicName(deadLetter: GiveUp): GiveUp {
+  return (record, error) => {
+    const result = deadLetter(record, error)
+    if (typeof result === 'string')
+      warnOnce(
+        'deadLetter',
+        'result',
+        () => 'the result of deadLetter is ignored: the function must store the record',
+      )
+    return result
   }
 }

@@ -33,30 +33,29 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     this.#settings = settings
   }
 
-  /** `attempts` is the most that the record gets. */
+  /** `attempts` is the most that the record gets. `stored` differs from its position if it is a replayed one. */
   reportOutcome(
-    { topic, partition, offset, replayed }: RecordPosition & { readonly replayed?: true },
+    record: RecordPosition,
     error: unknown,
     outcome: Outcome,
-    [deliveryCount, attempts]: readonly [number, number] = [1, 1],
-    to = this.deadLetterTopic,
+    { deliveryCount = 1, attempts = 1, to = this.deadLetterTopic, stored = record } = {},
   ): void {
+    const { topic, partition, offset } = record
     const info = { topic, partition, offset, deliveryCount, outcome } as ConsumerErrorInfo
     this.reportAttempt(info, error, () => {
-      const skip = this.#resetCommand(
+      const target = [
         '--topic',
-        topic,
+        stored.topic,
         '--partition',
         `${partition}`,
         '--to',
-        `${offset + 1}`,
-      )
-      // A reset does not affect a replayed record.
-      const orSkip = replayed ? '' : `, or skip it and any earlier records with \`${skip}\``
+        `${stored.offset + 1}`,
+      ]
+      const skip = `skip it and any earlier records with \`${this.#resetCommand(...target)}\``
       const result = {
         retry: 'will be retried',
         deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
-        stopped: `has stopped the consumer (set deadLetter${orSkip})`,
+        stopped: `has stopped the consumer (set deadLetter, or ${skip})`,
       }[outcome]
       return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
     })
@@ -64,8 +63,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
 
   /** Counts the error that stops the reading of a partition. @returns the error for the application */
   onReadError({ topic, partition, position }: HeldPartition, error: Error): Error {
-    // The offsets of a replay topic mean nothing to the application.
-    if (!(error instanceof LogloomError) || isReplayTopicName(topic)) return error
+    if (!(error instanceof LogloomError)) return error
     const { code, details } = error
     const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
     if (code !== 'OFFSET_TRIMMED') {
@@ -131,9 +129,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       record => record,
       `has been processed for more than ${limit}, and holds up the records and the commits after it`,
     )
-    const paused = [...partitions].filter(
-      held => held.paused && !held.isReplay && (held.hasBuffered || !held.isIdle),
-    )
+    const paused = [...partitions].filter(held => held.paused && (held.hasBuffered || !held.isIdle))
     this.#paused = this.#checkEach(
       'paused',
       this.#paused,

@@ -34,11 +34,16 @@ export class ReplayCommits {
     if ((taken[2 * committedMax]?.[1] ?? Infinity) <= processed) taken.splice(0, committedMax)
   }
 
-  /** The commits to send for one of `source`. With `isExplicit`, the application has given its offset as a number. */
-  translate(commit: OffsetCommit, source: Progress, isExplicit: boolean): OffsetCommit[] {
+  /**
+   * The commits to send for one of `source`. `reach` is set if the application has given its offset as a number. That
+   * can also be the source's own position, so it finishes no replay at or after this offset of the replay topic.
+   */
+  translate(commit: OffsetCommit, source: Progress, reach?: number): OffsetCommit[] {
     const { topic, committed = 0, processed = 0 } = this.#replay
-    const matches = isExplicit ? this.#taken.filter(([next]) => next === commit.offset) : []
-    const [, stored = 0] = matches.find(([, next]) => next > committed) ?? []
+    const matches =
+      reach === undefined ? [] : this.#taken.filter(([next]) => next === commit.offset)
+    const [, stored = 0] =
+      matches.find(([, next]) => next > committed && next <= (reach ?? 0)) ?? []
     const offset = Math.max(stored, processed)
     const { metadata: _, ...owner } = commit
     const replayCommits = offset > committed ? [{ ...owner, topic, offset }] : []

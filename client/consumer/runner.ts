@@ -360,11 +360,17 @@ export class Runner<V, K> {
   }
 
   #report(
-    { record, failures }: Task,
+    { record, held, failures }: Task,
     error: unknown,
     outcome: 'retry' | 'deadLetter' | 'stopped',
   ): void {
-    this.#context.reporter.reportOutcome(record, error, outcome, [failures, this.#maxRetries + 1])
+    const stored = {
+      topic: held.topic,
+      partition: held.partition,
+      offset: ConsumerRecord.storedOffset(record),
+    }
+    const details = { deliveryCount: failures, attempts: this.#maxRetries + 1, stored }
+    this.#context.reporter.reportOutcome(record, error, outcome, details)
   }
 }
 

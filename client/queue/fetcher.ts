@@ -236,9 +236,11 @@ export class Fetcher {
     if (count > 0) {
       const roundTripMs = nowMs - lockedMs
       const lockMs = settings.recordLockDurationMs
+      // A longer one was probably a pause of this process, and such a lock would delay the retry after a crash.
+      const slowMs = Math.min(roundTripMs, Math.max(timeoutMs, recordLockDurationMs))
       this.#slowLockMs =
         roundTripMs > lockMs / 2
-          ? Math.min(Math.ceil(lockMs + 2 * roundTripMs), recordLockDurationMsMax)
+          ? Math.min(Math.ceil(lockMs + 2 * slowMs), recordLockDurationMsMax)
           : undefined
       acks.estimateRoundTrip(roundTripMs)
       dispatcher.prefetch.onResponse(roundTripMs)

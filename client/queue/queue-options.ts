@@ -3,6 +3,7 @@
 import type { Backoff } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
@@ -223,6 +224,13 @@ export function runSettings(
       { field: 'attempts' },
     )
   }
+  const { maxRecords = Infinity } = settings
+  if (maxRecords < (concurrency ?? 1))
+    warnOnce(
+      'queue.run',
+      'maxRecords',
+      () => `maxRecords limits the concurrency to ${maxRecords}: raise or remove it`,
+    )
   return {
     settings: { ...settings, deliveryCountLimit: attempts },
     concurrency: Math.min(

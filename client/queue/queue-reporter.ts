@@ -1,5 +1,6 @@
 // The failures of a queue or a job worker.
 
+import { isMissingTopic } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import {
   describeError,
@@ -44,6 +45,8 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
 
   /** For an attempt whose outcome cannot be stored, because this member no longer holds the record. */
   reportLost(held: HeldRecord, error: unknown): void {
+    // The next fetch reports the deletion.
+    if (isMissingTopic(error)) return void this.callOnError(infoOf(held, 'retry'), error)
     const record = originalOf(held.raw)
     this.count('reassigned', record)
     if (this.callOnError(infoOf(held, 'retry'), error)) return

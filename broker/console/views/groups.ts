@@ -10,8 +10,9 @@ import type {
 } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { workersGroupName } from '../../../wire/jobs.ts'
+import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
-import { badge, card, fill, h, heading, panel, refill, tiles } from '../dom.ts'
+import { badge, card, fill, h, heading, notice, panel, refill, tiles } from '../dom.ts'
 import { count, seconds, sum } from '../format.ts'
 import { jobQueueLink } from '../jobs/queue-link.ts'
 import { linkColumn } from '../route.ts'
@@ -111,6 +112,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
       numberColumn('Committed', p => p.offset),
       numberColumn('End', p => p.endOffset),
       numberColumn('Lag', p => p.lag),
+      numberColumn('Replaying', p => p.replaying ?? 0),
       numberColumn('Expired', p => p.expired ?? 0),
       numberColumn('Time lag', p => p.lagMs && p.lagMs / 1000, seconds),
       textColumn('Member', p => p.memberId && `${p.memberId}${p.revoking ? ' (revoking)' : ''}`),
@@ -121,14 +123,21 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
   const element = h('div', {}, summary, ...cards)
   return group => {
     const lagMs = group.partitions.reduce((max, p) => Math.max(max, p.lagMs ?? 0), 0)
+    const expired = sum(group.partitions, p => p.expired ?? 0)
+    const skip = shellCommand(['logloom', 'group', 'reset', group.group, '--to', 'shift:0'])
     refill(
       summary,
+      expired > 0 &&
+        notice(
+          'Retention or a trim has deleted unread records. To skip them, stop the group and run ',
+          h('code', {}, skip),
+        ),
       tiles([
         ['State', group.state],
         ['Members', count(group.members.length)],
         ['Lag', count(sum(group.partitions, p => p.lag))],
         ['Time lag', seconds(lagMs / 1000)],
-        ['Expired', count(sum(group.partitions, p => p.expired ?? 0))],
+        expired > 0 ? ['Expired', count(expired), 'bad'] : ['Expired', '0'],
         ['Assignor', group.assignor || '–'],
         ['Generation', count(group.generation)],
       ]),

@@ -48,12 +48,16 @@ function* findAll(machine: StateMachine, now: () => number): Steps<readonly Find
     const losses = yield* lossesOfGroup(machine, group, now())
     const command = shellCommand(['logloom', 'group', 'reset', group.name, '--to', 'shift:0'])
     if (losses.length > 0)
-      add(`stop group ${group.name} and run \`${command}\` to skip them: ${describe(losses)}`)
+      add(
+        `stop group ${group.name} and run \`${command}\` to skip its expired records: ${describe(losses)}`,
+      )
   }
   for (const group of machine.shares.registry.byName.values()) {
     const losses = yield* lossesOfQueue(machine, group)
     if (losses.length > 0)
-      add(`start a worker of queue ${group.name}, which skips them: ${describe(losses)}`)
+      add(
+        `start a worker of queue ${group.name}, which skips its expired records: ${describe(losses)}`,
+      )
   }
   return found
 }

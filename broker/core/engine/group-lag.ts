@@ -27,7 +27,7 @@ export function expiredRecords(
   offset: number,
 ): number {
   const { start } = partition
-  return offset >= start
+  return offset < 0 || offset >= start
     ? 0
     : start - offset - countSkipped(topics.jumpsOf(partition), offset, start)
 }

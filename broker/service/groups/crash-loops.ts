@@ -41,8 +41,13 @@ export class CrashLoops {
     // The same member has only lost its connection again.
     if (group === undefined || last?.memberId === memberId) return
     const positions: Position[] = []
-    for (const { topicId, partition } of group.holdings.of(memberId)) {
-      const start = broker.topicById(topicId)?.partitions[partition]?.start
+    const replayTopics = broker.replayTopics(name)
+    const held = [...group.holdings.of(memberId)].flatMap(({ topicId, partition }) => {
+      const replay = replayTopics.get(broker.topicById(topicId)?.name ?? '')
+      return [{ topicId, partition }, ...(replay ? [{ topicId: replay.id, partition }] : [])]
+    })
+    for (const { topicId, partition } of held) {
+      const start = broker.deliveredTopic(topicId)?.partitions[partition]?.start
       const offset = committed(group, topicId, partition)?.offset ?? start
       if (offset === undefined || broker.lagRecords(topicId, partition, offset) === 0) continue
       const same = last?.positions.find(
@@ -85,7 +90,7 @@ export class CrashLoops {
     const { broker } = context
     const group = broker.group(name)
     return (this.recent(context, name)?.positions ?? []).flatMap(({ topicId, ...position }) => {
-      const topic = broker.topicById(topicId)?.name
+      const topic = broker.deliveredTopic(topicId)?.name
       const now =
         (group && committed(group, topicId, position.partition)?.offset) ?? position.offset
       const isStuck = position.members >= membersMin && now === position.offset

@@ -5,7 +5,7 @@
 
 import type { FailureCount, GroupFailure } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
-import { checkTopicName } from '../../../wire/topic-name.ts'
+import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
@@ -21,7 +21,7 @@ const verb = 'group.failures'
 
 export const reportFailures: OpHandler<'reportFailures'> = (context, request) => {
   const group = checkGroupName(request.group)
-  for (const { topic } of request.failures) checkTopicName(topic)
+  for (const { topic } of request.failures) checkTopicName(replayedTopicName(topic))
   for (const failure of request.failures) countFailure(context, group, failure)
   return {}
 }
@@ -74,7 +74,8 @@ export function watchSkippedRecords(
     const offset = group && committed(group, topicId, partition)?.offset
     const topic = broker.topicById(topicId)
     const start = topic?.partitions[partition]?.start ?? 0
-    if (topic === undefined || offset === undefined || offset >= start || next < start) continue
+    // kafkajs commits a negative offset when it resets its position.
+    if (topic === undefined || offset === undefined || (next >= 0 && next < start)) continue
     const count = broker.expiredRecords(topicId, partition, offset)
     if (count > 0) skipped.push({ kind: 'expired', count, topic: topic.name, partition, offset })
   }

@@ -5,7 +5,7 @@ import { mapSliced, nextSlice } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { GroupMemberDescription, GroupPartition } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
-import { checkTopicName } from '../../../wire/topic-name.ts'
+import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import { partitionOf } from '../../core/engine/read/reader.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { claimKey } from '../../core/state/groups/claim.ts'
@@ -104,16 +104,18 @@ export async function resetOffsets(
       ? (sharePartitions(context, share) ??
         reserved?.partitions ??
         committedPartitions(context, group))
-      : await distinctPartitions(context, topics)
+      : await distinctPartitions(context, name, topics)
   for (const topicId of new Set(partitions.map(entry => entry.topicId)))
-    requireRead(access, broker.topicById(topicId)?.name ?? '')
+    requireRead(access, broker.deliveredTopic(topicId)?.name ?? '')
   const resets = await mapSliced(partitions, async state => {
     const { topicId, partition } = state
     const from =
       share === undefined
         ? group && committed(group, topicId, partition)?.offset
         : share.partitions.get(topicPartitionKey(topicId, partition))?.start
-    const to = await targetOf(context, target, state, from)
+    const wanted = await targetOf(context, target, state, from)
+    // The offset in a replay topic only advances.
+    const to = broker.topicById(topicId) === undefined ? Math.max(wanted, from ?? 0) : wanted
     const skipped = broker.countSkipped(state, Math.min(from ?? to, to), Math.max(from ?? to, to))
     return { topicId, partition, from, to, skipped }
   })
@@ -129,7 +131,7 @@ export async function resetOffsets(
   return {
     group: name,
     offsets: await mapSliced(resets, ({ topicId, partition, from, to, skipped }) => {
-      const topic = broker.topicById(topicId)?.name ?? ''
+      const topic = broker.deliveredTopic(topicId)?.name ?? ''
       return { topic, partition, from: from ?? null, to, ...(skipped > 0 && { skipped }) }
     }),
   }
@@ -138,11 +140,12 @@ export async function resetOffsets(
 /** A request may name a topic thousands of times. */
 async function distinctPartitions(
   context: ServiceContext,
+  group: string,
   topics: NonNullable<ResetOffsetsRequest['topics']>,
 ): Promise<readonly PartitionState[]> {
   const partitions = new Set<PartitionState>()
   await mapSliced(topics, topic => {
-    for (const state of partitionsOf(context, topic)) partitions.add(state)
+    for (const state of partitionsOf(context, group, topic)) partitions.add(state)
   })
   return [...partitions]
 }
@@ -299,12 +302,19 @@ function committedPartitions(
 /** Resolves an element of `topics`: a name, or `{ topic, partitions }`. Older brokers accept only names. */
 function partitionsOf(
   { broker }: ServiceContext,
+  group: string,
   selection: TopicPartitions,
 ): readonly PartitionState[] {
   const isName = typeof selection === 'string'
   const [name, numbers] = isName ? [selection] : [selection.topic, selection.partitions]
-  checkTopicName(name)
-  const topic = broker.topicByName(name)
+  const source = replayedTopicName(name)
+  checkTopicName(source)
+  // A consumer group can skip a replayed record that it cannot process.
+  const replay =
+    source === name || broker.group(group) === undefined
+      ? undefined
+      : broker.replayTopics(group).get(source)
+  const topic = replay?.name === name ? replay : broker.topicByName(name)
   if (topic === undefined)
     throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} does not exist`, { topic: name })
   if (numbers === undefined) return topic.partitions

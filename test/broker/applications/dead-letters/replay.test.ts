@@ -3,6 +3,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { type Client, type GroupRecord, topic } from '../../../../client/index.ts'
 import { useMemoryBroker } from '../../../client/memory-broker.ts'
+import { collectWarnings } from '../../../client/warnings.ts'
 import { until } from '../../../support/until.ts'
 import { caughtUp, earliest, failAll, failureHeaders, lagOf, pending, readAll } from './helpers.ts'
 
@@ -405,4 +406,45 @@ it.each([
   await replay()
   const metrics = await (await fetch(`http://127.0.0.1:${broker().port}/metrics`)).text()
   expect(metrics).toContain(`logloom_${type}_group_lag_records{group="g",topic="orders"} 6\n`)
+})
+
+it.each(['a handler', 'a timer'])(
+  "keeps unhandled replays if %s commits the group's own offset",
+  async caller => {
+    await failAll(client, 'group', 'g', 6)
+    await replay()
+    const consumer = consumerOf({ autoCommit: false, onError: () => {} })
+    const commit = () =>
+      consumer.commit([0, 1].map(partition => ({ topic: 'orders', partition, offset: 3 })))
+    let isRunning = false
+    const committed = caller === 'a timer' ? until(() => isRunning).then(commit) : undefined
+    const running = consumer.run(async () => {
+      isRunning = true
+      await (committed ?? commit())
+      throw new Error('down')
+    })
+    await expect(running).rejects.toThrow('down')
+    expect(await lagOf(client, 'g')).toBe(6)
+  },
+)
+
+it('skips a replayed record that stops its consumer, with the command of the warning', async () => {
+  const warnings = collectWarnings()
+  await failAll(client, 'group', 'g', 6)
+  await replay()
+  await expect(consumerOf().run(() => Promise.reject(new Error('still bad')))).rejects.toThrow(
+    'still bad',
+  )
+  const [, topic = '', partition, to] =
+    /reset g --topic (orders\/replay\.\d+) --partition (\d) --to (\d)/.exec(warnings.join()) ?? []
+  const target = { topics: [topic], partitions: [Number(partition)] }
+  await client.admin().resetOffsets('g', { ...target, to: Number(to) })
+  expect([await lagOf(client, 'g'), await offsets()]).toEqual([5, [3, 3]])
+  expect(await client.admin().resetOffsets('g', { ...target, to: 0 })).toMatchObject({
+    offsets: [{ topic, to: 1 }],
+  })
+  await expect(client.admin().resetOffsets('other', { ...target, to: 2 })).rejects.toMatchObject({
+    code: 'UNKNOWN_TOPIC',
+  })
+  await expect(replay({ error: '' })).rejects.toThrow('option error is empty')
 })
