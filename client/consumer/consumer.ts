@@ -834,16 +834,23 @@ export class Consumer<V = string, K = string> {
     const replay = held?.partner
     if (held === undefined || replay?.replayCommits === undefined) return [commit]
     if (!isExplicit) return replay.replayCommits.translate(commit, held)
-    // A number finishes only the replays that the caller is processing, and in a loop only if it is not the group's own.
-    const { processed = 0, position = 0 } = replay
-    const inLoop = commit.offset < (held.committed ?? 0) ? position : processed
-    const reach = this.#runner === undefined ? inLoop : processed + Number(isInHandler())
-    return replay.replayCommits.translate(commit, held, reach)
+    // A number finishes only the replays that the caller is processing.
+    const { processed = 0, position = 0, replayCommits } = replay
+    if (this.#runner !== undefined)
+      return replayCommits.translate(commit, held, processed + Number(isInHandler()))
+    if (commit.offset < (held.committed ?? 0))
+      return replayCommits.translate(commit, held, position)
+    // The group's own offset may come from a timer instead of the loop's body, which can still fail.
+    replayCommits.defer(commit, position)
+    return replayCommits.translate(commit, held, processed)
   }
 
   #onProgress(held: HeldPartition): void {
     this.#advanced.add(held)
     if (held.isIdle) this.#commitAtEpochEnd(held)
+    const deferred = held.replayCommits?.takeDeferred()
+    if (deferred !== undefined)
+      void this.#committer.inBackground(() => this.#committer.commit([deferred]))
     if (held.partner?.hasBuffered !== true) return
     this.#ready.add(held.partner)
     this.#changed.notify()

@@ -20,6 +20,7 @@ export class ReplayCommits {
   readonly #replay: Progress
   /** For each record that was taken, the offsets after it in its source and in the replay topic. */
   readonly #taken: (readonly [original: number, stored: number])[] = []
+  #deferred: OffsetCommit | undefined
 
   constructor(replay: Progress) {
     this.#replay = replay
@@ -32,6 +33,22 @@ export class ReplayCommits {
     taken.push([originalOffset + 1, storedOffset + 1])
     const { processed = 0 } = this.#replay
     if ((taken[2 * committedMax]?.[1] ?? Infinity) <= processed) taken.splice(0, committedMax)
+  }
+
+  /** If the commit names a replay before `reach` that is not processed yet, {@link takeDeferred} will finish that. */
+  defer({ metadata: _, ...commit }: OffsetCommit, reach: number): void {
+    const { topic, processed = 0 } = this.#replay
+    const [, offset] =
+      this.#taken.find(([next, stored]) => next === commit.offset && stored > processed) ?? []
+    if (offset !== undefined && offset <= reach) this.#deferred = { ...commit, topic, offset }
+  }
+
+  /** The deferred commit, once its record has been processed. */
+  takeDeferred(): OffsetCommit | undefined {
+    const deferred = this.#deferred
+    if (deferred === undefined || deferred.offset > (this.#replay.processed ?? 0)) return undefined
+    this.#deferred = undefined
+    return deferred
   }
 
   /**

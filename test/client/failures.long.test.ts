@@ -211,6 +211,8 @@ const failures: Readonly<Record<string, Failure>> = {
     async provoke(subject) {
       await send('unread')
       const admin = (await client()).admin()
+      // Otherwise a topic keeps its unfinished jobs.
+      await admin.alterTopic('t', {}, { unset: ['logloom.jobs'] })
       await admin.deleteRecords('t', 0, 2)
       const { findings = [] } = await admin.health()
       expect(findings.find(({ code }) => code === 'GROUP_RECORDS_EXPIRED')?.text).toMatch(

@@ -29,7 +29,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     textColumn('Group', l => l.group),
     textColumn(
       'Origin',
-      ({ origin }) => origin && `${origin.topic}[${origin.partition}] ${origin.offset}`,
+      ({ origin }) => origin && `${origin.topic}[${origin.partition}]\u00a0${origin.offset}`,
     ),
     textColumn('Key', l => l.key && truncate(displayBytes(l.key), textLengthMax)),
     textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
