@@ -221,7 +221,8 @@ function rethrowAsStale(error: unknown): never {
   const { message, details } = error
   if (typeof details['limit'] !== 'number') throw error
   const stale = { topic: details['topic'], partitions: details['limit'] }
-  throw new LogloomError('STALE_PARTITIONS', message, stale, { cause: error })
+  const hint = 'the topic was recreated with fewer partitions: send the records again'
+  throw new LogloomError('STALE_PARTITIONS', message, stale, { cause: error, hint })
 }
 
 const numberOf = (value: unknown): number => (typeof value === 'number' ? value : -1)

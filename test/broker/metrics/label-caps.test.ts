@@ -15,7 +15,7 @@ const names = Array.from({ length: 6 }, (_, i) => `user-${i}`)
 /** Their values come from the broker's code, its settings or the cluster's topology. */
 const boundedLabels = new Set(
   `acks api code commit condition direction engine from_kind kind level listener loglet_kind mechanism name node op
-  operation outcome partition path peer reason resource result role segment server stage state to_kind version
+  operation outcome partition path peer reason resource result role segment server stage state to_kind type version
   window`.split(/\s+/),
 )
 /** Metrics that have one series at most. */
@@ -60,6 +60,8 @@ async function scrapeAfterWorkload(): Promise<string> {
   for (const group of names) {
     const offsets = names.map(topic => ({ topic, partition: 0, offset: 0 }))
     await connection.call('commitOffsets', { group, offsets })
+    const failures = [{ kind: 'retried', count: 1, ...offsets[0] }]
+    await connection.call('reportFailures', { group, failures })
     const queue = { group: `${group}.queue`, topics: names }
     await connection.call('openShareGroup', { ...queue, autoOffsetReset: 'earliest' })
     await connection.call('shareFetch', { ...queue, memberId: group })

@@ -41,7 +41,7 @@ class Fixture {
       },
     })
     const broker = {
-      topicById: (id: number) => this.topics.byId.get(id),
+      deliveredTopic: (id: number) => this.topics.byId.get(id),
       read: (_: number, __: number, from: number, maxBytes: number) => this.read(from, maxBytes),
     } as unknown as Broker
     this.reader = new SequentialReader(broker, budget, this.partition, fn => {

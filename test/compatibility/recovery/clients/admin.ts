@@ -25,8 +25,6 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
     'Admin.createTable': (admin, name) => admin.createTable(name),
     'Admin.listTables': async (admin, name) => mentions(await admin.listTables(), name),
     'Admin.searchRecords': (admin, name) => collect(admin.searchRecords(name, { text: 'a' })),
-    'Admin.listDeadLetters': (admin, name) => collect(admin.listDeadLetters(name)),
-    'Admin.replayDeadLetters': (admin, name) => admin.replayDeadLetters(name),
   },
   'admin-groups': {
     'Admin.createTopics': (admin, name) => admin.createTopics([name]),
@@ -34,6 +32,7 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
     'Admin.fetchOffsets': async (admin, name) =>
       (await admin.fetchOffsets(name)).offsets.length === 1,
     'Admin.describeGroup': (admin, name) => admin.describeGroup(name),
+    'Admin.describeFailures': (admin, name) => admin.describeFailures(name),
     'Admin.deleteGroup': (admin, name) => admin.deleteGroup(name),
     'Admin.listGroups': async (admin, name) => !mentions(await admin.listGroups(), name),
   },
@@ -104,6 +103,23 @@ const clientSequences: Readonly<Record<string, Record<string, Step<Client>>>> = 
       const { paused, scheduled, waiting } = await client.jobs(name).counts()
       return !paused && scheduled + waiting === 0
     },
+  },
+  'replay-letters': {
+    'Admin.createTopics': (client, name) =>
+      client.admin().createTopics([name, `${name}.dlq`], { partitions: 1 }),
+    'Admin.resetOffsets': (client, name) =>
+      client.admin().resetOffsets(name, { to: 'end', topics: [name] }),
+    'Producer.send': (client, name) => {
+      const origin = Object.entries({ topic: name, partition: '0', offset: '0', group: name })
+      const headers = origin.map(([field, value]) => [`__dlq.errors.${field}`, value] as const)
+      return client.producer().send(`${name}.dlq`, { value: 'letter', headers })
+    },
+    'Admin.listDeadLetters': async (client, name) =>
+      (await collect(client.admin().listDeadLetters(`${name}.dlq`))).length === 1,
+    'Admin.replayDeadLetters': (client, name) => client.admin().replayDeadLetters(`${name}.dlq`),
+    // The letter is queued once, also if its replay was retried.
+    'dead-letters': async (client, name) =>
+      (await client.admin().describeGroup(name)).partitions[0]?.replaying === 1,
   },
   'list-rows': {
     'Admin.createTable': (client, name) => client.admin().createTable(name),
