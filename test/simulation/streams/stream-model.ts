@@ -47,6 +47,8 @@ export class StreamModel {
 
   /** Checks that the items are the values in `[from, to)`. */
   checkRead(topicId: number, from: number, to: number, items: readonly Item[]): void {
+    // A read that was in flight while the stream was deleted and the log was trimmed reports its records as trimmed.
+    if (items.some(item => 'gap' in item && item.gap === 'trimmed')) return this.checkGone(topicId)
     // A batch may start before `from`.
     const records = recordsOf(items).filter(({ offset }) => offset >= from)
     checkEqual(
