@@ -19,6 +19,14 @@ it('replaces a stripe within 3 s if its node cannot dial, and its filler is sent
   expect(failure).toBeUndefined()
 })
 
+it.each([200_037, 200_040])(
+  'finds a slow disk whose first probe is unclear, seed %i',
+  async seed => {
+    const { failure } = await runSeeds('disks', seed, { seeds: 1 })
+    expect(failure).toBeUndefined()
+  },
+)
+
 it.each([
   ['has one broken link and one slow link', 210_128],
   ['loses its quorum after an overload', 400_336],

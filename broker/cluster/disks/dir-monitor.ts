@@ -69,6 +69,7 @@ export class DirMonitor {
   private fastProbes = 0
   private probesFrom = Number.NEGATIVE_INFINITY
   private isProbing = false
+  private isRepeating = false
   private slowSince = 0
 
   constructor(dir: LogDir, options: DirMonitorOptions) {
@@ -174,7 +175,11 @@ export class DirMonitor {
       return --this.slowProbes > 0 ? pauseMs.slow : pauseMs.fast
     }
     this.slowProbes = 0
-    if (this.state === 'healthy') return pauseMs.healthy
+    if (this.state === 'healthy') {
+      // The disk's own load can blur a probe, so an unclear one is repeated soon, but only once.
+      this.isRepeating = !this.isRepeating && exceeds(ownMs, referenceMs, limits.fast)
+      return this.isRepeating ? pauseMs.slow : pauseMs.healthy
+    }
     const limit = this.state === 'slow' ? limits.fast : limits.slow
     if (!exceeds(ms, referenceMs, limit)) return this.onFastProbe()
     this.fastProbes = 0
