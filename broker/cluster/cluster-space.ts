@@ -18,9 +18,12 @@ export function clusterSpace(
   let lastAppliedBytes: number | undefined
   return ({ spec, placement = [] }, appliedBytes) => {
     const spaces = new Map<string, LogSpace>()
+    let hasLowReplica = isRepairRejected()
     for (const [i, { node, logDirs = [] }] of members().entries()) {
       const space = spaceOf(logDirs)
       if (space === undefined) continue
+      // The open segment leaves a full disk, but only the cleaner frees the sealed segments on it.
+      hasLowReplica ||= space.available < space.watermark
       const since = reportedAt.get(logDirs) ?? lastAppliedBytes ?? appliedBytes
       reportedAt.set(logDirs, since)
       const grownBytes = i === 0 ? 0 : appliedBytes - since
@@ -38,7 +41,6 @@ export function clusterSpace(
     lastAppliedBytes = appliedBytes
 
     let limit: LogSpace | undefined
-    let hasLowReplica = isRepairRejected()
     for (const { servers } of nativePlacements({ spec, placement })) {
       const known = servers.flatMap(({ node }) => spaces.get(node) ?? []).sort(bySpace)
       const last = known.slice(0, majority(servers.length)).at(-1)

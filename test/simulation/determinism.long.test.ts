@@ -27,6 +27,11 @@ it.each([200_037, 200_040])(
   },
 )
 
+it('frees the deleted records on a full disk that the open segment has left', async () => {
+  const { failure } = await runSeeds('operator', 200_036, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})
+
 it.each([
   ['has one broken link and one slow link', 210_128],
   ['loses its quorum after an overload', 400_336],
