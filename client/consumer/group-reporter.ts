@@ -67,7 +67,9 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     const { code, details } = error
     const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
     if (code !== 'OFFSET_TRIMMED') {
-      if (details['offset'] !== undefined) this.reportOutcome(record, error, 'stopped')
+      // The error of a lost range says all there is to say.
+      if (code === 'LOG_LOST') this.count('stopped', record)
+      else if (details['offset'] !== undefined) this.reportOutcome(record, error, 'stopped')
       return error
     }
     const { groupId: group } = this.#settings

@@ -15,7 +15,11 @@ for (;;) {
   }
   // After a crash before the deletion, the next relay sends these rows again, and the broker recognizes their ids.
   await Promise.all(
-    rows.map(({ id, key, value }) => producer.send('payments', { key, value }, { idempotencyKey: id })),
+    rows.map(({ id, key, value }) =>
+      producer.send('payments', { key, value }, { idempotencyKey: id }),
+    ),
   )
-  await queryWithRetry('DELETE FROM outbox WHERE position = ANY ($1)', [rows.map(row => row.position)])
+  await queryWithRetry('DELETE FROM outbox WHERE position = ANY ($1)', [
+    rows.map(row => row.position),
+  ])
 }

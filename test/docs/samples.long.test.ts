@@ -101,7 +101,9 @@ describe.each(pages.filter(({ samples }) => samples.some(({ file }) => file === 
       const printed = printedBy(text)
       const output = await run(join(project, `${name.replaceAll(/\W/g, '-')}.mjs`), code, printed)
       for (const line of printed) expect(output).toMatch(line)
-      expect(output).not.toMatch(/exit code|LOGLOOM_MISTAKE|Warning:/)
+      // Some samples show a handler that fails.
+      const unexpected = output.replaceAll(/^.*LOGLOOM_GROUP.* failed on attempt .*$/gm, '')
+      expect(unexpected).not.toMatch(/exit code|LOGLOOM_MISTAKE|Warning:/)
     })
 
     const scripts = samples.filter(({ language }) => /jsx|tsx|html/.test(language))

@@ -29,7 +29,8 @@ class Program {
   private readonly spawn: () => ChildProcess
 
   constructor(name: string, env: NodeJS.ProcessEnv) {
-    this.spawn = () => spawn(process.execPath, [join(example, name)], { env, stdio: ['ignore', 'inherit', 'pipe'] })
+    this.spawn = () =>
+      spawn(process.execPath, [join(example, name)], { env, stdio: ['ignore', 'inherit', 'pipe'] })
     onTestFinished(() => void this.child?.kill('SIGKILL'))
     this.start()
   }
@@ -58,7 +59,9 @@ it.skipIf(!hasPrometheus)(
       const broker = await startBrokerProcess({ data: join(directory, 'data') })
       onTestFinished(() => broker.stop('SIGKILL'))
       const { url } = broker
-      const prometheus = await Prometheus.start(join(directory, 'prometheus'), () => ({ logloom: [new URL(url).host] }))
+      const prometheus = await Prometheus.start(join(directory, 'prometheus'), () => ({
+        logloom: [new URL(url).host],
+      }))
       onTestFinished(() => prometheus.close())
       const database = { host: '127.0.0.1', port: postgres.port, user: 'ann', database: 'postgres' }
       const env = {
@@ -98,7 +101,12 @@ it.skipIf(!hasPrometheus)(
       onTestFinished(() => client.close())
       await client.admin().createTopic('payments', { partitions: 4 })
       const audited: string[] = []
-      const audit = client.consumer<{ id: string }>({ groupId: 'audit', pattern: 'pay.*s', as: 'json', autoOffsetReset: 'earliest' })
+      const audit = client.consumer<{ id: string }>({
+        groupId: 'audit',
+        pattern: 'pay.*s',
+        as: 'json',
+        autoOffsetReset: 'earliest',
+      })
       void audit.run(({ value }) => audited.push(String(value?.id)))
 
       // The relay is killed after it has sent a batch, and before it has deleted the rows.
@@ -124,18 +132,33 @@ it.skipIf(!hasPrometheus)(
       await Promise.all([pay('music', '13', '400'), pay('books', '1', '200')])
       await until(async () => (await count(blocked)) > 0)
       await postgres.restart(() => sleep(outageMs))
-      expect(ledger.stderr).toMatch(/group ledger: payments\[\d\] \d+ failed on attempt 1 of 4 and will be retried/)
-      expect(ledger.stderr).toMatch(/payments\[\d\] \d+ has waited .* because its partition is paused/)
+      expect(ledger.stderr).toMatch(
+        /group ledger: payments\[\d\] \d+ failed on attempt 1 of 4 and will be retried/,
+      )
+      expect(ledger.stderr).toMatch(
+        /payments\[\d\] \d+ has waited .* because its partition is paused/,
+      )
       await until(async () => (await count('applied')) === 2000)
       expect(await firing()).toEqual([])
 
       await pay('films', '900')
       await pay('games', '1', '10')
       await eventually(firing).toEqual(['LogloomGroupDeadLetters ledger'])
-      expect(ledger.stderr).toMatch(/failed on attempt 4 of 4 and was moved to payments\.dlq: .*foreign key/)
+      expect(ledger.stderr).toMatch(
+        /failed on attempt 4 of 4 and was moved to payments\.dlq: .*foreign key/,
+      )
 
       await sql("INSERT INTO accounts VALUES ('films')")
-      const replay = await runCli(['--url', url, 'dead-letter', 'replay', 'payments.dlq', '--all', '--format', 'json'])
+      const replay = await runCli([
+        '--url',
+        url,
+        'dead-letter',
+        'replay',
+        'payments.dlq',
+        '--all',
+        '--format',
+        'json',
+      ])
       expect([replay.code, JSON.parse(replay.stdout)]).toMatchObject([0, { replayed: 1 }])
       await until(async () => (await count('applied')) === 2011)
       expect(await sql('SELECT name, cents::int FROM accounts ORDER BY name')).toEqual([

@@ -136,6 +136,8 @@ class Run {
   warned(warning: string): void {
     // This advice depends on the bytes that a read has scanned, not on its result.
     if (warning.includes('to index its keys')) return
+    // Some readers make their handlers fail on purpose. client/failures.long.test.ts checks those warnings.
+    if (/^group .* failed on attempt /.test(warning)) return
     if (new RegExp(`\\b${this.model.topic}\\b`).test(warning)) this.seen.warnings.push(warning)
   }
 

@@ -68,7 +68,7 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.20.0': [],
   '0.21.0': [privateSymbol],
   '0.22.0': [mockedModule, privateSymbol],
-  '0.23.0': [replayHeaders, mockedModule, privateSymbol],
+  '0.23.0': [replayHeaders, optionalAttempts, mockedModule, privateSymbol],
 }
 
 /** The newest first. */

@@ -2,6 +2,8 @@
 // overlapping replay commands, members and the broker are killed.
 //
 // Each handler finishes a record in a transaction, so a replay that is lost or repeated changes the number of outputs.
+//
+// Areas: client/consumer, client/queue, broker/applications/dead-letters
 
 import { expect, it } from 'vitest'
 import type { Client, DeadLetterOptions } from '../../../../client/index.ts'
