@@ -97,12 +97,7 @@ export class FailureReporter<Info extends Attempt> {
 
   /** The warning for a topic that was deleted while it was being read. */
   warnDeleted(topic: string): void {
-    this.warn(
-      `deleted ${topic}`,
-      () =>
-        `topic ${topic} was deleted, with any records that were still unread. If it is created again, it is read ` +
-        'from its beginning',
-    )
+    this.warn(`deleted ${topic}`, () => `topic ${topic} was deleted, with any unread records`)
   }
 
   count(kind: FailureKind, { topic, partition, offset }: RecordPosition, count = 1): void {

@@ -115,8 +115,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
         this.report(
           'reassigned',
           record,
-          'and later records may run twice, because their partition was reassigned before they were committed. If a ' +
-            'handler or an outage takes that long, raise rebalanceTimeoutMs or sessionTimeoutMs',
+          'and later records were reassigned, and may run twice: raise rebalanceTimeoutMs or sessionTimeoutMs',
         )
     }
   }
@@ -129,7 +128,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       this.#running,
       running,
       record => record,
-      `has been processed for more than ${limit}, and holds up the records and the commits after it`,
+      `has been processed for more than ${limit}`,
     )
     const paused = [...partitions].filter(held => held.paused && (held.hasBuffered || !held.isIdle))
     this.#paused = this.#checkEach(
