@@ -126,8 +126,7 @@ export class ConsumerEvents {
       this.#reporter.warn(
         `${type} timeout`,
         () =>
-          `a listener of ${type} has not finished within ${this.#timeoutMs} ms, so the consumer continues without ` +
-          'it: raise rebalanceTimeoutMs',
+          `a listener of ${type} has not finished within ${this.#timeoutMs} ms: raise rebalanceTimeoutMs`,
       )
     return failure
   }

@@ -74,7 +74,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     }
     const { groupId: group } = this.#settings
     const start = Number(details['start'])
-    const text = `was deleted by retention or a trim before it was read: the partition starts at ${start}`
+    const text = `was deleted by retention or a trim: the partition starts at ${start}`
     const hint =
       `skip the deleted records: stop the group and run \`${this.#resetCommand('--to', 'shift:0')}\`, ` +
       "or set onTrimmed: 'skip'"

@@ -159,7 +159,7 @@ export class RecordWrites {
     reporter.report(
       'retried',
       { topic: held.topic, partition: held.partition, offset },
-      `will be delivered again, because a write for it or a later record has failed: ${error.message}`,
+      `will be delivered again, because a write has failed: ${error.message}`,
     )
     if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
   }

@@ -239,8 +239,7 @@ export class Runner<V, K> {
     this.#context.reporter.warn(
       'keyless',
       () =>
-        `concurrency ${this.#concurrency} leaves handlers idle, because a partition's records without a key run one ` +
-        "at a time: set keyless: 'parallel' if their order does not matter, or else keyless: 'ordered'",
+        "a partition's records without a key run one at a time, despite concurrency: set keyless: 'parallel' or 'ordered'",
     )
   }
 

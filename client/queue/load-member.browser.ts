@@ -1,7 +1,5 @@
 // `#queue-member` in browsers. Few pages work on a queue, so that code is a chunk of its own (bundle-chunks.mjs).
 
-import type { QueueMember } from './queue-member.ts'
+import type * as chunk from './member-chunk.ts'
 
-export async function loadQueueMember(): Promise<typeof QueueMember> {
-  return (await import('./queue-member.ts')).QueueMember
-}
+export const loadQueueMember = (): Promise<typeof chunk> => import('./member-chunk.ts')

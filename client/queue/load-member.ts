@@ -1,5 +1,5 @@
 // `#queue-member` outside browsers, where the size of the code does not matter.
 
-import { QueueMember } from './queue-member.ts'
+import * as chunk from './member-chunk.ts'
 
-export const loadQueueMember = (): Promise<typeof QueueMember> => Promise.resolve(QueueMember)
+export const loadQueueMember = (): Promise<typeof chunk> => Promise.resolve(chunk)

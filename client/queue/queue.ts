@@ -39,7 +39,6 @@ import {
   runSettings,
 } from './queue-options.ts'
 import { type QueueHandler, type QueueRecord, recordsIn } from './queue-record.ts'
-import { runHandlers } from './run-handlers.ts'
 
 /**
  * A work queue with per-record acknowledgments and at-least-once delivery. Create one with {@link Client.queue}, then
@@ -159,6 +158,7 @@ export class Queue<V = string, K = string> {
     const member = await this.#start(runSettings(this.#settings, options))
     if (member === undefined) return
     try {
+      const { runHandlers } = await loadQueueMember()
       await runHandlers(member, {
         handler: this.#connection.tracing?.wrapHandler(this.group, handler) ?? handler,
         decode: held => this.#decode(held),
@@ -218,7 +218,7 @@ export class Queue<V = string, K = string> {
     if (this.#isUsed) throw invalidRequest('a queue can only be used once: create another one')
     this.#isUsed = true
     this.#hasHandler = settings.concurrency !== undefined
-    const Member = await loadQueueMember()
+    const { QueueMember: Member } = await loadQueueMember()
     if (this.isClosing) return undefined
     const connection = this.#connection
     this.#member = new Member({

@@ -154,7 +154,11 @@ export class Replication {
 
   findings(): readonly Finding[] {
     if (!this.isTracking) return []
-    const { excluded = [] } = this.last ?? {}
+    // A rollback that a node has witnessed has its own finding, which is a note once that node serves again.
+    const witnessed = (this.last?.chain.recoveries ?? []).filter(({ isWitness }) => isWitness)
+    const excluded = (this.last?.excluded ?? []).filter(({ index }) =>
+      witnessed.every(each => each.index !== index),
+    )
     const worst = excluded.findLast(({ isCommitted }) => isCommitted) ?? excluded.at(-1)
     const findings = repairFindings(this.lagging(), this.progress())
     return worst === undefined ? findings : [...findings, describeExcludedEntries(worst)]
