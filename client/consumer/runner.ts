@@ -239,7 +239,7 @@ export class Runner<V, K> {
     this.#context.reporter.warn(
       'keyless',
       () =>
-        "a partition's records without a key run one at a time, despite concurrency: set keyless: 'parallel' or 'ordered'",
+        "records without a key run one at a time in a partition: set keyless: 'parallel' or 'ordered'",
     )
   }
 

@@ -32,6 +32,11 @@ it('frees the deleted records on a full disk that the open segment has left', as
   expect(failure).toBeUndefined()
 })
 
+it('returns to ok once the node that has witnessed a rollback serves again', async () => {
+  const { failure } = await runSeeds('procedures', 200_127, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})
+
 it.each([
   ['has one broken link and one slow link', 210_128],
   ['loses its quorum after an overload', 400_336],
