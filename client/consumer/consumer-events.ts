@@ -14,14 +14,14 @@ import type { GroupReporter } from './group-reporter.ts'
 /** The events of {@link Consumer.on}, with the listener type of each. */
 export interface ConsumerListener {
   /** Partitions were assigned to this member. They are read once an async listener has finished. */
-  readonly assigned: (partitions: readonly OwnedPartition[]) => void
+  readonly assigned: (partitions: readonly OwnedPartition[]) => unknown
   /**
    * Partitions are being revoked. They are committed and released once their in-flight work and an async listener have
    * finished.
    */
-  readonly revoked: (partitions: readonly OwnedPartition[]) => void
+  readonly revoked: (partitions: readonly OwnedPartition[]) => unknown
   /** Partitions were reassigned to another member before this one released them. */
-  readonly lost: (partitions: readonly OwnedPartition[]) => void
+  readonly lost: (partitions: readonly OwnedPartition[]) => unknown
   /** A partition's lag in records, after each batch. It includes an offset jump only if that is below 2³². */
   readonly lag: (lag: TopicPartition & { readonly records: number }) => void
   /** A partition has records after `position` but has delivered none for `stalledAfterMs`. */
@@ -93,11 +93,11 @@ export class ConsumerEvents {
   }
 
   lag({ topic, partition }: OwnedPartition, records: number): void {
-    this.#emit('lag', { topic, partition, records: Math.max(0, records) % 2 ** 32 })
+    void this.#emit('lag', { topic, partition, records: Math.max(0, records) % 2 ** 32 })
   }
 
   stalled({ topic, partition }: OwnedPartition, position: number, end: number): void {
-    this.#emit('stalled', { topic, partition, position, end })
+    void this.#emit('stalled', { topic, partition, position, end })
   }
 
   /** Resolves once no listener is running. One of them may be the caller. */

@@ -36,11 +36,12 @@ export class ReplayCommits {
   }
 
   /** If the commit names a replay before `reach` that is not processed yet, {@link takeDeferred} will finish that. */
-  defer({ metadata: _, ...commit }: OffsetCommit, reach: number): void {
+  defer(commit: OffsetCommit, reach: number): void {
+    const { metadata: _, ...owner } = commit
     const { topic, processed = 0 } = this.#replay
     const [, offset] =
       this.#taken.find(([next, stored]) => next === commit.offset && stored > processed) ?? []
-    if (offset !== undefined && offset <= reach) this.#deferred = { ...commit, topic, offset }
+    if (offset !== undefined && offset <= reach) this.#deferred = { ...owner, topic, offset }
   }
 
   /** The deferred commit, once its record has been processed. */

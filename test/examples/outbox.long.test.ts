@@ -74,7 +74,11 @@ it.skipIf(!hasPrometheus)(
       const sql = async (text: string): Promise<Record<string, unknown>[]> => {
         const connection = new Client(database)
         await connection.connect()
-        return (await connection.query(text).finally(() => connection.end())).rows
+        try {
+          return (await connection.query(text)).rows
+        } finally {
+          await connection.end()
+        }
       }
       const count = async (from: string): Promise<number> =>
         Number((await sql(`SELECT count(*) FROM ${from}`))[0]?.['count'])
@@ -168,7 +172,7 @@ it.skipIf(!hasPrometheus)(
         { name: 'music', cents: 5200 },
       ])
       await until(async () => (await client.admin().listGroups()).every(({ lag }) => lag === 0))
-      const ids = (await sql('SELECT id FROM payments')).map(row => row['id'])
+      const ids = (await sql('SELECT id FROM payments')).map(row => String(row['id']))
       expect(audited.sort()).toEqual(ids.sort())
     }),
   300_000,

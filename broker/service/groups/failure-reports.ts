@@ -48,7 +48,7 @@ export const describeFailures: OpHandler<'describeFailures'> = async (context, r
 /** Responds to the other brokers. @returns a function that ends this */
 export function serveFailures(context: ServiceContext): () => void {
   const stop = context.cluster?.net.handle(verb, async (_, { group }) => ({
-    failures: localFailures(context, String(group)),
+    failures: typeof group === 'string' ? localFailures(context, group) : [],
   }))
   return stop ?? (() => {})
 }

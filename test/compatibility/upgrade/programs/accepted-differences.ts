@@ -58,16 +58,16 @@ const replayHeaders: AcceptedDifference = {
  * share is listed only for the newest of them, because it runs only there.
  */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
-  '0.9.1': from091,
-  'level 23': fromLevel23,
-  '0.15.0': [randomProducerIds('test/integration'), findingsOption],
-  '0.16.0': from0160,
-  '0.17.0': [],
-  '0.18.0': [],
-  '0.19.0': [],
-  '0.20.0': [],
-  '0.21.0': [privateSymbol],
-  '0.22.0': [mockedModule, privateSymbol],
+  '0.9.1': [...from091, optionalAttempts],
+  'level 23': [...fromLevel23, optionalAttempts],
+  '0.15.0': [randomProducerIds('test/integration'), findingsOption, optionalAttempts],
+  '0.16.0': [...from0160, optionalAttempts],
+  '0.17.0': [optionalAttempts],
+  '0.18.0': [optionalAttempts],
+  '0.19.0': [optionalAttempts],
+  '0.20.0': [optionalAttempts],
+  '0.21.0': [privateSymbol, optionalAttempts],
+  '0.22.0': [mockedModule, privateSymbol, optionalAttempts],
   '0.23.0': [replayHeaders, optionalAttempts, mockedModule, privateSymbol],
 }
 

@@ -9,12 +9,14 @@ export const newSettings: AcceptedDifference = {
     'assumeLoss',
     'fromStorage',
     'kafkaAdvertisedAddress',
+    'kafkaRackRedirects',
     'label',
     'memoryLimitBytes',
     'offsetJump',
     'promote',
     'rack',
     'removeMirror',
+    'sortFiles',
   ].map(name => ['exports: logloom Settings', `${name} is not assignable`]),
 }
 
