@@ -40,6 +40,13 @@ const needsFault: Readonly<Record<string, string>> = {
   'alert LogloomMirrorNotSynchronous': 'a mirror',
   'log: Mirror lag': 'a mirror',
   'log: Mirror backlog': 'a mirror',
+  // See client/failures.long.test.ts and grafana/prometheus/rules.test.yml.
+  'alert LogloomHandlerHung': 'a failing consumer',
+  'alert LogloomConsumerStopped': 'a failing consumer',
+  'alert LogloomConsumerPaused': 'a failing consumer',
+  'alert LogloomGroupDeadLetters': 'a failing consumer',
+  'alert LogloomGroupRecordsExpired': 'a failing consumer',
+  'alert LogloomConsumedTopicDeleted': 'a failing consumer',
 }
 
 describe('the dashboards and rules', () => {
@@ -214,6 +221,8 @@ describe.skipIf(!hasPrometheus)(
         'LogloomLagKeepsIncreasing',
         'LogloomEventLoopBlocked',
         'LogloomReconfigurationLoop',
+        // The load's queue fails on purpose, for the panel of redeliveries.
+        'LogloomHandlerFailing',
       ]
       await eventually(async () => {
         const firing: string[] = []

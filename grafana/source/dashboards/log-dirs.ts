@@ -37,6 +37,13 @@ export const sortWrites = graph(
   { '{{instance}}': rate(ofCluster('logloom_sort_written_bytes_total'), 'instance') },
 )
 
+export const sortOutcomes = graph(
+  'Files examined for sorting',
+  'A file that would gain little is skipped. One that has failed is tried again later.',
+  'ops',
+  { '{{outcome}}': rate(ofCluster('logloom_sort_files_total'), 'outcome') },
+)
+
 export const directoryUsage = usageGraph(
   'Disk used by directory',
   'Includes the files of other programs on the same disk.',

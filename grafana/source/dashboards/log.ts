@@ -37,6 +37,7 @@ import {
   directoryUsage,
   directoryWrites,
   sortBacklog,
+  sortOutcomes,
   sortWrites,
 } from './log-dirs.ts'
 import {
@@ -151,8 +152,9 @@ export const log = baseDashboard(
     collapsedRow('Log directories')
       .withPanel(directoryWrites.span(12))
       .withPanel(directoryUsage.span(12))
-      .withPanel(sortBacklog.span(12))
-      .withPanel(sortWrites.span(12))
+      .withPanel(sortBacklog.span(8))
+      .withPanel(sortWrites.span(8))
+      .withPanel(sortOutcomes.span(8))
       .withPanel(directoryTable),
   )
 

@@ -99,7 +99,7 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await check('failed')
     await ui.button('welcome-7').click()
     await ui.dialog.getByText('"percent": 40').waitFor()
-    expect(await ui.dialog.innerText()).toMatch(/Stack[^]* at .*console-jobs/)
+    expect(await ui.dialog.innerText()).toMatch(/Stack[^]* at .*jobs\.long\.test/)
     await check('details')
     await ui.button('Close').click()
     await ui.act('Retry welcome-7', {}, 'Retried 1 job.')

@@ -97,7 +97,7 @@ describe('a page in Chromium', () => {
     const page = await browser.page.context().newPage()
     onTestFinished(() => page.close())
     await page.goto(`${server.url}?broker=${encodeURIComponent(broker.url)}`)
-    const chunk = page.waitForRequest('**/queue-member-*')
+    const chunk = page.waitForRequest('**/member-chunk-*')
     const result = await page.evaluate(`(async () => {
       const { connect } = await import('/logloom.js')
       const client = await connect('${broker.url}')
@@ -140,7 +140,7 @@ describe('a page in Chromium', () => {
       const startSpan = name => ({ setAttribute() {}, end: () => spans.push(name) })
       const api = {
         trace: { getTracer: () => ({ startSpan }), setSpan() {} },
-        context: { active() {} },
+        context: { active() {}, with: (_, work) => work() },
         propagation: { inject() {} },
       }
       const { connectWriter } = await import('/logloom.js')
