@@ -1,9 +1,18 @@
 // Works out which offsets of a consumer's partitions to commit, and sends them through its group member.
 
-import { isMissingTopic } from '../base/failures.ts'
+import { hasCode } from '../../wire/errors.ts'
+import { warn } from '../../wire/index.ts'
+import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { GroupMember, OffsetCommit, OffsetCommits } from './group-member.ts'
 import type { HeldPartition } from './held-partition.ts'
+
+const goneCodes = [
+  'STALE_GENERATION',
+  'UNKNOWN_MEMBER',
+  'UNKNOWN_TOPIC',
+  'CONNECTION_CLOSED',
+] as const
 
 export class OffsetCommitter {
   readonly #connection: Connection
@@ -47,7 +56,11 @@ export class OffsetCommitter {
 
   /** Runs a commit that the application has not requested, outside the active trace. Never rejects. */
   inBackground(commit: () => Promise<void>): Promise<void> {
-    return (this.#connection.tracing?.detach(commit) ?? commit()).catch(() => {})
+    return (this.#connection.tracing?.detach(commit) ?? commit()).catch((error: unknown) => {
+      // The next commit repeats it, or the partition is gone.
+      if (isTransient(error) || hasCode(error, goneCodes)) return
+      warn(`group ${this.#groupId}: cannot commit: ${String(error)}`, 'LOGLOOM_GROUP')
+    })
   }
 
   /** Commits a start offset. This is deferred so that partitions that start together share one request. */
