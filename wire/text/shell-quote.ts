@@ -7,3 +7,7 @@ export function shellCommand(words: readonly string[]): string {
 function quoted(text: string): string {
   return /^[\w./:=,@+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
+
+/** The command that moves a consumer group past its deleted records, and moves no other offset. */
+export const skipExpiredCommand = (group: string): string =>
+  shellCommand(['logloom', 'group', 'reset', group, '--to', 'shift:0'])

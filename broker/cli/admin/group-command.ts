@@ -12,7 +12,7 @@ import type {
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { shellCommand } from '../../../wire/text/shell-quote.ts'
+import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -129,9 +129,7 @@ function formatExpired(group: GroupDescription | ShareGroupDescription): readonl
     'unread record',
   )
   const where = formatList(partitions.map(p => `${p.topic}-${p.partition}`))
-  const command = printableLine(
-    shellCommand(['logloom', 'group', 'reset', group.group, '--to', 'shift:0']),
-  )
+  const command = printableLine(skipExpiredCommand(group.group))
   return [
     `Retention or a trim has deleted ${records} of ${where}.\nTo skip them, stop the group and run: ${command}\n`,
   ]

@@ -10,7 +10,7 @@ import type {
 } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { workersGroupName } from '../../../wire/jobs.ts'
-import { shellCommand } from '../../../wire/text/shell-quote.ts'
+import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { badge, card, fill, h, heading, notice, panel, refill, tiles } from '../dom.ts'
 import { count, seconds, sum } from '../format.ts'
@@ -124,7 +124,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
   return group => {
     const lagMs = group.partitions.reduce((max, p) => Math.max(max, p.lagMs ?? 0), 0)
     const expired = sum(group.partitions, p => p.expired ?? 0)
-    const skip = shellCommand(['logloom', 'group', 'reset', group.group, '--to', 'shift:0'])
+    const skip = skipExpiredCommand(group.group)
     refill(
       summary,
       expired > 0 &&

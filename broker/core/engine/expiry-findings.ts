@@ -4,7 +4,7 @@
 // steps, and reports what the latest complete scan has found.
 
 import { pluralize } from '../../../wire/text/plural.ts'
-import { shellCommand } from '../../../wire/text/shell-quote.ts'
+import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { Group } from '../state/groups/group.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
@@ -46,11 +46,11 @@ function* findAll(machine: StateMachine, now: () => number): Steps<readonly Find
   }
   for (const group of machine.groups.registry.byName.values()) {
     const losses = yield* lossesOfGroup(machine, group, now())
-    const command = shellCommand(['logloom', 'group', 'reset', group.name, '--to', 'shift:0'])
-    if (losses.length > 0)
-      add(
-        `stop group ${group.name} and run \`${command}\` to skip its expired records: ${describe(losses)}`,
-      )
+    if (losses.length === 0) continue
+    const command = skipExpiredCommand(group.name)
+    add(
+      `stop group ${group.name} and run \`${command}\` to skip its expired records: ${describe(losses)}`,
+    )
   }
   for (const group of machine.shares.registry.byName.values()) {
     const losses = yield* lossesOfQueue(machine, group)

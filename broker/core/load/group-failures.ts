@@ -1,7 +1,7 @@
 // The failures of consumer groups and share groups that this broker has counted since it started. Like other
 // statistics, they are not in the log, so they can be counted while it is full or unavailable.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
+import { setRecent } from '../../../wire/lru.ts'
 import type {
   FailureCount,
   FailureKind,
@@ -31,12 +31,10 @@ export class GroupFailures {
     at: number,
   ): void {
     const { groups } = this
-    if (groups.get(name)?.type !== type) groups.delete(name)
-    const group = getOrInsert(groups, name, () => ({ type, byKind: new Map() }))
+    const known = groups.get(name)
+    const group: FailingGroup = known?.type === type ? known : { type, byKind: new Map() }
     const total = count + (group.byKind.get(kind)?.count ?? 0)
     group.byKind.set(kind, { kind, count: total, topic, partition, offset, at })
-    groups.delete(name)
-    groups.set(name, group)
-    if (groups.size > this.groupsMax) groups.delete(groups.keys().next().value as string)
+    setRecent(groups, name, group, this.groupsMax)
   }
 }

@@ -2,6 +2,7 @@
 // process. Queues learn that from their expired locks. A group's member cannot report it, and its successor cannot
 // know. Each broker sees only its own connections, so in a cluster this may take more crashes.
 
+import { setRecent } from '../../../wire/lru.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { committed } from '../../core/state/groups/group.ts'
@@ -58,14 +59,8 @@ export class CrashLoops {
       else if (positions.length < positionsMax) positions.push(position)
     }
     if (positions.length === 0) return
-    this.disconnects.delete(name)
-    this.disconnects.set(name, {
-      memberId,
-      at: broker.now,
-      positions: positions.slice(0, positionsMax),
-    })
-    if (this.disconnects.size > groupsMax)
-      this.disconnects.delete(this.disconnects.keys().next().value as string)
+    const disconnect = { memberId, at: broker.now, positions: positions.slice(0, positionsMax) }
+    setRecent(this.disconnects, name, disconnect, groupsMax)
     const [first] = this.stuck(context, name)
     if (first !== undefined) countFailure(context, name, { kind: 'crashed', count: 1, ...first })
   }
