@@ -5,7 +5,12 @@ import { type ReleaseName, releaseNames } from '../releases.ts'
 import { from091 } from './accepted/from-0.9.1.ts'
 import { from0160 } from './accepted/from-0.16.0.ts'
 import { fromLevel23 } from './accepted/from-level-23.ts'
-import { findingsOption, randomProducerIds } from './accepted/shared.ts'
+import {
+  findingsOption,
+  queueReplayHeaders,
+  randomProducerIds,
+  replayHeadersReason,
+} from './accepted/shared.ts'
 import type { AcceptedDifference } from './results.ts'
 
 const mockedModule: AcceptedDifference = {
@@ -33,8 +38,7 @@ const sizeTests = 'test/integration/client/consumer/dead-letter-size.test.ts: de
 const consumerTests =
   'test/integration/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
 const replayHeaders: AcceptedDifference = {
-  reason:
-    'A dead letter also has `__dlq.errors.timestamp`, and is compressed before it loses its origin.',
+  reason: replayHeadersReason,
   checks: [
     [
       `${sizeTests} headers that do not fit, and later records are still handled`,
@@ -46,10 +50,6 @@ const replayHeaders: AcceptedDifference = {
       'to deeply equal',
     ],
     [`${consumerTests} dead-letters undecodable records`, '…(7)'],
-    [
-      'test/integration/client/queue/queue.test.ts: a queue dead-letters a record once when it reaches the delivery limit',
-      '…(8)',
-    ],
   ],
 }
 
@@ -59,8 +59,13 @@ const replayHeaders: AcceptedDifference = {
  */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': [...from091, optionalAttempts],
-  'level 23': [...fromLevel23, optionalAttempts],
-  '0.15.0': [randomProducerIds('test/integration'), findingsOption, optionalAttempts],
+  'level 23': [...fromLevel23, queueReplayHeaders('test'), optionalAttempts],
+  '0.15.0': [
+    randomProducerIds('test/integration'),
+    queueReplayHeaders('test/integration'),
+    findingsOption,
+    optionalAttempts,
+  ],
   '0.16.0': [...from0160, optionalAttempts],
   '0.17.0': [optionalAttempts],
   '0.18.0': [optionalAttempts],
@@ -68,7 +73,13 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.20.0': [optionalAttempts],
   '0.21.0': [privateSymbol, optionalAttempts],
   '0.22.0': [mockedModule, privateSymbol, optionalAttempts],
-  '0.23.0': [replayHeaders, optionalAttempts, mockedModule, privateSymbol],
+  '0.23.0': [
+    replayHeaders,
+    queueReplayHeaders('test/integration'),
+    optionalAttempts,
+    mockedModule,
+    privateSymbol,
+  ],
 }
 
 /** The newest first. */

@@ -33,6 +33,21 @@ export function randomProducerIds(tests: string): AcceptedDifference {
   }
 }
 
+export const replayHeadersReason =
+  'A dead letter also has `__dlq.errors.timestamp`, and is compressed before it loses its origin.'
+
+export function queueReplayHeaders(tests: string): AcceptedDifference {
+  return {
+    reason: replayHeadersReason,
+    checks: [
+      [
+        `${tests}/client/queue/queue.test.ts: a queue dead-letters a record once when it reaches the delivery limit`,
+        '…(8)',
+      ],
+    ],
+  }
+}
+
 export const findingsOption: AcceptedDifference = {
   reason:
     'The undocumented `findings` option of `Broker.open` needs codes in its type. Without them it still runs.',
