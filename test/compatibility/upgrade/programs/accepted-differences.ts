@@ -70,9 +70,9 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.17.0': [optionalAttempts],
   '0.18.0': [optionalAttempts],
   '0.19.0': [optionalAttempts],
-  '0.20.0': [optionalAttempts],
+  '0.20.0': [queueReplayHeaders('test/integration'), optionalAttempts],
   '0.21.0': [privateSymbol, optionalAttempts],
-  '0.22.0': [mockedModule, privateSymbol, optionalAttempts],
+  '0.22.0': [queueReplayHeaders('test/integration'), mockedModule, privateSymbol, optionalAttempts],
   '0.23.0': [
     replayHeaders,
     queueReplayHeaders('test/integration'),
