@@ -104,6 +104,10 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.logBytes
   }
 
+  get undo(): BrokerCore['undo'] {
+    return this.lifecycle.undo
+  }
+
   get isReadOnly(): boolean {
     return this.engine.options.readOnly !== undefined
   }

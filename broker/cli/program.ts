@@ -35,6 +35,8 @@ import { addDevCommand } from './start/dev-command.ts'
 import { addStartCommand } from './start/start-command.ts'
 import { addStreamCommand } from './stream/stream-command.ts'
 import { addTableCommand } from './table/table-command.ts'
+import { addHistoryCommand } from './undo/history-command.ts'
+import { addRestoreCommand } from './undo/restore-command.ts'
 
 export function buildProgram(version: string, format: Format): Command {
   const program = new Command('logloom')
@@ -71,6 +73,8 @@ export function buildProgram(version: string, format: Format): Command {
   addProofCommand(program)
   addLogCommand(program)
   addGroupCommand(program)
+  addHistoryCommand(program)
+  addRestoreCommand(program)
   addSnapshotCommand(program)
   addImportCommand(program)
   addClusterCommand(program)

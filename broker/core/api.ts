@@ -10,6 +10,7 @@ import type { LogAdmin } from './log-admin.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
 import type { StateView } from './state-view.ts'
+import type { UndoAdmin } from './undo-admin.ts'
 
 export type { StateView }
 
@@ -78,4 +79,6 @@ export interface BrokerCore
   extends EngineApi,
     EngineStatus,
     StateView,
-    Pick<LogAdmin, keyof LogAdmin> {}
+    Pick<LogAdmin, keyof LogAdmin> {
+  readonly undo: UndoAdmin
+}

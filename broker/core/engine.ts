@@ -42,6 +42,7 @@ import { storeBackpressure, storeRetryAfterMs } from './engine/store-backpressur
 import { ClockGuard } from './engine/time/clock-guard.ts'
 import { clockTask } from './engine/time/clock-task.ts'
 import { TimelineStarter } from './engine/timeline-starter.ts'
+import { HistoryWindow } from './engine/undo/history-window.ts'
 import { BackgroundTasks } from './host/background-tasks.ts'
 import { LogThrottle } from './host/log-throttle.ts'
 import { Maintenance } from './maintenance/maintenance.ts'
@@ -82,6 +83,7 @@ export class Engine {
   readonly checkpointer: Checkpointer
   readonly uploader: CheckpointUploader
   readonly trimmer: LogTrimmer
+  readonly window: HistoryWindow
   readonly maintenance: Maintenance
   readonly mirrorContext: MirrorContext
   readonly mirroring: Mirroring
@@ -273,8 +275,18 @@ export class Engine {
       backlogBytes: () => this.proposer.backlogBytes,
       propose: (command: Command) => this.propose(command),
     }
+    this.window = new HistoryWindow({
+      ...options,
+      ...core,
+      settings,
+      clockGuard: this.clockGuard,
+      gate: this.space.gate,
+      isLeader: () => this.isLeader,
+      signal: this.stopping.signal,
+    })
     this.mirrorContext = createMirrorContext(options, {
       settings,
+      window: this.window,
       machine,
       checkpointer: this.checkpointer,
       cache: this.cache,
@@ -298,6 +310,7 @@ export class Engine {
       ...core,
       persister: this.persister,
       uploader: this.uploader,
+      window: this.window,
       isFull: () => this.space.gate.isFull,
       mirror: {
         catchUp: () => this.mirroring.catchUp(),
@@ -327,6 +340,7 @@ export class Engine {
       space: this.space,
       producerIdleMs: () => this.heapGate.producerIdleMs(settings.producerIdExpirationMs),
       trimmer: this.trimmer,
+      window: this.window,
       logOperations: this.logOperations,
       now: () => this.clockGuard.now,
       isLeader: () => this.isLeader,

@@ -26,6 +26,7 @@ export function findingsOf(engine: Engine): readonly Finding[] {
     ...(problem === undefined ? [] : [finding('LOG_UNAVAILABLE', problem)]),
     ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
     ...engine.maintenance.tierFindings(),
+    ...(options.readOnly ? [] : engine.window.findings()),
     ...transactionFindings(machine, clockGuard.now),
     ...engine.expiry.findings(machine, () => clockGuard.now),
     ...corruptionFindings(engine.corruptRanges),

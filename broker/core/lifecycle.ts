@@ -13,16 +13,20 @@ import { followTail } from './engine/tail-follower.ts'
 import { clockCheckMs, skewMsMax } from './engine/time/clock-guard.ts'
 import { loadClockState } from './engine/time/clock-task.ts'
 import { waitForLogTime } from './engine/time/stale-log-time.ts'
+import { windowCheckMs } from './engine/undo/history-window.ts'
 import { Engine } from './engine.ts'
 import { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
 import { type Task, taskDone } from './host/background-tasks.ts'
 import { TrackedStore } from './state/checkpoints/tracked-store.ts'
 import { featureLevel } from './state/feature-level.ts'
+import { UndoAdmin } from './undo-admin.ts'
 
 const storeCheckRetryMs = 10_000
+const historyRetryMsMax = 60_000
 
 export class Lifecycle {
   readonly engine: Engine
+  readonly undo: UndoAdmin
   /** The state right after replay, before this process wrote anything. A rebuilt state must equal it. */
   replayed = { applied: 0, hash: '' }
   /** Background loops, which run until the engine stops. */
@@ -31,6 +35,7 @@ export class Lifecycle {
 
   private constructor(engine: Engine) {
     this.engine = engine
+    this.undo = new UndoAdmin(engine)
   }
 
   /** Loads the state, replays the rest of the log, and opens a session. @throws if the state cannot catch up */
@@ -184,7 +189,12 @@ export class Lifecycle {
       if (isWritable) await engine.uploader.scrub()
       if (settings.shared) await engine.trimmer.announce()
     }
+    const keepHistory = async (): Promise<void> => {
+      await this.undo.closeIfAbandoned()
+      if (isWritable) await engine.window.check()
+    }
     this.loops.push(
+      tasks.every('history', windowCheckMs, keepHistory, 0, historyRetryMsMax),
       ...engine.maintenance.start(signal),
       ...(isWritable ? [...engine.uploader.start(tasks), engine.space.run(tasks, signal)] : []),
       tasks.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
@@ -304,6 +314,7 @@ export class Lifecycle {
     engine.proposer.end(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
     engine.barrier.healer.stop()
     engine.uploader.stop()
+    await this.undo.close()
     await Promise.all([...this.loops, engine.mirroring.stop(), engine.checkpointer.close()])
     engine.trimmer.stop()
     await engine.logOperations.close()

@@ -101,6 +101,7 @@ async function commit(
         batches: all.batches.concat(part.batches),
         conditions: all.conditions ?? part.conditions,
         action: all.action ?? part.action,
+        event: all.event ?? part.event,
         onlyDeletes: all.onlyDeletes === true && part.onlyDeletes === true,
       }),
       { batches: [], onlyDeletes: true },

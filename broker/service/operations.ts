@@ -46,6 +46,9 @@ import * as rows from './response-rows.ts'
 import type { HandlerResponse } from './responses.ts'
 import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share/share.ts'
 import { shareFetch } from './share/share-fetch.ts'
+import { describeHistory, setHistory } from './undo/history.ts'
+import { openPastSnapshot, readPastBatches } from './undo/past-snapshots.ts'
+import { restoreOffsets } from './undo/restore-offsets.ts'
 import { publishIdempotent } from './write/idempotent-publisher.ts'
 import { produce } from './write/produce.ts'
 import { publish } from './write/publish.ts'
@@ -180,6 +183,12 @@ export const operations: Operations = {
   snapshot: { api: 'fetch', rule: anyPrincipal, handle: logAdmin.snapshot },
   // A snapshot contains everything, including the hashes of API keys.
   openSnapshot: clusterAdmin('alter', snapshots.openSnapshot),
+  openPastSnapshot: clusterAdmin('alter', openPastSnapshot),
+  readPastBatches: { ...clusterAdmin('alter', readPastBatches), api: 'fetch' },
+  restoreOffsets: clusterAdmin('alter', restoreOffsets),
+  describeHistory: clusterAdmin('describe', describeHistory),
+  // Not `delete` on a topic, so that whoever can make a mistake cannot also destroy its history.
+  setHistory: clusterAdmin('alter', setHistory),
   readSnapshot: clusterAdmin('alter', snapshots.readSnapshot),
   renewSnapshot: clusterAdmin('alter', snapshots.renewSnapshot),
   closeSnapshot: clusterAdmin('alter', snapshots.closeSnapshot),

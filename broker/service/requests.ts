@@ -14,7 +14,9 @@ import type { ClientQuota } from '../core/security/client-quota.ts'
 import type { Quota } from '../core/security/quota.ts'
 import type { SaltedPassword } from '../core/security/scram.ts'
 import type { ScramMechanism } from '../core/security/scram-credential.ts'
+import type { PastOffset, PastSelection } from '../core/snapshot/past-snapshot.ts'
 import type { ProducerIdentity } from '../core/state/producers/producer-identity.ts'
+import type { AsOf } from '../core/undo-admin.ts'
 import type { RecordFilter } from './read/filter/record-filter.ts'
 
 /** Keys and values as received; the code that uses them validates them. */
@@ -308,6 +310,31 @@ export interface Requests {
     /** Takes the snapshot even if it lacks rows of a table. */
     readonly force?: boolean | undefined
   }
+  readonly openPastSnapshot: PastSelection & {
+    readonly asOf: AsOf
+    /** That of the previous response, if it had only the progress. */
+    readonly snapshot?: string | undefined
+    readonly holdMs?: number | undefined
+    readonly security?: boolean | undefined
+    readonly force?: boolean | undefined
+  }
+  readonly readPastBatches: Omit<FetchManyRequest, 'asOf'> & { readonly snapshot: string }
+  readonly restoreOffsets: {
+    readonly group: string
+    readonly isShare?: boolean | undefined
+    readonly offsets: readonly PastOffset[]
+    readonly replace?: boolean | undefined
+    readonly dryRun?: boolean | undefined
+  }
+  readonly describeHistory: {
+    readonly limit?: number | undefined
+    readonly topic?: string | undefined
+    readonly group?: string | undefined
+  }
+  readonly setHistory: {
+    readonly windowMs?: number | undefined
+    readonly mirrorWindowMs?: number | undefined
+  }
   readonly readSnapshot: { readonly snapshot: string; readonly page: number }
   readonly renewSnapshot: { readonly snapshot: string; readonly holdMs?: number | undefined }
   readonly closeSnapshot: { readonly snapshot: string }
@@ -337,6 +364,8 @@ export interface Requests {
     readonly restore: string
     readonly topics: number
     readonly offsetJump?: number | undefined
+    /** For a restore of the past: its moment. */
+    readonly asOfTime?: number | undefined
   }
   readonly dropRestore: { readonly restore: string }
   /** Without `restore`, lists all unfinished restores. */
@@ -358,7 +387,11 @@ export interface Requests {
   readonly confirmTime: { readonly time: number }
   readonly moveSegment: { readonly index: number; readonly spec: string }
   readonly drainLogDir: { readonly dir: string; readonly node: string | undefined }
-  readonly trimLog: { readonly lsn: number; readonly force?: boolean | undefined }
+  readonly trimLog: {
+    readonly lsn: number
+    readonly force?: boolean | undefined
+    readonly cutHistory?: boolean | undefined
+  }
   readonly retirePrefix: { readonly spec: string }
   readonly verifyLog: NoParams
   readonly describeCluster: NoParams

@@ -45,7 +45,14 @@ import { LogStats } from '../metrics/log-stats.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
 import type { OpenLog, OpenLogOptions } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
-import { hasState, inspectState, openStore, shrinkStoreIfFull } from './open-store.ts'
+import {
+  hasState,
+  inspectState,
+  openScratchStore,
+  openStore,
+  removeScratchStore,
+  shrinkStoreIfFull,
+} from './open-store.ts'
 import type { FlagListener, ObjectCheck } from './plan/facts.ts'
 import { describeOtherMirror } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
@@ -185,6 +192,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     }
     return { ...stats, ...absent, nodeId: 'memory', disk: ephemeralDisk(), storedPosition: 0 }
   }
+  await removeScratchStore(directory)
   await shrinkStoreIfFull(directory)
   const logDirs = resources.use(await openLogDirs(settings, directory, options))
   const { disk } = logDirs.dirs.data
@@ -305,6 +313,7 @@ function createBrokerOptions(
     defer: fn => setImmediate(fn),
     log,
     store,
+    openScratchStore: logDirs && (() => openScratchStore(logDirs.dirs.data, store)),
     applications: (options.applications ?? registered).flatMap(({ state }) => state ?? []),
     checkpointsDir,
     ...(cluster && clusterOptionsOf(cluster)),

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import { checkpointsDir } from '../cluster/cluster-node.ts'
 import { localStatePosition } from '../core/engine/checkpoints/load-state.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
@@ -16,6 +17,7 @@ import type { StateStore } from '../core/state/store/store.ts'
 
 /** Path of the state store in the data directory. It is created the first time the broker reaches the log. */
 const storeDir = 'state/store'
+const scratchDir = 'state/past'
 const startBytesMin = 256 << 10
 
 /** Whether a broker on this directory has ever reached its log. */
@@ -68,6 +70,31 @@ export async function openStore({ path, io }: LogDir): Promise<StateStore> {
   return openLmdbStore(makeDirectory(`${path}/${storeDir}`), work =>
     io.track('commit', storeDir, work),
   )
+}
+
+/** Opens an empty store that is deleted when it is closed. @throws STORAGE_FULL */
+export async function openScratchStore(directory: LogDir, like: StateStore): Promise<StateStore> {
+  const { path, space, watermark } = directory
+  const [needed, free] = [like.file?.size().usedBytes ?? 0, (space?.free ?? Infinity) - watermark]
+  if (needed > free) {
+    const message = `a copy of the state needs ${needed} bytes, and ${path} has ${Math.max(0, free)} above its watermark`
+    throw new LogloomError(
+      'STORAGE_FULL',
+      message,
+      {},
+      { hint: 'free up space in the data directory' },
+    )
+  }
+  const { openLmdbStore } = await import('../core/state/store/lmdb-store.ts')
+  await removeScratchStore(directory)
+  const store = await openLmdbStore(makeDirectory(`${path}/${scratchDir}`))
+  const close = store.close.bind(store)
+  return Object.assign(store, { close: () => close().then(() => removeScratchStore(directory)) })
+}
+
+/** A crash may have left one. */
+export function removeScratchStore({ path }: Pick<LogDir, 'path'>): Promise<void> {
+  return rm(`${path}/${scratchDir}`, { recursive: true, force: true })
 }
 
 /** On a disk that an earlier release has filled, the store's preallocated space is all that a start can use. */

@@ -73,6 +73,8 @@ export const hints = {
   STATE_BEHIND: 'restart the broker: it copies the state from a node that has a newer checkpoint',
   SNAPSHOT_EXPIRED:
     'create the snapshot again; docs/reference/operations.md, "Backup and restore", lists what can interrupt one',
+  HISTORY_UNAVAILABLE:
+    '`logloom history` shows the oldest restorable time; `logloom history set 24h` keeps a window from now on',
   SNAPSHOT_CORRUPT: 'use another copy of the file; nothing was written to the cluster',
   RESTORE_INCOMPLETE:
     'run the same restore again: it resumes where it stopped; discard an import with --drop',

@@ -1,4 +1,4 @@
-// `clearJobs` and `removeFinishedJobs` (protocol.md 17.6). The first request changes nothing, and returns a cursor with
+// `clearJobs` and `removeFinishedJobs` (protocol.md 17.6). The first request removes nothing, and returns a cursor with
 // the bounds of the removal. A request that is resent or delayed therefore cannot remove a job added after the call.
 
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
@@ -9,6 +9,7 @@ import { workersGroupName } from '../../../wire/jobs.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
 import { commandOf } from '../../core/state/application.ts'
+import { historyLevel } from '../../core/state/feature-level.ts'
 import { partitionsMax, type TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -16,6 +17,7 @@ import { topic as topicRule } from '../../service/permissions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import { openReservedGroup } from '../../service/share/reserved-group.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { rowsPerJob } from './batches.ts'
 import { countSkipped, describeQueue, releasedCancellations, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'
@@ -62,7 +64,7 @@ export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
   api: 'admin',
   parse: frame => ({ topic: str(frame, 'topic'), cursor: parseCursor(frame) }),
   rule: topicRule('delete'),
-  async handle(context, { topic: name, cursor }) {
+  async handle(context, { topic: name, cursor }, caller) {
     const topic = await findQueue(context, name, 'clearing a job queue')
     const { broker } = context
     const startPass = (bound: number, count: number): Cursor => {
@@ -71,7 +73,11 @@ export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
     }
     if (cursor === undefined) {
       const { nextSequence, scheduled } = broker.machineOf(jobState).store.counters(topic.id)
-      return respond({ ...startPass(nextSequence, 0), hasSchedules: scheduled > 0 })
+      const first = { ...startPass(nextSequence, 0), hasSchedules: scheduled > 0 }
+      // After the bounds are taken, so that the moment before the event has each job that is removed.
+      const event = eventBy(caller, 'clearQueue', { topicIds: [topic.id] })
+      if (broker.levels.has(historyLevel)) await broker.propose({ type: 'recordEvent', event })
+      return respond(first)
     }
     const response = await remove(context, topic, cursor, { beforeSequence: cursor.bound })
     if ('cursor' in response || !cursor.hasSchedules || topic.id !== cursor.topicId) return response

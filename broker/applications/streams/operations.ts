@@ -205,8 +205,8 @@ export const deleteOperation: ApplicationOperation<StreamRequest> = {
   auditedFields: ['topic'],
   rule: topicRule('delete'),
   parse: parseStream,
-  handle: async (context, { topic, topicId }) => {
-    await deleteStream(context, await currentStream(context, topic, topicId))
+  handle: async (context, { topic, topicId }, caller) => {
+    await deleteStream(context, await currentStream(context, topic, topicId), caller)
     return {}
   },
 }

@@ -18,7 +18,9 @@ import { topicBytes } from '../../core/state/topics/topic-registry.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { appendRecords } from '../../service/write/append.ts'
 import { ownerName } from '../../service/write/producer-owner.ts'
 import {
@@ -188,12 +190,17 @@ function valueLost(topic: TopicState, offset: number): LogloomError {
   )
 }
 
-export async function deleteStream(context: ApplicationContext, { id }: TopicState): Promise<void> {
+export async function deleteStream(
+  context: ApplicationContext,
+  { id }: TopicState,
+  caller: Caller,
+): Promise<void> {
   const command = { type: 'deleteStream', topicId: id }
-  await proposeOrThrow(
-    context,
-    commandOf(streamState, command, { rows: rowsPerStream, freesSpace: true }),
-  )
+  const event = eventBy(caller, 'deleteTopic', { topicIds: [id] })
+  await proposeOrThrow(context, {
+    ...commandOf(streamState, command, { rows: rowsPerStream, freesSpace: true }),
+    event,
+  })
 }
 
 export function describeStream(topic: TopicState): StreamDescription {

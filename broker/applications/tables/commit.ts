@@ -5,9 +5,16 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { conditionsOf } from '../../core/state/application.ts'
 import type { PartitionBatch, PartitionOffset } from '../../core/state/commands.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { PreparedPart, TransactionPart } from '../../gateway/transaction.ts'
+import type { EventNote } from '../../core/state/undo/commands.ts'
+import type {
+  PreparedPart,
+  TransactionPart,
+  TransactionRequest,
+} from '../../gateway/transaction.ts'
 import { transactionOperation } from '../../gateway/transaction.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
+import type { Caller } from '../../service/caller.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
 import { tableBatch } from './build-batch.ts'
 import { tableNamed } from './find-table.ts'
@@ -25,18 +32,22 @@ import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 import { UnexpiredRows } from './unexpired-rows.ts'
 
+/** A statement that changes fewer rows is listed in the history only if they are half of its table. */
+const rewrittenRowsMin = 100
+
 export const rowsPart: TransactionPart<TableCommitRequest> = {
   operation: 'commit',
   hasByteStrings: true,
   parse: parseCommit,
   authorize: mayCommitRows,
   check: (_, request) => checkRequest(request),
-  async prepare(context, request) {
+  async prepare(context, request, caller) {
     if (!request.tables.every(element => isKnown(context, element))) await context.broker.fresh()
     const topics = request.tables.map(element => topicOf(context, element))
     const given = conditionsFor(request, topics)
     const conditions = given && (await new UnexpiredRows(context.broker).prepare(given))
-    return prepare(context, request, topics, conditions)
+    const event = conditions && rewriteEvent(context, request, caller)
+    return { ...prepare(context, request, topics, conditions), event }
   },
   readOnly: {
     applies: ({ tables }) => tables.every(({ writes = [] }) => writes.length === 0),
@@ -92,6 +103,22 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
     writes.forEach(checkWrite)
   }
   requireLimit(count, 'writes in a commit', 'commitWritesMax')
+}
+
+/** Lists a statement in the history if it changes much of a table that the commit writes. */
+function rewriteEvent(
+  { broker }: ApplicationContext,
+  { rewrites, batches = [] }: TableCommitRequest & TransactionRequest,
+  caller: Caller,
+): EventNote | undefined {
+  if (rewrites === undefined) return undefined
+  const written = new Set(batches.map(({ topic }) => topic))
+  const topicIds = rewrites.flatMap(({ table, rows }) => {
+    const id = written.delete(table) ? broker.topicByName(table)?.id : undefined
+    const total = id === undefined ? 0 : broker.machineOf(tableState).stats(id).rows
+    return id !== undefined && total > 0 && rows >= Math.min(rewrittenRowsMin, total / 2) ? id : []
+  })
+  return topicIds.length === 0 ? undefined : eventBy(caller, 'rewriteRows', { topicIds })
 }
 
 /** If not, the local state may be stale. */

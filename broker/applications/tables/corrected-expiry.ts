@@ -27,10 +27,17 @@ export async function postponeExpiry(
   rows: readonly RowHead[],
 ): Promise<readonly RowHead[]> {
   const { clockGuard } = broker
-  if (!clockGuard.corrections.all.some(isStep)) return rows
+  const { past } = broker.topicById(topicId)?.restore ?? {}
+  const hasSteps = clockGuard.corrections.all.some(isStep)
+  if (!hasSteps && past === undefined) return rows
   const machine = broker.machineOf(tableState)
   const overdue: RowHead[] = []
-  const corrected = await correctRows(broker, topicId, rows)
+  // A row that was restored from a past moment has the time left that it had then.
+  const corrected = (hasSteps ? await correctRows(broker, topicId, rows) : rows).map(row =>
+    past !== undefined && row.revision < past.end && row.expiresAt !== undefined
+      ? { ...row, expiresAt: row.expiresAt + past.ageMs }
+      : row,
+  )
   await Promise.all(
     corrected.map(async row => {
       if (machine.isOverdue(row, clockGuard.expiryTime)) overdue.push(row)

@@ -46,6 +46,8 @@ export interface TableCommit extends TableRef {
 export interface TableCommitRequest {
   readonly tables: readonly TableCommit[]
   readonly leases?: readonly string[] | undefined
+  /** The tables whose rows were selected by a scan, and how many of those are replaced or deleted. */
+  readonly rewrites?: readonly { readonly table: string; readonly rows: number }[] | undefined
 }
 
 export const allKeys: KeyRange = { from: new Uint8Array(0) }
@@ -87,7 +89,11 @@ function parseRange(frame: Frame): KeyRange | undefined {
 
 export function parseCommit(frame: Frame, isRequired: boolean): TableCommitRequest {
   const tables = (isRequired ? rows : optRows)(frame, 'tables', parseTableCommit) ?? []
-  return { tables, leases: optStrings(frame, 'leases') }
+  const rewrites = optRows(frame, 'rewrites', row => ({
+    table: str(row, 'table'),
+    rows: uint(row, 'rows'),
+  }))
+  return { tables, leases: optStrings(frame, 'leases'), rewrites }
 }
 
 function parseTableCommit(row: Frame): TableCommit {

@@ -19,6 +19,8 @@ export interface BatchSource {
   readonly connection: Connection
   /** The snapshot's log position. */
   readonly asOf: number
+  /** The snapshot's id, if it is one of the past. */
+  readonly pastSnapshot?: string | undefined
   /** @throws if retention is no longer paused */
   readonly checkHold: () => void
 }
@@ -196,17 +198,36 @@ export class BatchCopier {
   private fetch(range: PartitionRange, from: number, maxBytes: number): Promise<Frame> {
     // Fetch batches as stored: conversion drops Kafka-only fields and may exceed the restore's size limit.
     const fields = { partition: range.partition, from, maxBytes, maxWaitMs: 0, stored: true }
-    const response = this.call('fetch', range, fields)
+    const isPast = this.source.pastSnapshot !== undefined
+    const response = isPast
+      ? this.fetchPast(range, from, maxBytes)
+      : this.call('fetch', range, fields)
     // It is awaited later; until then, avoid an unhandled rejection.
     response.catch(() => {})
     return response
   }
 
+  /** Joins the pages of a sweep over one partition. */
+  private async fetchPast(range: PartitionRange, from: number, maxBytes: number): Promise<Frame> {
+    const partitions = [{ partition: range.partition, from, to: range.to }]
+    const response = await this.call('fetchMany', range, { partitions, maxBytes })
+    const pages = (array(response, 'results') as Frame[]).map(row => unpackFrame(bin(row, 'page')))
+    return {
+      items: pages.flatMap(page => array(page, 'items')),
+      next: pages.at(-1)?.['next'] ?? from,
+    }
+  }
+
   private async call(op: string, range: PartitionRange, fields: Frame): Promise<Frame> {
-    const { asOf, connection } = this.source
+    const { asOf, connection, pastSnapshot: snapshot } = this.source
     try {
-      const request = { topic: range.topic, asOf, ...fields }
-      return await connection.call(op, request, { timeoutMs: requestTimeoutMs })
+      const request = {
+        topic: range.topic,
+        ...(snapshot === undefined ? { asOf } : { snapshot }),
+        ...fields,
+      }
+      const name = snapshot === undefined ? op : 'readPastBatches'
+      return await connection.call(name, request, { timeoutMs: requestTimeoutMs })
     } catch (error) {
       const { code } = error as { readonly code?: unknown }
       if (code === 'UNKNOWN_TOPIC') throw this.expired(range, 'the topic was deleted')

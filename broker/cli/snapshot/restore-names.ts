@@ -65,7 +65,7 @@ export function selectTopics(
 }
 
 /** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */
-function checkTarget(source: string, target: string): void {
+export function checkTarget(source: string, target: string): void {
   if (!isStreamTopic(source)) return checkNewTopicName(target)
   if (isStreamTopic(target)) return checkStreamName(streamNameOf(target))
   throw new LogloomError('INVALID_REQUEST', `${source} is a stream: rename it to /${target}`)

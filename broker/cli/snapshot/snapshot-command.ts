@@ -19,9 +19,10 @@ import {
 import { writeJson, writeText } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
+import { type AsOfFlags, addAsOfOptions, asOfFrom } from '../undo/as-of.ts'
 import type { RestoreOptions, RestoreResult } from './snapshot-restore.ts'
 
-interface CreateFlags extends GlobalOptions {
+interface CreateFlags extends GlobalOptions, AsOfFlags {
   readonly security: boolean
   readonly holdMs?: number
   readonly force?: boolean
@@ -41,12 +42,14 @@ interface RestoreFlags extends GlobalOptions {
 export function addSnapshotCommand(program: Command): void {
   const snapshot = program.command('snapshot').description('back up and restore topics and groups')
   const add = subcommandFactory(snapshot)
-  add(
+  const creation = add(
     'create',
     'write a consistent snapshot of the cluster to a file',
     'create /backup/',
     'create monday.snapshot --format json',
+    'create before-the-deploy.snapshot --as-of -2h',
   )
+  addAsOfOptions(creation)
     .argument('<path>', 'output file, or a directory to create it in')
     .option(
       '--hold-ms <ms>',
@@ -112,11 +115,14 @@ async function unfinished(o: UnfinishedFlags): Promise<void> {
 
 async function create(path: string, o: CreateFlags): Promise<void> {
   const { createSnapshot } = await import('./snapshot-create.ts')
+  const asOf = asOfFrom(o)
   const bar = progressLine(o)
   await withConnection(o.url, async connection => {
     const created = await createSnapshot(connection, path, {
       security: o.security,
       force: o.force === true,
+      ...(asOf && { past: { asOf } }),
+      onReplay: (done, all) => bar.show('replaying', { done, total: all, unit: 'bytes' }),
       ...(o.holdMs === undefined ? {} : { holdMs: o.holdMs }),
       onProgress: (done, all) => bar.show('reading', { done, total: all, unit: 'records' }),
     }).finally(() => bar.end())

@@ -7,9 +7,10 @@
 import { randomBytes } from 'node:crypto'
 import { access, constants, readdir, rm, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import { bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { bin, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { ArchiveWriter } from '../../core/snapshot/archive-writer.ts'
 import {
@@ -26,7 +27,9 @@ import {
   partialSuffix,
   spoolSuffix,
 } from '../../core/snapshot/format.ts'
+import type { PastSelection } from '../../core/snapshot/past-snapshot.ts'
 import { parseTopics, type TopicRow } from '../../core/snapshot/rows.ts'
+import type { AsOf } from '../../core/undo-admin.ts'
 import { BatchCopier, requestTimeoutMs } from './batch-copier.ts'
 
 export interface CreateOptions {
@@ -36,6 +39,10 @@ export interface CreateOptions {
   readonly holdMs?: number
   /** Writes the snapshot even if it lacks rows of a table. */
   readonly force?: boolean
+  /** Takes the snapshot as of a past moment. */
+  readonly past?: PastSelection & { readonly asOf: AsOf }
+  /** The bytes of the log that the broker has replayed to reach that moment. */
+  readonly onReplay?: (completed: number, total: number) => void
   readonly onProgress?: (completed: number, total: number) => void
 }
 
@@ -61,6 +68,9 @@ const renewalsPerHold = 4
 const attemptsMax = 3
 /** A partial file that has not been modified for this long counts as abandoned. */
 const abandonedMs = 600_000
+/** A broker serves one snapshot of the past. That of a killed command gives way within this time. */
+const busyWaitMs = 10_000
+const busyRetryMs = 500
 
 /**
  * Writes a snapshot to the file `path`, or to a new file in it if `path` is a directory.
@@ -72,9 +82,21 @@ export async function createSnapshot(
   o: CreateOptions = {},
 ): Promise<CreatedSnapshot> {
   await checkTarget(path)
+  return withNewImage(async () => {
+    const opened = await openSnapshot(connection, o)
+    try {
+      return await writeSnapshot(connection, opened, path, o)
+    } finally {
+      await closeSnapshot(connection, str(opened, 'snapshot'))
+    }
+  })
+}
+
+/** Starts over if the broker that holds the state image fails. */
+export async function withNewImage<T>(work: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await attemptSnapshot(connection, path, o)
+      return await work()
     } catch (error) {
       const isLost = hasCode(error, ['SNAPSHOT_EXPIRED']) && error.details['reason'] === 'image'
       if (!isLost || attempt >= attemptsMax) throw error
@@ -82,19 +104,45 @@ export async function createSnapshot(
   }
 }
 
-async function attemptSnapshot(
+/** @returns the broker's response. The caller must close the snapshot. */
+export async function openSnapshot(connection: Connection, o: CreateOptions): Promise<Frame> {
+  const { holdMs = holdMsDefault, security = true, force = false, past } = o
+  const options = { timeoutMs: requestTimeoutMs }
+  if (past === undefined)
+    return connection.call('openSnapshot', { holdMs, security, force }, options)
+  const deadline = performance.now() + busyWaitMs
+  for (let started = {}; ; ) {
+    const fields = { holdMs, security, force, ...past, ...started }
+    const response = await connection
+      .call('openPastSnapshot', fields, options)
+      .catch(async (error: unknown) => {
+        const isBusy = hasCode(error, ['LIMIT_EXCEEDED']) && error.retriable
+        if (!isBusy || performance.now() > deadline) throw error
+        await sleep(busyRetryMs)
+        return undefined
+      })
+    if (response === undefined) continue
+    const progress = optMap(response, 'progress')
+    if (progress === undefined) return response
+    o.onReplay?.(uint(progress, 'done'), uint(progress, 'total'))
+    started = { snapshot: str(response, 'snapshot') }
+  }
+}
+
+export async function closeSnapshot(connection: Connection, snapshot: string): Promise<void> {
+  // The hold also expires by itself.
+  await connection.call('closeSnapshot', { snapshot }, { timeoutMs: 5000 }).catch(() => {})
+}
+
+/** Writes the snapshot that {@link openSnapshot} has `opened`. */
+export async function writeSnapshot(
   connection: Connection,
+  opened: Frame,
   path: string,
   o: CreateOptions,
 ): Promise<CreatedSnapshot> {
   const isDirectory = (await stat(path).catch(() => undefined))?.isDirectory() === true
   await removeAbandoned(isDirectory ? path : dirname(resolve(path)))
-  const holdMs = o.holdMs ?? holdMsDefault
-  const opened = await connection.call(
-    'openSnapshot',
-    { holdMs, security: o.security ?? true, force: o.force ?? false },
-    { timeoutMs: requestTimeoutMs },
-  )
   const head = headOf(opened)
   const hold = new RetentionHold(connection, head.id, uint(opened, 'holdMs'))
   const target = isDirectory ? join(path, fileNameOf(head)) : path
@@ -103,7 +151,12 @@ async function attemptSnapshot(
     writer = await ArchiveWriter.create(target, randomBytes(6).toString('hex'))
     const copier = new StateCopier(connection, writer, head)
     const topics = await copier.readPages(uint(opened, 'pages'))
-    const source = { connection, asOf: head.position, checkHold: () => hold.check() }
+    const source = {
+      connection,
+      asOf: head.position,
+      pastSnapshot: o.past && head.id,
+      checkHold: () => hold.check(),
+    }
     const unreadable = await new BatchCopier(source, writer, copier.totals, o).copy(topics)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
@@ -209,10 +262,6 @@ class RetentionHold {
   async end(): Promise<void> {
     clearInterval(this.timer)
     await this.renewing
-    // The hold also expires by itself.
-    await this.connection
-      .call('closeSnapshot', { snapshot: this.id }, { timeoutMs: 5000 })
-      .catch(() => {})
   }
 }
 

@@ -11,6 +11,7 @@ import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { ArchiveReader, type Chunk } from '../../core/snapshot/archive-reader.ts'
 import {
   type ApplicationTotals,
@@ -42,6 +43,13 @@ export interface RestoreOptions extends TopicSelection {
   readonly applications?: boolean | undefined
   /** Ends each open partition with a jump of this many offsets. Default: none. */
   readonly offsetJump?: number | undefined
+  /** For a snapshot of the cluster's own past. */
+  readonly past?: {
+    /** The id of the restore, which must not depend on the file. */
+    readonly restore: string
+    /** Settings to add, by the topic's name in the archive. */
+    readonly configs: ReadonlyMap<string, Readonly<Record<string, string>>>
+  }
   readonly onProgress?: (stage: 'checking' | 'restoring', done: number, total: number) => void
 }
 
@@ -120,8 +128,11 @@ export async function restoreSnapshot(
   if (withApplications) await restorer.sendPages(['application'])
   await restorer.createTopics()
   await restorer.sendBatches((done, total) => progress('restoring', done, total))
-  await restorer.sendState(o.security === true)
-  const finished = await restorer.finish(o.offsetJump)
+  await restorer.sendState(o.security === true, o.past !== undefined)
+  const finished = await restorer.finish({
+    offsetJump: o.offsetJump,
+    asOfTime: o.past && archive.head.time,
+  })
   return report(finished || selected.size === 0 ? 'restored' : 'already restored')
 }
 
@@ -161,13 +172,14 @@ async function planRestore(
   o: RestoreOptions,
   kept: readonly string[] = [],
 ): Promise<RestorePlan> {
-  const archive = await checkArchive(
+  const checked = await checkArchive(
     path,
     (done, total) => o.onProgress?.('checking', done, total),
     topicFilter(o, kept),
   )
+  const archive = o.past === undefined ? checked : withConfigs(checked, o.past.configs)
   const selected = selectTopics(archive.topics, o, kept)
-  const restore = restoreId(archive, selected, o)
+  const restore = o.past?.restore ?? restoreId(archive, selected, o)
   const restorer = new SnapshotRestorer(connection, path, archive, selected, restore)
   const restored = await restorer.describe()
   const conflicts = await restorer.findConflicts(restored)
@@ -189,6 +201,17 @@ async function planRestore(
     conflicts: conflicts.map(([, name]) => name),
     kept,
   }
+}
+
+function withConfigs(
+  archive: CheckedArchive,
+  configs: NonNullable<RestoreOptions['past']>['configs'],
+): CheckedArchive {
+  const topics = archive.topics.map(row => ({
+    ...row,
+    config: { ...row.config, ...configs.get(row.topic) },
+  }))
+  return { ...archive, topics }
 }
 
 function topicsExist(conflicts: readonly string[]): LogloomError {
@@ -349,9 +372,10 @@ class SnapshotRestorer {
   }
 
   /** Restores groups, producers and the state that applications keep for the topics. */
-  async sendState(security: boolean): Promise<void> {
+  async sendState(security: boolean, isOwnLog: boolean): Promise<void> {
     // Do this first, so that no restored producer id is issued again.
-    await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
+    if (!isOwnLog)
+      await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
     const types: ChunkType[] = ['groups', 'shares', 'producers', 'groupConfigs', 'topicState']
     await this.sendPages(security ? [...types, 'security'] : types)
   }
@@ -381,10 +405,10 @@ class SnapshotRestorer {
   }
 
   /** @returns true if this call completed the restore */
-  async finish(offsetJump: number | undefined): Promise<boolean> {
+  async finish(fields: Record<'offsetJump' | 'asOfTime', number | undefined>): Promise<boolean> {
     const response = await this.call('finishRestore', {
       topics: this.selected.size,
-      ...(offsetJump !== undefined && { offsetJump }),
+      ...withoutUndefined(fields),
     })
     return optBool(response, 'finished') ?? false
   }

@@ -273,6 +273,11 @@ const cleaner = {
   logCleanerTailBytes: bytes(mib, "how much of each partition's newest data is left uncompacted", {
     min: 0,
   }),
+  historyMs: ms(
+    0,
+    'how long mistakes can be undone, until `logloom history set` overrides it; 0: off',
+    { min: 0 },
+  ),
   logEraseIntervalMs: ms(
     -1,
     'how often to rewrite the log, so that deleted records leave the storage; -1: never',

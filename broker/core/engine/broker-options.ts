@@ -53,6 +53,8 @@ export interface BrokerSettings {
   /** The most recent bytes of each partition, which are never compacted. */
   readonly logCleanerTailBytes: number
   readonly logEraseIntervalMs: number
+  /** The history window, until an operator sets one. */
+  readonly historyMs: number
   /** Loglet spec of the tiered storage for old segments; empty disables tiering. */
   readonly tierTo: string
   /** The bucket of a broker without a volume; empty if the data directory is durable. */
@@ -96,6 +98,7 @@ export const defaultBrokerSettings: BrokerSettings = {
   logCleanerDedupeBufferSize: 128 << 20,
   logCleanerTailBytes: 1 << 20,
   logEraseIntervalMs: -1,
+  historyMs: 0,
   tierTo: '',
   storage: '',
   tierAfterMs: 86_400_000,
@@ -138,6 +141,8 @@ export interface BrokerOptions {
   readonly defer: (fn: () => void) => void
   readonly log: VirtualLog
   readonly store: StateStore
+  /** Opens an empty store for the state of a past moment, which `close` deletes. Default: one in memory. */
+  readonly openScratchStore?: (() => Promise<StateStore>) | undefined
   /** All brokers of a log must have the same ones. */
   readonly applications?: readonly StateApplication[]
   readonly checkpointsDir: string

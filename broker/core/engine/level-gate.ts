@@ -6,12 +6,13 @@ import { backendOf, type SpecProperties } from '../../../loglets/durability.ts'
 import type { LogletRegistry } from '../../../loglets/registry.ts'
 import { isAuto, parseSpec } from '../../../loglets/spec.ts'
 import { type Finding, finding } from '../host/health.ts'
-import { atLevel, levelOf, withoutLeaderEpochs } from '../state/command-levels.ts'
+import { atLevel, levelOf, withoutEvent, withoutLeaderEpochs } from '../state/command-levels.ts'
 import type { Command } from '../state/commands.ts'
 import {
   backendsLevel,
   baseLevel,
   featureLevel,
+  historyLevel,
   integrityLevel,
   lowestLevel,
   type NodeLevel,
@@ -95,7 +96,8 @@ export class LevelGate {
       const { type, level } = this.options.machine.applications.specOf(own)
       this.require(type, level)
     }
-    const command = this.has(integrityLevel) ? proposed : withoutLeaderEpochs(proposed)
+    const noted = this.has(historyLevel) ? proposed : withoutEvent(proposed)
+    const command = this.has(integrityLevel) ? noted : withoutLeaderEpochs(noted)
     const needed = levelOf(command)
     if (needed <= baseLevel) return atLevel(command, this.options.sessions())
     this.require(command.type, needed)

@@ -20,6 +20,7 @@ const consequences = {
   'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',
   'checkpoint-cleanup': 'replaced checkpoints and segments stay on the storage backend',
   'mirror-maintenance': 'the mirror may stay incomplete or asynchronous, and is not trimmed',
+  history: 'restores replay more of the log, and the history window does not free space',
   'producer-expiry': 'idle producers are not removed',
   'group-sweep': 'group members and queue locks do not expire',
   'token-sweep': 'expired API keys are not removed',

@@ -186,6 +186,12 @@ export const findingCodes = {
       'A setting of the Kafka cluster that stores the log can lose records. Restore the setting that the finding ' +
       'names. See [backends](backends.md).',
   },
+  HISTORY_SHORTENED: {
+    level: 'note',
+    runbook:
+      'Less of the past can be restored than the [history window](history.md) asks for, because space was short or ' +
+      'because of erasure. Add space, or set a shorter window. The finding ends once the window is whole again.',
+  },
   TIERING_DELAYED: {
     level: 'note',
     runbook:

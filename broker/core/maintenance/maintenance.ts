@@ -10,6 +10,7 @@ import type { LogOperations } from '../engine/log-operations.ts'
 import { isDiskFull } from '../engine/persister.ts'
 import type { LiveBatches } from '../engine/read/live-batches.ts'
 import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
+import type { HistoryWindow } from '../engine/undo/history-window.ts'
 import type { BackgroundTasks } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
@@ -36,6 +37,7 @@ export interface MaintenanceDependencies extends TaskContext {
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
   readonly trimmer: LogTrimmer
+  readonly window: HistoryWindow
   readonly logOperations: LogOperations
   readonly backlogBytes: () => number
   /** Whether this broker is the maintenance leader and all brokers can read the cleaner's commands. */
@@ -123,6 +125,7 @@ export class Maintenance {
       }),
       ensureCheckpoint: position => trimmer.ensureCheckpoint(position),
       isHeld: position => trimmer.isHeld(position),
+      isInWindow: ({ start, end = Infinity }) => deps.window.holdsRange('log', log, start, end),
       checkSpec: spec => logOperations.checkSpec(spec),
       reporters: { seal: tasks.reporterOf('tier-seal'), cleanup: tasks.reporterOf('tier-cleanup') },
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),

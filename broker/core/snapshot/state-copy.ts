@@ -91,17 +91,7 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
     if (transactionalId !== undefined) producers.push({ id, epoch, transactionalId })
     yield
   }
-  const { registry } = machine.security
-  const rights = security
-    ? {
-        keys: [...registry.apiKeys()],
-        bindings: [...registry.acls()],
-        quotas: [...registry.quotas()],
-        clientQuotas: [...registry.clientQuotas()],
-        credentials: [...registry.scramCredentials()],
-        revocations: [...registry.revocations.all()],
-      }
-    : undefined
+  const rights = security ? copySecurity(machine) : undefined
   // An archive's ids must be below this one.
   const nextProducerId = producers.reduce(
     (next, { id }) => Math.max(next, id + 1),
@@ -118,6 +108,40 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
     openForMs,
     ...rest,
     applications: machine.applications.snapshots(),
+  }
+}
+
+export function copySecurity({ security: { registry } }: StateMachine): SecurityCopy {
+  return {
+    keys: [...registry.apiKeys()],
+    bindings: [...registry.acls()],
+    quotas: [...registry.quotas()],
+    clientQuotas: [...registry.clientQuotas()],
+    credentials: [...registry.scramCredentials()],
+    revocations: [...registry.revocations.all()],
+  }
+}
+
+/** The part of a copy that belongs to these topics. `packImage` drops the offsets and pages of the others. */
+export function selectTopics(copy: StateCopy, ids: ReadonlySet<number>): StateCopy {
+  const groups = copy.groups.filter(({ offsets }) => offsets.some(each => ids.has(each.topicId)))
+  const shares = copy.shares.filter(({ topics }) => topics.some(id => ids.has(id)))
+  const names = new Set([...groups, ...shares].map(({ name }) => name))
+  const applications = new Map<string, ApplicationSnapshot>()
+  for (const [name, snapshot] of copy.applications) {
+    function* pages(): ApplicationSnapshot['pages'] {
+      for (const page of snapshot.pages) if (page.topicId !== undefined) yield page
+    }
+    applications.set(name, { pages: pages(), close: () => snapshot.close() })
+  }
+  return {
+    ...copy,
+    topics: [...copy.topics].filter(({ id }) => ids.has(id)),
+    groups,
+    shares,
+    groupConfigs: copy.groupConfigs.filter(([name]) => names.has(name)),
+    producers: [],
+    applications,
   }
 }
 

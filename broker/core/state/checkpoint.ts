@@ -118,24 +118,34 @@ export async function restoreCheckpoint(
   store: StateStore,
 ): Promise<number | undefined> {
   for (const applied of (await checkpointsIn(disk, dir)).toReversed()) {
-    const path = `${dir}/${checkpointName(applied)}`
-    if (!(await isCheckpoint(disk, path, applied))) continue
-    const manifest = await readManifest(disk, path)
-    await store.clear()
-    const loader = new Loader(store)
-    if (manifest !== undefined)
-      for (const file of manifest.files)
-        for (const op of await readDataFile(disk, dir, file)) await loader.add(op)
-    else {
-      const read = await readFullFile(disk, path, ([key, value]) =>
-        loader.add({ type: 'put', key, value }),
-      )
-      if (read !== applied) throw new Error(`${path} is corrupt`)
-    }
-    await loader.finish()
-    return applied
+    if (await loadCheckpoint(disk, dir, applied, store)) return applied
   }
   return undefined
+}
+
+/** Like {@link restoreCheckpoint}, for the one at `applied`. @returns false if that is missing or corrupt */
+export async function loadCheckpoint(
+  disk: Disk,
+  dir: string,
+  applied: number,
+  store: StateStore,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const path = `${dir}/${checkpointName(applied)}`
+  if (!(await isCheckpoint(disk, path, applied, signal))) return false
+  const manifest = await readManifest(disk, path)
+  await store.clear()
+  const loader = new StoreLoader(store, signal)
+  if (manifest !== undefined)
+    for (const file of manifest.files) await loader.addAll(await readDataFile(disk, dir, file))
+  else {
+    const read = await readFullFile(disk, path, ([key, value]) =>
+      loader.add({ type: 'put', key, value }),
+    )
+    if (read !== applied) throw new Error(`${path} is corrupt`)
+  }
+  await loader.finish()
+  return true
 }
 
 /**
@@ -194,14 +204,21 @@ function isOwnFile(name: string): boolean {
 }
 
 /** Commits operations in pages, keeping their order, and holds back the `metaKey` row. */
-class Loader {
+export class StoreLoader {
   private readonly store: StateStore
+  private readonly signal: AbortSignal | undefined
   private page: StoreOp[] = []
   private pageBytes = 0
   private meta: StoreOp[] = []
 
-  constructor(store: StateStore) {
+  constructor(store: StateStore, signal?: AbortSignal) {
     this.store = store
+    this.signal = signal
+  }
+
+  async addAll(ops: readonly StoreOp[]): Promise<void> {
+    this.signal?.throwIfAborted()
+    for (const op of ops) await this.add(op)
   }
 
   /** The result must be awaited before the next call. */

@@ -14,6 +14,7 @@ import {
   consumerFailuresLevel,
   delaysLevel,
   firstFeatureLevel,
+  historyLevel,
   importLevel,
   integrityLevel,
   kafka4Level,
@@ -147,7 +148,8 @@ const levels: LevelTable = {
       highest(c.rights, restoredSecurityLevel),
       ifSet(c.groupConfigs, kafka4Level),
     ),
-  finishRestore: c => max(snapshotsLevel, ifSet(c.offsetJump, timelinesLevel)),
+  finishRestore: c =>
+    max(snapshotsLevel, ifSet(c.offsetJump, timelinesLevel), ifSet(c.asOfTime, historyLevel)),
   dropRestore: () => snapshotsLevel,
 
   initTransactions: () => kafkaLevel,
@@ -156,6 +158,12 @@ const levels: LevelTable = {
   endTransaction: () => kafkaLevel,
   abortTransaction: () => kafkaLevel,
   abortedRemoved: () => kafkaLevel,
+
+  setWindow: () => historyLevel,
+  restorePointPart: () => historyLevel,
+  addRestorePoint: () => historyLevel,
+  cutHistory: () => historyLevel,
+  recordEvent: () => historyLevel,
 }
 
 /** The level that a broker needs to read the command. */
@@ -198,6 +206,13 @@ export function atLevel(command: Command, peers: Iterable<NodeLevel>): Command {
     return atLevel(plain, outdated)
   }
   throw tooOld(command.type, needed, outdated)
+}
+
+/** For a log below `historyLevel`, which records no events. */
+export function withoutEvent(command: Command): Command {
+  if (command.event === undefined) return command
+  const { event: _event, ...plain } = command
+  return plain as Command
 }
 
 function hasLeaderEpochs(command: Command): boolean {

@@ -16,6 +16,7 @@ import type { ShareAck, ShareCommand } from './share/commands.ts'
 import type { CorrectTime, Downtime, ReportClock } from './time/commands.ts'
 import type { TopicIdPartition } from './topics/topics.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
+import type { EventNote, UndoCommand } from './undo/commands.ts'
 
 export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> extends TopicIdPartition {
   readonly batch: B['batch']
@@ -100,7 +101,12 @@ export interface PublishAction
 /** A command as apply sees it. Its type hides the records, which may not have been read from the log. */
 export type ParsedCommand = Command<SummarizedBatch>
 
-export type Command<B extends SummarizedBatch = WholeBatch> =
+export type Command<B extends SummarizedBatch = WholeBatch> = CommandFields<B> & {
+  /** Not for a `produce`, or a `publish` without conditions. It is dropped below `historyLevel`. */
+  readonly event?: EventNote
+}
+
+type CommandFields<B extends SummarizedBatch> =
   | ({
       readonly type: 'produce'
       readonly expect?: number
@@ -206,6 +212,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
   | SecurityCommand
   | SnapshotCommand<B>
   | TransactionCommand
+  | UndoCommand
   /** Opens a broker session. `level` is the broker's feature level (feature-level.ts). */
   | {
       readonly type: 'open'

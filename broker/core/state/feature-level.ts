@@ -84,6 +84,8 @@ export const keyIndexLevel = 31
 export const sortedFilesLevel = 32
 /** Failures of consumers and their dead letters: UPGRADING.md lists what it adds. */
 export const consumerFailuresLevel = 33
+/** The history window, its events, restores of the past, and protection against deletion. */
+export const historyLevel = 34
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -61,6 +61,7 @@ import { lostOffsets } from './topics/topics.ts'
 import { TouchedPartitions } from './topics/touched-partitions.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { unpackTrusted } from './trusted-frame.ts'
+import { entryTime, type Moment, UndoMachine } from './undo/undo-machine.ts'
 
 /** An entry that has just taken effect. */
 export interface AppliedEntry {
@@ -113,10 +114,13 @@ export class StateMachine {
   readonly replays: ReplayMachine
   readonly meter: LogMeter
   readonly history: History
+  readonly undo: UndoMachine
   /** Changed partitions. The caller clears it. */
   readonly touched = new TouchedPartitions()
   /** Called with each state hash sample in the log. It must not affect the state. */
   onHashSample: ((sample: HashSample, session: number) => void) | undefined
+  /** For a replay of the past: called before each command, which has no effect if the result is true. */
+  isExcluded: ((moment: Readonly<Moment>) => boolean) | undefined
   /** The end of the last applied entry that clients can notice. A synchronous mirror may lack later heartbeats. */
   visiblePosition = 0
   /** Entries applied since the state was loaded. Unlike `applied`, it leaves out empty and lost positions. */
@@ -127,6 +131,8 @@ export class StateMachine {
   private readonly recoveryParts: RecoveryParts
   private readonly hash = new StateHash()
   private appliedLsn = 0
+  /** That of the command that is being applied. */
+  private readonly moment: Moment = { position: 0, index: 0, time: 0 }
   /** Stays true if apply throws. */
   private isApplying = false
   /** Takes effect after the current entry, so that each position has one time. */
@@ -168,6 +174,7 @@ export class StateMachine {
     this.groups = groups
     this.shares = shares
     this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
+    this.undo = new UndoMachine({ topics, groupConfigs: this.groupConfigs, hash })
     this.meter = new LogMeter(store)
     this.sessions = new Sessions(store)
     this.time = new LogTime(this.sessions, topics.timeCorrections)
@@ -197,6 +204,7 @@ export class StateMachine {
     this.recoveryParts = { ...common, transactions, history: this.history, security: this.security }
     const meta = store.get(metaKey)
     if (meta !== undefined) this.load(unpackTrusted(meta))
+    this.undo.load(store)
     applications.load()
   }
 
@@ -316,6 +324,7 @@ export class StateMachine {
     this.security.registry.takeChanges(ops)
     this.meter.takeChanges(ops)
     this.history.takeChanges(ops)
+    this.undo.takeChanges(ops)
     ops.push({
       type: 'put',
       key: metaKey,
@@ -420,6 +429,10 @@ export class StateMachine {
   private drain(session: Session, effectLsn: number, first: ParsedEntry): AppliedEntry[] {
     const applied: AppliedEntry[] = []
     this.time.advance(session)
+    const { moment } = this
+    moment.position = effectLsn
+    moment.index = -1
+    moment.time = entryTime(first.header.stamp, this.time.now)
     let ready: HeldEntry | undefined = { lsn: effectLsn, entry: first }
     while (ready !== undefined) {
       const { entry, lsn: entryLsn } = ready
@@ -448,8 +461,15 @@ export class StateMachine {
 
   private decide(located: LocatedCommand, context: ApplyContext): Decision {
     const { command } = located
+    this.moment.index++
+    if (this.isExcluded?.(this.moment) === true) return accepted(context)
     const decision = this.producerMachine.once(command, this.time.now, () => {
-      const first = this.perform(located, context)
+      const first =
+        command.event === undefined
+          ? this.perform(located, context)
+          : this.undo.record(command, command.event, this.moment, () =>
+              this.perform(located, context),
+            )
       // Not for a retry: its stored decision may come from a release whose details were never compared.
       if (!first.ok && this.finalized >= errorDetailsLevel) this.hash.fields(first.details)
       return first
@@ -572,6 +592,13 @@ export class StateMachine {
         }
         this.pendingCorrection = command
         break
+      case 'setWindow':
+      case 'addRestorePoint':
+      case 'cutHistory':
+        this.undo.apply(command, this.moment)
+        break
+      case 'restorePointPart':
+      case 'recordEvent':
       case 'void':
         break
     }

@@ -5,6 +5,7 @@ import type { NoParams } from '../../service/requests.ts'
 import { adminParsers } from './administration.ts'
 import { groupOf, type Parsers, producerOf } from './fields.ts'
 import { groupParsers } from './groups.ts'
+import { historyParsers } from './history.ts'
 import { mirrorChangeOf } from './mirror.ts'
 import * as records from './records.ts'
 import { shareGroupParsers } from './share-groups.ts'
@@ -13,6 +14,7 @@ const noFields = (): NoParams => undefined
 
 export const parsers: Parsers = {
   ...adminParsers,
+  ...historyParsers,
   ...groupParsers,
   ...shareGroupParsers,
   produce: records.produce,
@@ -35,6 +37,7 @@ export const parsers: Parsers = {
     restore: str(frame, 'restore'),
     topics: uint(frame, 'topics'),
     offsetJump: optUint(frame, 'offsetJump'),
+    asOfTime: optUint(frame, 'asOfTime'),
   }),
   dropRestore: frame => ({ restore: str(frame, 'restore') }),
   describeRestore: frame => ({
@@ -56,7 +59,11 @@ export const parsers: Parsers = {
   confirmTime: frame => ({ time: uint(frame, 'time') }),
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
   drainLogDir: frame => ({ dir: str(frame, 'dir'), node: optStr(frame, 'node') }),
-  trimLog: frame => ({ lsn: uint(frame, 'lsn'), force: optBool(frame, 'force') }),
+  trimLog: frame => ({
+    lsn: uint(frame, 'lsn'),
+    force: optBool(frame, 'force'),
+    cutHistory: optBool(frame, 'cutHistory'),
+  }),
   retirePrefix: frame => ({ spec: str(frame, 'spec') }),
   verifyLog: noFields,
   describeCluster: noFields,

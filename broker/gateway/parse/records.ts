@@ -162,7 +162,11 @@ export function fetch(frame: Frame): FetchRequest {
 }
 
 export function fetchMany(frame: Frame): Requests['fetchMany'] {
-  const topic = str(frame, 'topic')
+  const [topic, partitions] = [str(frame, 'topic'), sweptRanges(frame)]
+  return { topic, asOf: uint(frame, 'asOf'), partitions, maxBytes: optUint(frame, 'maxBytes') }
+}
+
+export function sweptRanges(frame: Frame): Requests['fetchMany']['partitions'] {
   const partitions = rows(frame, 'partitions', row => ({
     partition: uint(row, 'partition'),
     from: uint(row, 'from'),
@@ -179,7 +183,7 @@ export function fetchMany(frame: Frame): Requests['fetchMany'] {
       throw invalid(frame, `partitions lists partition ${partition} twice`, 'partitions')
     seen.add(partition)
   }
-  return { topic, asOf: uint(frame, 'asOf'), partitions, maxBytes: optUint(frame, 'maxBytes') }
+  return partitions
 }
 
 export function decodeRecords(frame: Frame): Requests['decodeRecords'] {

@@ -10,6 +10,7 @@ import {
   groupConfigDefs,
 } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import type { RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
@@ -65,7 +66,9 @@ export async function alterGroupConfigs(
     const kept = Object.entries(before).filter(([name]) => !remove.includes(name))
     checkHeartbeatIntervals({ ...Object.fromEntries(kept), ...config }, settings)
     broker.levels.require('a group config', kafka4Level)
-    if (!dryRun) await proposeOrThrow(context, { type: 'alterGroupConfig', group, config, remove })
+    const event = eventBy(caller, 'alterGroup')
+    if (!dryRun)
+      await proposeOrThrow(context, { type: 'alterGroupConfig', group, config, remove, event })
   })
 }
 

@@ -7,6 +7,7 @@ import { readSubscription } from '../../core/state/groups/consumer-protocol.ts'
 import type { Group } from '../../core/state/groups/group.ts'
 import { matchesPattern } from '../../core/state/groups/pattern.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { defineHandler, reportError } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
@@ -57,6 +58,7 @@ export const offsetDelete = defineHandler({
         group,
         term: groups.term,
         partitions: found,
+        event: eventBy(ctx.caller, 'resetGroup'),
       })
       return { errorCode: 0, topics }
     } catch (error) {

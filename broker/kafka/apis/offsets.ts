@@ -15,6 +15,7 @@ import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch
 import { watchSkippedRecords } from '../../service/groups/failure-reports.ts'
 import { countCommit } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { partitionErrors } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
@@ -44,8 +45,12 @@ export const offsetCommit = defineHandler({
       const topics = await allSliced(request.topics, topic => checkTopic(ctx, topic, rows))
       return commitAtOldLevel(ctx, request, group, topics, rows)
     }
+    // Kafka resets offsets with a commit from outside the group. Only its default client id tells it from a consumer's.
+    const isReset = request.memberId === '' && ctx.clientId.startsWith('adminclient-')
+    const note = isReset && { event: eventBy(ctx.caller, 'resetGroup') }
     return handleCommit(ctx, request, {
-      propose: commit => proposeOrThrow(ctx.context, { type: 'commitClassicOffsets', ...commit }),
+      propose: commit =>
+        proposeOrThrow(ctx.context, { type: 'commitClassicOffsets', ...commit, ...note }),
       codeOf: error => commitCodeOf(error, isConsumer),
     })
   },

@@ -14,6 +14,7 @@ import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { requireNoShareConsumers } from '../../service/share/share-members.ts'
+import { eventBy } from '../../service/undo/event-note.ts'
 import { checkCount } from '../../service/validation.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
@@ -106,7 +107,7 @@ export const alterShareGroupOffsets = defineHandler({
       })
       const names = [...found].map(({ name }) => name)
       await audited(ctx, 'resetOffsets', { group, topics: names }, () =>
-        reset(ctx.context, group, found, offsets),
+        reset(ctx, group, found, offsets),
       )
       return { errorCode: 0, topics: results }
     } catch (error) {
@@ -118,7 +119,7 @@ export const alterShareGroupOffsets = defineHandler({
 
 /** In a topic that is new to the group, the other partitions start where the group's config says. */
 async function reset(
-  context: ServiceContext,
+  { context, caller }: RequestContext,
   group: string,
   topics: ReadonlySet<TopicState>,
   offsets: readonly StartOffset[],
@@ -127,7 +128,12 @@ async function reset(
   const { topics: known } = await createShareGroup(context, group)
   const added = [...topics].filter(({ id }) => !known.has(id))
   if (added.length > 0) await addTopics(context, group, added)
-  await proposeOrThrow(context, { type: 'resetOffsets', group, offsets })
+  await proposeOrThrow(context, {
+    type: 'resetOffsets',
+    group,
+    offsets,
+    event: eventBy(caller, 'resetGroup'),
+  })
 }
 
 function checkOffset({ name, partitions }: TopicState, index: number, offset: number) {
@@ -166,7 +172,12 @@ export const deleteShareGroupOffsets = defineHandler({
       const [ids, names] = [[...found].map(({ id }) => id), [...found].map(({ name }) => name)]
       if (found.size > 0)
         await audited(ctx, 'deleteShareOffsets', { group, topics: names }, () =>
-          proposeOrThrow(ctx.context, { type: 'deleteShareOffsets', group, topics: ids }),
+          proposeOrThrow(ctx.context, {
+            type: 'deleteShareOffsets',
+            group,
+            topics: ids,
+            event: eventBy(ctx.caller, 'resetGroup'),
+          }),
         )
       return { errorCode: 0, topics: results }
     } catch (error) {

@@ -11,9 +11,11 @@ import { advise, type Candidate, listCandidates } from '../../core/load/bottlene
 import { findMeasuredGain, measurementAgeMsMax } from '../../core/load/bottleneck/measured-gain.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { clusterName } from '../../core/security/grant.ts'
+import { historyLevel } from '../../core/state/feature-level.ts'
 import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
 import { abortIfLost } from '../lost-transactions.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
+import { eventBy } from '../undo/event-note.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
@@ -133,7 +135,14 @@ export const moveSegment: OpHandler<'moveSegment'> = async (
   return { ...(await broker.moveSegment(index, spec)) }
 }
 
-export const trimLog: OpHandler<'trimLog'> = async ({ broker }, { lsn, force = false }) => {
+export const trimLog: OpHandler<'trimLog'> = async ({ broker }, request, caller) => {
+  const { lsn, force = false, cutHistory = false } = request
+  // Without `force`, no record is deleted.
+  if (force && lsn <= broker.applied && broker.levels.has(historyLevel))
+    await broker.propose({ type: 'recordEvent', event: eventBy(caller, 'trimLog', { count: lsn }) })
+  const trim = await broker.trimLog(lsn, force)
+  if (!cutHistory) return { trim }
+  await broker.undo.cut(lsn)
   return { trim: await broker.trimLog(lsn, force) }
 }
 

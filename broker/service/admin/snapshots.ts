@@ -12,6 +12,7 @@ import {
 } from '../../../wire/topic-name.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { chunkTypes } from '../../core/snapshot/format.ts'
+import type { SnapshotImage } from '../../core/snapshot/image.ts'
 import { ItemsError, parseItems } from '../../core/snapshot/items.ts'
 import {
   packNumbers,
@@ -59,7 +60,7 @@ export const openSnapshot: OpHandler<'openSnapshot'> = async (
   context,
   { holdMs, security = false, force = false },
 ) => {
-  const { broker, settings, snapshots, version } = context
+  const { broker, settings, snapshots } = context
   const ms = boundedHold(holdMs)
   snapshots.checkCapacity()
   const id = broker.random.hex(16)
@@ -78,37 +79,51 @@ export const openSnapshot: OpHandler<'openSnapshot'> = async (
     if (!force) for (const hooks of context.applications.topics) hooks.checkSnapshot()
     const image = await broker.captureImage(security)
     snapshots.add(id, image, ms)
-    const { position, time, nextProducerId, openForMs, pages } = image
-    return {
-      snapshot: id,
-      position,
-      time,
-      nextProducerId,
-      openForMs,
-      pages: pages.length,
-      holdMs: Math.min(ms, maxMs),
-      until: decision.result?.until,
-      clusterId: settings.clusterId,
-      ...(broker.history.hasBegun && { logId: broker.history.logId }),
-      version,
-    }
+    return { ...describeImage(context, id, image, ms), until: decision.result?.until }
   } catch (error) {
-    await broker
-      .propose({ type: 'releaseSnapshot', hold: id })
-      .catch(logUnexpected(context.logger, 'release a snapshot hold', unavailableCodes))
+    await releaseHold(context, id)
     throw error
   } finally {
     stopRenewing()
   }
 }
 
+/** The response fields of an open snapshot. */
+export function describeImage(
+  { broker, settings, version }: ServiceContext,
+  id: string,
+  { position, time, nextProducerId, openForMs, pages }: SnapshotImage,
+  holdMs: number,
+): Frame {
+  return {
+    snapshot: id,
+    position,
+    time,
+    nextProducerId,
+    openForMs,
+    pages: pages.length,
+    holdMs: Math.min(holdMs, settings.snapshotHoldMsMax),
+    clusterId: settings.clusterId,
+    ...(broker.history.hasBegun && { logId: broker.history.logId }),
+    version,
+  }
+}
+
+/** After a failure. If this fails too, the hold expires. */
+export async function releaseHold({ broker, logger }: ServiceContext, hold: string): Promise<void> {
+  await broker
+    .propose({ type: 'releaseSnapshot', hold })
+    .catch(logUnexpected(logger, 'release a snapshot hold', unavailableCodes))
+}
+
 export const readSnapshot: OpHandler<'readSnapshot'> = async (
-  { snapshots },
+  { broker, snapshots },
   request,
   { output },
   call,
 ) => {
   const { type, page } = snapshots.page(checkId(request.snapshot, 'snapshot'), request.page)
+  broker.undo.touch(request.snapshot)
   await output.reserve(call, page.length)
   return { kind: type, page }
 }
@@ -120,12 +135,14 @@ export const renewSnapshot: OpHandler<'renewSnapshot'> = async (context, request
   const decision = await broker.propose({ type: 'holdSnapshot', hold, ms, maxMs, begins: false })
   const { result } = acceptedOrThrow(decision)
   snapshots.renew(hold, ms)
+  broker.undo.touch(hold)
   return { until: result?.until, time: result?.time }
 }
 
 export const closeSnapshot: OpHandler<'closeSnapshot'> = async (context, { snapshot }) => {
   const hold = checkId(snapshot, 'snapshot')
   context.snapshots.drop(hold)
+  await context.broker.undo.close(hold)
   const decision = await proposeOrThrow(context, { type: 'releaseSnapshot', hold })
   return { lasted: decision.result?.lasted }
 }
@@ -302,11 +319,18 @@ function checkOffsetJump(
 
 export const finishRestore: OpHandler<'finishRestore'> = async (
   context,
-  { restore, topics, offsetJump },
+  { restore, topics, offsetJump, asOfTime },
 ) => {
   checkId(restore, 'restore')
   const jump = checkOffsetJump(context, offsetJump)
-  const decision = await context.broker.propose({ type: 'finishRestore', restore, topics, ...jump })
+  const past = asOfTime !== undefined && { asOfTime }
+  const decision = await context.broker.propose({
+    type: 'finishRestore',
+    restore,
+    topics,
+    ...jump,
+    ...past,
+  })
   context.broker.enforceRetention()
   return { ...acceptedOrThrow(decision).result }
 }
@@ -394,7 +418,7 @@ export function restoredTopic(context: ServiceContext, restore: string, index: n
   )
 }
 
-function boundedHold(ms = holdMsDefault): number {
+export function boundedHold(ms = holdMsDefault): number {
   return Math.min(Math.max(ms, 1), holdMsMax)
 }
 

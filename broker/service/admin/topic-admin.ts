@@ -32,6 +32,7 @@ import type {
 } from '../requests.ts'
 import type { HandlerResponse } from '../responses.ts'
 import { checkTopicChange, defaultConfigOf, hooksOf } from '../topic-hooks.ts'
+import { eventBy } from '../undo/event-note.ts'
 import { checkMemberId } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { checkPartitions } from '../write/produce.ts'
@@ -96,7 +97,13 @@ export const deleteTopic: OpHandler<'deleteTopic'> = async (context, request, ca
   const prepare = (): Promise<number> => topicIdFor(context, request)
   return runOnLane(context, request, caller, prepare, async (producer, topicId) => {
     const onDeleted = watchReadersOf(context, topicId)
-    const decision = await context.broker.propose({ type: 'deleteTopic', ...producer, topicId })
+    const event = eventBy(caller, 'deleteTopic')
+    const decision = await context.broker.propose({
+      type: 'deleteTopic',
+      ...producer,
+      topicId,
+      event,
+    })
     const accepted = acceptedOrThrow(withName(decision, name))
     onDeleted()
     return resultOf<ServiceResponse<'deleteTopic'>>(accepted, {
@@ -111,7 +118,8 @@ export const alterTopic: OpHandler<'alterTopic'> = async (context, request, call
   const prepare = (): Promise<Change> => changeOf(context, request)
   if (request.dryRun === true) return { topic, config: (await prepare()).config }
   return runOnLane(context, request, caller, prepare, async (producer, command) => {
-    const decision = await context.broker.propose({ ...command, ...producer })
+    const event = eventBy(caller, 'alterTopic')
+    const decision = await context.broker.propose({ ...command, ...producer, event })
     // Adding many partitions blocks the event loop, so yield before continuing.
     if (partitions !== undefined) await nextSlice()
     context.broker.enforceRetention()
@@ -177,7 +185,7 @@ function checkPartitionQuota(
 }
 
 /** Deletes records of one partition below an offset, like Kafka's DeleteRecords. */
-export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request) => {
+export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request, caller) => {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
   const forced = await endsLoss(context, topic, partition, request.before)
@@ -186,6 +194,7 @@ export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request
     topicId: topic.id,
     partition,
     ...(forced && { forced }),
+    event: eventBy(caller, 'trimTopic'),
   } as const
   checkTopicChange(context, { ...command, before: request.before }, topic)
   const policy = cleanupPolicy(topic)

@@ -34,6 +34,8 @@ const brokerLocalOps = new Set([
   'listConnections',
   'closeConnection',
   'openSnapshot',
+  'openPastSnapshot',
+  'readPastBatches',
   'readSnapshot',
   'renewSnapshot',
 ])

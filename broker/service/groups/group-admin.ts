@@ -27,6 +27,7 @@ import type { ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
 import { openReservedGroup } from '../share/reserved-group.ts'
 import { shareDescription, shareListing, sharePartitions } from '../share/share-admin.ts'
 import { fetchShareConsumers, requireNoShareConsumers } from '../share/share-members.ts'
+import { eventBy } from '../undo/event-note.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
 import { checkStoredGroupName } from './groups.ts'
 
@@ -89,8 +90,9 @@ export const describeGroup: OpHandler<'describeGroup'> = async (context, request
 export async function resetOffsets(
   context: ServiceContext,
   { group: groupName, topics, to: target, dryRun = false }: ResetOffsetsRequest,
-  { access }: Caller,
+  caller: Caller,
 ): Promise<ServiceResponse<'resetOffsets'>> {
+  const { access } = caller
   const { broker } = context
   const name = checkStoredGroupName(context, groupName)
   await broker.fresh()
@@ -125,7 +127,12 @@ export async function resetOffsets(
     const offsets = resets.map(({ topicId, partition, to }) => [topicId, partition, to] as const)
     // Encoding and applying a large command each block the event loop, so yield before and after.
     await nextSlice()
-    await proposeOrThrow(context, { type: 'resetOffsets', group: name, offsets })
+    await proposeOrThrow(context, {
+      type: 'resetOffsets',
+      group: name,
+      offsets,
+      event: eventBy(caller, 'resetGroup'),
+    })
     await nextSlice()
   }
   return {

@@ -20,6 +20,7 @@ import { mayJoin } from '../permissions.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from '../requests.ts'
 import { requireNoShareConsumers } from '../share/share-members.ts'
+import { eventBy } from '../undo/event-note.ts'
 import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from '../validation.ts'
 import { Membership } from './membership.ts'
 import { memberKey } from './memberships.ts'
@@ -219,10 +220,14 @@ export const fetchOffsets: OpHandler<'fetchOffsets'> = async (context, request, 
   return { offsets }
 }
 
-export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request) => {
+export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request, caller) => {
   const group = checkStoredGroupName(context, request.group)
   await requireNoShareConsumers(context, group)
-  await proposeOrThrow(context, { type: 'deleteGroup', group })
+  await proposeOrThrow(context, {
+    type: 'deleteGroup',
+    group,
+    event: eventBy(caller, 'deleteGroup'),
+  })
   return { group }
 }
 

@@ -5,6 +5,7 @@ import { yieldInBackground } from '../../../wire/async/background-slice.ts'
 import { allSliced, mapSliced, runSliced } from '../../../wire/async/time-slice.ts'
 import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
+import type { StateView } from '../../core/api.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
 import type { WantedRead } from '../../core/engine/read/read-plan.ts'
@@ -12,7 +13,7 @@ import type { ReadResult } from '../../core/engine/read/reader.ts'
 import type { ReadAheadReservation } from '../../core/load/read-ahead-budget.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import { cursorBytes, type IndexCursor } from '../../core/state/index/index-cursor.ts'
-import type { PartitionState } from '../../core/state/topics/topics.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import type { FetchManyRequest } from '../requests.ts'
@@ -20,6 +21,18 @@ import { asOfPosition } from './as-of.ts'
 import { findFetched, maxBytesDefault } from './fetch.ts'
 import { batchItems, countRecords, readFormat } from './items.ts'
 import { PrefetchBuffer } from './replay/prefetch-buffer.ts'
+
+/** The state that a sweep reads: the present, or that of a past moment. */
+export type SweptView = Pick<StateView, 'plannedReads' | 'past' | 'read' | 'asOf'>
+
+export interface SweptTopic {
+  readonly view: SweptView
+  readonly topic: TopicState
+  /** Identifies the view and the position. */
+  readonly key: string
+  /** Called after a wait. It may throw. */
+  readonly check: () => void
+}
 
 /** What the next request of a sweep would have to look up again. It expires with its reservation. */
 interface Sweep {
@@ -46,57 +59,70 @@ export async function fetchMany(
   caller: Caller,
   call: Call,
 ): Promise<Frame> {
-  const { broker, settings } = context
   const { asOf } = request
   await asOfPosition(context, asOf)
   const { topic, source, check } = await findFetched(context, request.topic, asOf, caller)
+  const swept = { view: context.broker, topic, key: String(asOf), check }
+  const pages = await sweepPartitions(context, swept, request, caller, call)
+  context.stats.fetched(source.name, pages.records, pages.bytes)
+  return { results: pages.results }
+}
+
+export async function sweepPartitions(
+  context: ServiceContext,
+  { view, topic, key: viewKey, check }: SweptTopic,
+  request: Omit<FetchManyRequest, 'topic'>,
+  caller: Caller,
+  call: Call,
+): Promise<Pick<Pages, 'results' | 'records' | 'bytes'>> {
+  const { settings } = context
+  const { asOf } = request
   const wantedBytes = request.maxBytes ?? maxBytesDefault
   const maxBytes = withinQuota(call.quota, wantedBytes, settings.fetchBytesMax)
   await caller.output.reserve(call, Math.max(maxBytes, 1))
 
-  const key = `${topic.id}/${asOf}`
+  const key = `${topic.id}/${viewKey}`
   const sweep = takeSweep(caller, key)
   const ranges = await mapSliced(request.partitions, ({ partition, from, to }): Range => {
     const state = context.topics.partition(topic, partition)
     let end = sweep.ends.get(state) ?? 0
     // A trim or compaction can extend the end.
-    if (from >= end || from < state.start) end = broker.past(topic.id, partition, asOf).end
+    if (from >= end || from < state.start) end = view.past(topic.id, partition, asOf).end
     sweep.ends.set(state, end)
     const until = from < state.start ? from : Math.min(to, end)
     return { state, from, until, end, maxBytes, buffer: new PrefetchBuffer(state) }
   })
   // The reads below look up the aborted transactions themselves.
   const options = { maxBytes, uncommitted: true, isCachedOnly: false, cursors: sweep.cursors }
-  const plan = await runSliced(broker.plannedReads.plan(ranges, options), yieldInBackground)
+  const plan = await runSliced(view.plannedReads.plan(ranges, options), yieldInBackground)
   keepSweep(context, caller, key, sweep)
   const plannedBytes = plan.reads.reduce((sum, { bytes }) => sum + bytes, 0)
   if (plannedBytes > 2 * maxBytes) {
     caller.output.release(call)
     await caller.output.reserve(call, plannedBytes)
   }
-  await Promise.all(broker.plannedReads.load(plan))
+  await Promise.all(view.plannedReads.load(plan))
   check()
 
-  const pages = new Pages(context, asOf)
+  const pages = new Pages(view, asOf)
   await allSliced(
     plan.reads.map((read, i) => [read, ranges[i] as Range] as const),
     each => yieldInBackground()?.then(() => pages.add(...each)) ?? pages.add(...each),
   )
   caller.output.release(call, pages.bytes)
-  context.stats.fetched(source.name, pages.records, pages.bytes)
   call.readBytes = pages.bytes
-  return { results: pages.results }
+  return pages
 }
 
 class Pages {
   readonly results: Frame[] = []
   bytes = 0
   records = 0
-  private readonly context: ServiceContext
+  private readonly view: SweptView
   private readonly asOf: number
 
-  constructor(context: ServiceContext, asOf: number) {
-    this.context = context
+  constructor(view: SweptView, asOf: number) {
+    this.view = view
     this.asOf = asOf
   }
 
@@ -117,14 +143,14 @@ class Pages {
       this.addPage(partition, { items, next, start, end, bytes: 0 })
       return undefined
     }
-    const { broker } = this.context
+    const { view } = this
     const options = buffer.isValid ? { cursor: buffer, prefetched: buffer.bytesOf } : {}
     const onRead = (read: ReadResult): Promise<void> | undefined => {
-      this.addPage(partition, broker.asOf(topicId, partition, this.asOf, { ...read, end }))
+      this.addPage(partition, view.asOf(topicId, partition, this.asOf, { ...read, end }))
       buffer.dropBefore(read.next)
       return read.next < to ? this.addFrom(read.next, to, range) : undefined
     }
-    const reading = broker.read(topicId, partition, from, buffer.bytes, until, options)
+    const reading = view.read(topicId, partition, from, buffer.bytes, until, options)
     return reading instanceof Promise ? reading.then(onRead) : onRead(reading)
   }
 

@@ -17,6 +17,7 @@ import type {
   PartitionOffset,
 } from '../../core/state/commands.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { EventNote } from '../../core/state/undo/commands.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { commitOf } from '../groups/groups.ts'
@@ -60,6 +61,8 @@ export interface PublishAddition {
   readonly batches: readonly PartitionBatch[]
   readonly conditions?: Conditions | undefined
   readonly action?: WriteAction | undefined
+  /** Needs `conditions`. */
+  readonly event?: EventNote | undefined
 }
 
 export interface Published {
@@ -122,7 +125,7 @@ async function publishInSlot(
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
-  const { batches: added, conditions, onlyDeletes, action } = await add()
+  const { batches: added, conditions, onlyDeletes, action, event } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   // Last, so that decompressed batches are not held while the request waits.
@@ -144,6 +147,7 @@ async function publishInSlot(
       expect,
       action: proposedAction,
       ...(conditions === undefined ? {} : { conditions }),
+      ...(event === undefined ? {} : { event }),
       ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
       ...(deadLetters === undefined ? {} : { deadLetters }),
       ...(producer === undefined ? {} : { producer }),

@@ -83,7 +83,9 @@ export async function* runExecution(
   const relations = await transaction.relations(text, signal, isListing)
   if (planned !== undefined) relations.push(planned.relation)
   const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
-  const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined
+  const bulk = isBulk
+    ? new BulkWriter(context.committer, signal, transaction.scannedWhole, planned?.create)
+    : undefined
   const progress = { recordsRead: 0, recordsTotal: 0 }
   const scans = new OpenScans()
   const scanWarnings = new Set<string>()

@@ -8,6 +8,7 @@ import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import {
   hasCheckpoint,
+  loadCheckpoint,
   measureCheckpoints,
   removeObsoleteFiles,
   writeCheckpoint,
@@ -23,6 +24,7 @@ import {
 import { type Manifest, readManifest } from '../../state/checkpoints/manifest.ts'
 import { compactStateLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
+import type { StateStore } from '../../state/store/store.ts'
 import type { EngineOptions } from '../broker-options.ts'
 import { isDiskFull, type Persister } from '../persister.ts'
 import { CheckpointBudget, type CheckpointLimits, writableBytes } from './checkpoint-budget.ts'
@@ -83,8 +85,18 @@ export class Checkpointer {
 
   /** The position of the newest checkpoint, which is not verified; -1 if there is none. */
   async newest(): Promise<number> {
+    return (await this.positions()).at(-1) ?? -1
+  }
+
+  /** The positions of the checkpoints, oldest first. */
+  positions(): Promise<readonly number[]> {
+    return checkpointsIn(this.options.disk, this.options.checkpointsDir)
+  }
+
+  /** Fills another store with a checkpoint, which is not removed meanwhile. @returns false if it is gone or corrupt */
+  load(position: number, store: StateStore, signal: AbortSignal): Promise<boolean> {
     const { disk, checkpointsDir } = this.options
-    return (await checkpointsIn(disk, checkpointsDir)).at(-1) ?? -1
+    return this.queue.run(() => loadCheckpoint(disk, checkpointsDir, position, store, signal))
   }
 
   /** Writes and verifies a checkpoint of the applied state. */
@@ -152,9 +164,13 @@ export class Checkpointer {
   }
 
   /** Writes a checkpoint for `use`, which does not block later ones. Needs `compactStateLevel`. */
-  async writeAndUse<T>(use: (checkpoint: PinnedCheckpoint) => Promise<T>): Promise<T> {
+  async writeAndUse<T>(
+    use: (checkpoint: PinnedCheckpoint) => Promise<T>,
+    isFull = false,
+  ): Promise<T> {
     const { disk, checkpointsDir: dir } = this.options
     const { manifest, encoded } = await this.exclusive(async () => {
+      this.needsFull ||= isFull
       const path = `${dir}/${checkpointName((await this.writeOne()).applied)}`
       const encoded = await readFile(disk, path, (file, size) => file.read(0, size))
       const manifest = await readManifest(disk, path)

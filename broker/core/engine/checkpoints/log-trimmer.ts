@@ -11,6 +11,7 @@ import { endOf, type TopicState } from '../../state/topics/topics.ts'
 import type { BrokerOptions } from '../broker-options.ts'
 import { isDiskFull, type Persister } from '../persister.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
+import type { HistoryWindow } from '../undo/history-window.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
 
@@ -24,6 +25,7 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
   readonly sync: () => Promise<void>
   /** Whether producers are rejected for lack of space. */
   readonly isFull?: () => boolean
+  readonly window?: Pick<HistoryWindow, 'limit'>
   /** See `Mirroring.catchUp` and `limitTrim`. */
   readonly mirror?: {
     readonly catchUp: () => Promise<void>
@@ -160,21 +162,22 @@ export class LogTrimmer {
 
   /** `choose` gets the position of the first live batch, and returns the new trim point. */
   private async trimTo(choose: (dead: number) => number, isRequired = false): Promise<number> {
-    const { log, persister, checkpointer, liveBatches, isFull, mirror } = this.options
+    const { log, persister, checkpointer, liveBatches, isFull, mirror, window } = this.options
     // A checkpoint or a commit may need the space that this trim frees.
     const isUrgent = isFull?.() === true && log.volatileSegments().length === 0
     await persister.flush().catch((error: unknown) => {
       if (!isUrgent || !isDiskFull(error) || !this.frees(persister.persisted)) throw error
     })
     const dead = await liveBatches.lowest(this.stopping.signal)
-    const chosen = choose(isUrgent ? Math.min(dead, persister.persisted) : dead)
+    const limitToWindow = (before: number): number => window?.limit(before) ?? before
+    const chosen = choose(limitToWindow(isUrgent ? Math.min(dead, persister.persisted) : dead))
     const safe = mirror?.limit(chosen, isRequired) ?? chosen
     if (!this.frees(safe)) return 0
     await this.ensureCheckpoint(safe, isUrgent)
     // An older state may cover the trim. Its replay then needs the entries that deleted or relocated the batches.
     if (checkpointer.isOutdated) await log.sync()
-    // A mirror may have been started meanwhile.
-    await log.prefixTrim((mirror?.limit(safe, isRequired) ?? safe) as Lsn)
+    // A mirror or the window may have been started meanwhile.
+    await log.prefixTrim(limitToWindow(mirror?.limit(safe, isRequired) ?? safe) as Lsn)
     await log.truncate()
     await this.announce()
     return checkpointer.lastChangedBytes

@@ -13,6 +13,7 @@ import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings, Buckets } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
 import type { TailCache } from '../read/tail-cache.ts'
+import type { HistoryWindow } from '../undo/history-window.ts'
 import { CheckSchedule } from './check-schedule.ts'
 import { MirrorProgress } from './mirror-progress.ts'
 
@@ -24,6 +25,7 @@ export interface MirrorContext
   readonly settings: BrokerSettings
   readonly machine: StateMachine
   readonly checkpointer: Checkpointer
+  readonly window: HistoryWindow
   readonly progress: MirrorProgress
   readonly schedule: CheckSchedule
   readonly cache: Pick<TailCache, 'entry'>
@@ -45,7 +47,7 @@ export function createMirrorContext(
   options: BrokerOptions,
   parts: Pick<
     MirrorContext,
-    'settings' | 'machine' | 'checkpointer' | 'cache' | 'knownTail' | 'checkTail'
+    'settings' | 'window' | 'machine' | 'checkpointer' | 'cache' | 'knownTail' | 'checkTail'
   >,
 ): MirrorContext {
   const progress = new MirrorProgress(options.clock)

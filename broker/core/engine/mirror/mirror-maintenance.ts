@@ -158,11 +158,11 @@ export class MirrorMaintenance {
     })
   }
 
-  /** Follows the primary's trims, for which it stores checkpoints at the rate of the retention checks. */
+  /** Follows the primary's trims after the mirror's window, for which it stores checkpoints at the rate of the retention checks. */
   private async trim(): Promise<void> {
-    const { checkTail, clock, machine, mirror, progress, settings, signal } = this.options
+    const { checkTail, clock, machine, mirror, progress, settings, signal, window } = this.options
     const { applied, meter } = machine
-    const { trimPoint } = meter
+    const trimPoint = window.limitMirror(meter.trimPoint, mirror)
     const { kept } = mirror.checkpoints
     const limit = trimLimitOf(kept)
     const before = lsn(Math.min(trimPoint, limit))
@@ -195,12 +195,13 @@ export class MirrorMaintenance {
 
   /** The mirror's first segment whose positions tiering has deleted from the log. */
   private findDeletedSegment(): Segment | undefined {
-    const { log, mirror, settings } = this.options
+    const { log, mirror, settings, window } = this.options
     if (settings.tierTo === '') return undefined
     return mirror.chain.segments.find(({ start, end, isTrimmed, discarded }) => {
       if (end === undefined || end === start || isTrimmed || discarded) return false
       const original = segmentAt(log.chain, start)
-      return original?.isTrimmed === true && end <= (original.end ?? 0)
+      const isDeleted = original?.isTrimmed === true && end <= (original.end ?? 0)
+      return isDeleted && !window.holdsRange('mirror', mirror, start, end)
     })
   }
 

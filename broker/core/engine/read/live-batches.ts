@@ -94,6 +94,11 @@ export class LiveBatches {
     return this.from(this.lowestKnown, before, signal)
   }
 
+  /** The last result of {@link lowest}. */
+  get lowestSeen(): number {
+    return this.lowestKnown.lsn
+  }
+
   /** Returns a position below which no batch is or will be live. */
   async lowest(signal?: AbortSignal): Promise<number> {
     const before = this.machine.locationsCompleteBelow

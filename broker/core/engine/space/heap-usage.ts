@@ -232,6 +232,11 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
   endTransaction: null,
   abortTransaction: null,
   abortedRemoved: null,
+  setWindow: null,
+  restorePointPart: null,
+  addRestorePoint: null,
+  cutHistory: null,
+  recordEvent: null,
 }
 
 const groupBytes = (name: string): number => weights.group + sizeOf(name)

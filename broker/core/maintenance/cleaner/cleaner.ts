@@ -6,6 +6,7 @@ import { sleepUnless } from '../../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { LiveBatches } from '../../engine/read/live-batches.ts'
+import type { HistoryWindow } from '../../engine/undo/history-window.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
 import { AbortedBatches } from './aborted-batches.ts'
@@ -14,6 +15,7 @@ import { type ErasureOptions, eraseOldSegments } from './erasure.ts'
 import { Relocation } from './relocation.ts'
 
 export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'>, ErasureOptions {
+  readonly window: HistoryWindow
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
@@ -91,7 +93,7 @@ export class Cleaner {
 
   /** Total size of the log's untrimmed entries. */
   get logBytes(): number {
-    return this.relocation.logBytes
+    return this.relocation.bytesFrom(this.options.log.trimPoint)
   }
 
   /** Relocates the live batches in `[from, to)` to the tail. */
@@ -162,8 +164,8 @@ export class Cleaner {
 
   /** Trims up to the first live batch, if that frees enough space or, on the first check, any sealed segment. */
   private async reclaim(signal: AbortSignal): Promise<void> {
-    const { log, machine, liveBatches, reclaimBytesMin } = this.options
-    const lowest = await liveBatches.lowest(signal)
+    const { log, machine, liveBatches, reclaimBytesMin, window } = this.options
+    const lowest = window.limit(await liveBatches.lowest(signal))
     const dead = machine.meter.below(lowest) - machine.meter.below(log.trimPoint)
     const [first] = log.chain.segments
     const freesSegment = this.isFirstCheck && first?.end !== undefined && first.end <= lowest

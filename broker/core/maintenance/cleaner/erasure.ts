@@ -1,9 +1,12 @@
 // Bounds the time that deleted records stay on storage (`logEraseIntervalMs`). The log is trimmed only from the front
 // and freed in whole files, so a segment that reaches this age is sealed, emptied by relocation and deleted.
 //
+// With a history window, the segment is emptied earlier, so that the window no longer needs it when it is deleted.
+//
 // The age comes from the chain, so a new maintenance leader continues where the previous one stopped.
 
 import type { Segment } from '../../../../loglets/chain.ts'
+import type { HistoryWindow } from '../../engine/undo/history-window.ts'
 import { segmentAgeMs } from '../segment-age.ts'
 import type { MoverOptions } from './mover.ts'
 import type { Relocation } from './relocation.ts'
@@ -11,25 +14,34 @@ import type { Relocation } from './relocation.ts'
 export interface ErasureOptions extends Pick<MoverOptions, 'clock' | 'log' | 'now'> {
   /** The age at which a segment is deleted; -1 for never. */
   readonly eraseIntervalMs: number
+  readonly window: Pick<HistoryWindow, 'cut' | 'ensurePoint' | 'windowMs'>
   /** Trims the log below the position, whatever the checkpoints cost. @throws TRIM_BLOCKED */
   readonly trim: (before: number) => Promise<unknown>
 }
 
 /** Deletes the segments that are due. */
 export async function eraseOldSegments(
-  { clock, eraseIntervalMs, log, now, trim }: ErasureOptions,
+  { clock, eraseIntervalMs, log, now, trim, window }: ErasureOptions,
   relocation: Relocation,
   signal: AbortSignal,
 ): Promise<void> {
   if (eraseIntervalMs < 0) return
-  const isDue = ({ createdAt = 0 }: Segment): boolean =>
-    segmentAgeMs(createdAt, now(), clock) >= eraseIntervalMs
-  const last = log.chain.segments.findLast(isDue)
+  const findLastAged = (ms: number): Segment | undefined =>
+    log.chain.segments.findLast(({ createdAt = 0 }) => segmentAgeMs(createdAt, now(), clock) >= ms)
+  const windowMs = Math.max(window.windowMs('log'), window.windowMs('mirror'))
+  const last = findLastAged(eraseIntervalMs - Math.min(eraseIntervalMs / 2, 2 * windowMs))
   if (last === undefined) return
   if (last.end === undefined) {
     await log.reconfigure(last.index, last.spec, 'erasure', { isRecovery: true })
   }
   // Continue at once, because the new segment may already be due at the next check.
   const end = log.chain.segments.find(({ index }) => index === last.index)?.end
-  if (end !== undefined && (await relocation.evacuate(end, signal))) await trim(end)
+  if (end === undefined || !(await relocation.evacuate(end, signal))) return
+  const due = findLastAged(eraseIntervalMs)
+  if (due !== undefined) {
+    const before = Math.min(end, due.end ?? end)
+    await window.cut(before)
+    await trim(before)
+  }
+  await window.ensurePoint(end)
 }

@@ -12,6 +12,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { isMissing, readBatches } from '../../engine/read/batch-reads.ts'
 import type { LiveBatch, LiveBatches } from '../../engine/read/live-batches.ts'
+import type { HistoryWindow } from '../../engine/undo/history-window.ts'
 import type { Move } from '../../state/commands.ts'
 import { summaryBytes } from '../../state/entry/batch-summary.ts'
 import { moveHeaderBytes } from '../../state/entry/command-format.ts'
@@ -21,6 +22,7 @@ export interface RelocationOptions extends MoverOptions {
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
+  readonly window: Pick<HistoryWindow, 'holdsLog'>
   /** Target log size, as a percentage of live bytes. */
   readonly targetPercent: number
   /** Whether the position is in tiered storage, where {@link SparseSegments} cleans individual segments instead. */
@@ -59,26 +61,38 @@ export class Relocation {
   }
 
   get isDue(): boolean {
-    const { isTiered, log, machine } = this.options
+    const { isTiered, machine } = this.options
     const isOverTarget =
       machine.meter.total >= this.resumeAtBytes && this.logBytes > this.sizeLimit(startFraction)
-    return (isOverTarget || this.needsSpace(0)) && !isTiered(log.trimPoint)
+    return (isOverTarget || this.needsSpace(0)) && !isTiered(this.start)
   }
 
-  /** Total size of the log's untrimmed entries. */
-  get logBytes(): number {
+  /** Total size of the log's untrimmed entries from a position on. */
+  bytesFrom(position: number): number {
     const { machine, log } = this.options
     const { meter } = machine
-    let bytes = meter.total - meter.below(log.trimPoint)
+    let bytes = meter.total - meter.below(position)
     for (const { start, end, isTrimmed } of log.chain.segments)
-      if (isTrimmed === true && end !== undefined && start >= log.trimPoint)
+      if (isTrimmed === true && end !== undefined && start >= position)
         bytes -= meter.below(end) - meter.below(start)
     return bytes
   }
 
+  /** Where the log would start without the history window. Relocation cannot free what only the window keeps. */
+  private get start(): number {
+    const { headroom, liveBatches, log, window } = this.options
+    const isHeld = window.holdsLog && headroom?.isLow !== true
+    return Math.max(log.trimPoint, isHeld ? liveBatches.lowestSeen : 0)
+  }
+
+  /** The size of the log from {@link start} on. */
+  get logBytes(): number {
+    return this.bytesFrom(this.start)
+  }
+
   /** Relocates and trims until the log is well below its target size. */
   async run(signal: AbortSignal): Promise<void> {
-    const { isLeader, log, machine, liveBatches, slackBytes } = this.options
+    const { isLeader, machine, liveBatches, slackBytes } = this.options
     const { meter } = machine
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     const moved = { batches: 0, bytes: 0 }
@@ -93,7 +107,7 @@ export class Relocation {
     if (lowest >= before && before < machine.applied) return
     for await (const location of liveBatches.below(before, signal)) {
       if (!isLeader()) break
-      const free = meter.below(location.lsn) - meter.below(log.trimPoint)
+      const free = meter.below(location.lsn) - meter.below(this.start)
       const logBytes = this.logBytes + chunk.bytes
       reachedTarget =
         logBytes - free <= this.sizeLimit(stopFraction) &&
@@ -126,7 +140,7 @@ export class Relocation {
 
   /** Relocates all live batches below `before`, and trims on the way. @returns whether none is left */
   async evacuate(before: number, signal: AbortSignal): Promise<boolean> {
-    const { isLeader, liveBatches, log, machine, slackBytes } = this.options
+    const { isLeader, liveBatches, machine, slackBytes } = this.options
     if (before > machine.locationsCompleteBelow) return false
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.below(before, signal)) {
@@ -135,7 +149,7 @@ export class Relocation {
       const isStep = this.isStepComplete(chunk)
       if (!isFull && !isStep) continue
       await this.move(chunk.take(), signal)
-      const free = machine.meter.below(location.lsn) - machine.meter.below(log.trimPoint)
+      const free = machine.meter.below(location.lsn) - machine.meter.below(this.start)
       if (isStep || free >= Math.max(slackBytes / 2, this.logBytes * trimFraction)) {
         await this.trim(signal)
       }
@@ -178,14 +192,18 @@ export class Relocation {
 
   private async trim(signal: AbortSignal): Promise<void> {
     await this.options.trimDeadPrefix()
+    if (this.options.window.holdsLog) await this.options.liveBatches.lowest(signal)
     this.untrimmedBytes = 0
     await this.options.headroom?.awaitDeletion(signal)
   }
 
   /** The live bytes plus this fraction of the allowed excess. */
   private sizeLimit(fraction: number, live = this.options.machine.topics.bytes): number {
-    const { slackBytes, targetPercent } = this.options
-    return live + fraction * ((live * (targetPercent - 100)) / 100 + slackBytes)
+    const { log, slackBytes, targetPercent } = this.options
+    const excess = (live * (targetPercent - 100)) / 100 + slackBytes
+    // The window keeps each copy's original, so a long one takes less space with fewer copies.
+    const heldBytes = this.bytesFrom(log.trimPoint) - this.logBytes
+    return live + fraction * Math.max(excess, Math.sqrt(live * Math.max(0, heldBytes)))
   }
 
   /** Reads the batches in log order, and appends them by partition. */

@@ -36,18 +36,19 @@ export class SparseSegments {
 
   /**
    * Returns a segment that is dead, or whose live bytes are less than `fraction` of its size. Each call checks all
-   * segments for the first condition, and one segment, round robin, for the second.
+   * segments for the first condition, and one segment, round robin, for the second. A dead segment that `mustStay` is skipped.
    */
   async find(
     segments: readonly Segment[],
     fraction: number,
     signal: AbortSignal,
+    mustStay?: (segment: Segment) => boolean,
   ): Promise<Segment | undefined> {
     const ids = new Set(segments.map(({ id }) => id))
     for (const id of this.firstLive.keys()) if (!ids.has(id)) this.firstLive.delete(id)
     const slicer = new TimeSlicer(this.options.clock)
     for (const segment of segments) {
-      if (await this.isDead(segment, signal)) return segment
+      if ((await this.isDead(segment, signal)) && !mustStay?.(segment)) return segment
       if (slicer.isOver) await slicer.next(signal)
     }
     const next = segments.find(({ index }) => index > this.lastMeasured) ?? segments[0]

@@ -47,6 +47,8 @@ export interface TieringOptions extends TierLimits {
   readonly ensureCheckpoint: (position: number) => Promise<void>
   /** Whether a mirror still needs the log below the position. */
   readonly isHeld?: (position: number) => boolean
+  /** Whether the history window still needs a segment, even if it has no live batches. */
+  readonly isInWindow?: (segment: Segment) => boolean
   /** @throws if any broker could not read segments with this spec */
   readonly checkSpec: (spec: string) => Promise<void>
   readonly throttle: IoThrottle
@@ -220,14 +222,14 @@ export class Tiering {
 
   /** Frees one sparse segment in tiered storage. Never rejects; the next search finds the segment again. */
   private async clean(signal: AbortSignal): Promise<void> {
-    const { clock, log, reporters, sparse } = this.options
+    const { clock, log, reporters, sparse, isInWindow } = this.options
     if (clock.now() < this.cleanAt) return
     try {
       const moved = log.chain.segments.filter(
         segment =>
           segment.end !== undefined && segment.isTrimmed !== true && this.isOnTarget(segment),
       )
-      const found = await sparse.find(moved, tieredLiveFraction, signal)
+      const found = await sparse.find(moved, tieredLiveFraction, signal, isInWindow)
       const mayBeMore = found !== undefined && (await this.free(found, signal))
       reporters.cleanup.succeeded()
       if (mayBeMore) return
@@ -239,13 +241,14 @@ export class Tiering {
 
   /** Relocates the segment's live batches to the tail and deletes the segment. @returns whether it succeeded */
   private async free(segment: Segment, signal: AbortSignal): Promise<boolean> {
-    const { log, logger, ensureCheckpoint, isHeld, sparse, tierTo } = this.options
+    const { log, logger, ensureCheckpoint, isHeld, isInWindow, sparse, tierTo } = this.options
     const bytes = this.options.bytesOf(segment)
     const { end } = segment
     if (end === undefined || isHeld?.(end) || !(await sparse.empty(segment, signal))) return false
+    if (isInWindow?.(segment)) return false
     await ensureCheckpoint(end)
-    // A mirror may have been started meanwhile.
-    if (isHeld?.(end)) return false
+    // A mirror or the window may have been started meanwhile.
+    if (isHeld?.(end) || isInWindow?.(segment)) return false
     const { installed } = await log.modify(segment.index, tierTo, { signal, isTrimmed: true })
     if (installed) logger?.info({ segment: segment.index, bytes }, 'unused log segment deleted')
     return installed

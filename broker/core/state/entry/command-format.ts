@@ -13,12 +13,12 @@
 //             then batches { u32 topic id, u32 partition, u32 length, batch } …
 //   publish with an offset commit (type 23):   0 u32 length   4 msgpack map of the commit, then as publish
 //   publish with partition counts (type 41), an acknowledgment (type 50), conditions (type 91) or an action (type 120):
-//             0 u32 length   4 msgpack map { maps, commit, ack, conditions, action }, then as publish
+//             0 u32 length   4 msgpack map { maps, commit, ack, conditions, action, event }, then as publish
 //   relocate: 0 u32 moves
 //             4 { u32 topic id, u32 partition, u64 base offset, u64 old LSN, u32 old start, u32 length, batch } …
 //   restoreBatches (type 60):   0 u32 topic id   4 u32 partition   8 u64 preceding offset   16 u32 batches
 //             20 { u64 offset, u64 next offset, u64 append time, u32 length, batch } …   [u32 leader epoch]
-//   commands of applications (types from 128):   msgpack map { payload, producer }
+//   commands of applications (types from 128):   msgpack map { payload, producer, event }
 //   others:   one msgpack map; acquireRecords with `unfinishedMax` has type 67
 //
 // The batches of a detached command are in the entry's body. In its payload, a summary (batch-summary.ts) replaces each
@@ -114,6 +114,11 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   commitClassicOffsets: 81,
   deleteOffsets: 82,
   finalizeLevel: 90,
+  setWindow: 100,
+  restorePointPart: 101,
+  addRestorePoint: 102,
+  cutHistory: 103,
+  recordEvent: 104,
   reportClock: 122,
   correctTime: 123,
   beginTimeline: 124,

@@ -252,13 +252,13 @@ function publishPrefix(command: Of<'publish'>): Uint8Array | undefined {
   if (code === typeCodes.publish) return undefined
   const known = packedMaps.get(command)
   if (known !== undefined) return known
-  const { maps, commit, ack, conditions: all, action: given } = command
+  const { maps, commit, ack, conditions: all, action: given, event } = command
   const action = given && { code: given.code, payload: given.payload, batches: given.batches }
   const conditions = all && { application: all.application, payload: all.payload }
   const fields: Record<string, unknown> =
     code === publishCommitCode
       ? { ...commit }
-      : definedFields({ maps, commit, ack, conditions, action })
+      : definedFields({ maps, commit, ack, conditions, action, event })
   const map = packFrame(fields)
   const bytes = Buffer.allocUnsafe(4 + map.length)
   bytes.writeUInt32BE(map.length)
@@ -276,7 +276,11 @@ function controlCode(command: Command): number {
 /** The msgpack fields of a control command: everything but its type. */
 function controlFields(command: Command): Record<string, unknown> {
   if (command.type === 'application')
-    return definedFields({ payload: command.payload, producer: command.producer })
+    return definedFields({
+      payload: command.payload,
+      producer: command.producer,
+      event: command.event,
+    })
   const { type: _type, ...fields } = command
   return definedFields(fields)
 }

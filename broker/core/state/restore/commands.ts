@@ -128,5 +128,7 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly topics: number
       /** Ends each open partition with a jump of this size. Requires `timelinesLevel`. */
       readonly offsetJump?: number
+      /** For a restore of the past: its moment, from which on the records have not aged. Requires `historyLevel`. */
+      readonly asOfTime?: number
     }
   | { readonly type: 'dropRestore'; readonly restore: string }

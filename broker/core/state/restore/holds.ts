@@ -7,6 +7,9 @@
 /** Maximum concurrent snapshots. */
 export const snapshotHoldsMax = 8
 
+/** The ids of the holds for snapshots of the past, which also delay trims. */
+export const pastHoldPrefix = 'past-'
+
 interface Hold {
   readonly begunAt: number
   until: number
@@ -25,8 +28,8 @@ export class Holds {
   }
 
   /** Whether any hold is active at log time `time`. Has no side effects; the next change removes expired holds. */
-  isActive(time: number): boolean {
-    for (const { until } of this.holds.values()) if (until > time) return true
+  isActive(time: number, prefix = ''): boolean {
+    for (const [id, { until }] of this.holds) if (until > time && id.startsWith(prefix)) return true
     return false
   }
 

@@ -25,7 +25,7 @@ import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
 import type { StateParts } from '../state-parts.ts'
 import { expectedLossMark } from '../topics/lost-ranges.ts'
-import { isHidden, type TopicState } from '../topics/topics.ts'
+import { isHidden, type TopicRestore, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import {
   checkComplete,
@@ -335,7 +335,7 @@ export class RestoreMachine {
   }
 
   private finish(command: Of<'finishRestore'>, context: ApplyContext): Outcome {
-    const { restore, topics: count, offsetJump } = command
+    const { restore, topics: count, offsetJump, asOfTime } = command
     const { topics, groups, hash } = this.deps
     const found = [...this.topicsOf(restore).values()]
     if (found.length !== count)
@@ -360,6 +360,7 @@ export class RestoreMachine {
     for (const topic of hidden) {
       fixImportedEnds(topics, topic, context.effectLsn)
       topics.reveal(topic, n => rangeOf(topic, n), context.effectLsn)
+      if (asOfTime !== undefined) markAsPast(topic, asOfTime, context)
       hash.number(topic.id)
       if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
     }
@@ -400,6 +401,13 @@ export class RestoreMachine {
   topicsOf(restore: string): ReadonlyMap<number, TopicState> {
     return this.deps.topics.restores.get(restore) ?? new Map<number, TopicState>()
   }
+}
+
+/** The topic MUST already be marked as changed. */
+function markAsPast(topic: TopicState, asOfTime: number, { time, effectLsn }: ApplyContext): void {
+  const end = topic.partitions[0]?.next ?? 0
+  const past = { time, lsn: effectLsn, ageMs: Math.max(0, time - asOfTime), end }
+  topic.restore = { ...(topic.restore as TopicRestore), past }
 }
 
 function countNewNames(

@@ -28,11 +28,12 @@
 //   27 mechanism principal           SCRAM credential
 //   28 minter 0 subject              revocation of a subject
 //   29                               the log's id and timelines (history/history.ts)
+//   30 0, 30 1 lsn, 30 2 id          the history window, its restore points, and events (undo/)
 //   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
 //
-// topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.
+// topic, partition, start, row: u32; base, producer, session, group, lsn, acl, id: u64.
 
 import { getU32, putU32, putU64, readU64 } from '../../../../wire/bytes/u64.ts'
 import { ContentHash } from '../checkpoints/content-hash.ts'
@@ -155,6 +156,15 @@ export const journalKey = (row: number): Uint8Array => key(22, [row])
 export const changeLogStart = Uint8Array.of(255)
 export const changeLogKey = (n: number): Uint8Array => Uint8Array.of(255, ...key(0, [], n))
 export const changeLogHeadKey = Uint8Array.of(255, 1)
+
+export const windowKey = Uint8Array.of(30, 0)
+export const restorePointKey = (lsn: number): Uint8Array => Uint8Array.of(30, ...key(1, [], lsn))
+export const restorePointRange = {
+  low: restorePointKey(0),
+  high: restorePointKey(Number.MAX_SAFE_INTEGER),
+}
+export const eventKey = (id: number): Uint8Array => Uint8Array.of(30, ...key(2, [], id))
+export const eventRange = { low: eventKey(0), high: eventKey(Number.MAX_SAFE_INTEGER) }
 
 export const markKey = (lsn: number): Uint8Array => key(11, [], lsn)
 

@@ -36,13 +36,16 @@ export function retained(
   const bytes = numberOf(topic, 'retention.bytes', defaults.bytes)
   if (ms < 0 && (bytes < 0 || partition.bytes <= bytes)) return keepAll
   const { downtime } = defaults
+  const { past } = topic.restore ?? {}
+  // The records of a past moment get the whole retention time again.
+  const restoredAt = past === undefined ? 0 : topics.timeCorrections.correct(past.time, past.lsn)
   let from = partition.start
   let remainingBytes = partition.bytes
   let batches = 0
   // Keep the records of open transactions, since no reader has seen them yet.
   const end = lastStableOffset(partition)
   for (const entry of topics.entriesFrom(partition, from)) {
-    const appendedAt = topics.appendTime(entry)
+    const appendedAt = Math.max(topics.appendTime(entry), restoredAt)
     const isOld = ms >= 0 && appendedAt + pausedMs(downtime, appendedAt) + ms < time
     const isOverSize = bytes >= 0 && remainingBytes - entry.length >= bytes
     if ((!isOld && !isOverSize) || entry.base >= end || batches === batchesMax) break

@@ -8,6 +8,7 @@ import {
   type Jump,
   newPartitions,
   type PartitionState,
+  type PastRestore,
   type TopicRestore,
   type TopicState,
 } from './topics.ts'
@@ -17,7 +18,8 @@ type RestoreRow = [
   index: number,
   done: boolean,
   ranges: Uint8Array,
-  source?: ImportSource,
+  source?: ImportSource | null,
+  past?: PastRestore,
 ]
 type EpochRow = [partitions: number, lsn: number, ends: number[]]
 
@@ -45,13 +47,14 @@ export function decodeTopic(value: Uint8Array): TopicState {
   }
 }
 
-function encodeRestore({ id, index, done, ranges, source }: TopicRestore): RestoreRow {
+function encodeRestore({ id, index, done, ranges, source, past }: TopicRestore): RestoreRow {
+  if (past !== undefined) return [id, index, done, ranges, source ?? null, past]
   return source === undefined ? [id, index, done, ranges] : [id, index, done, ranges, source]
 }
 
-function decodeRestore([id, index, done, ranges, source]: RestoreRow): TopicRestore {
-  const restore = { id, index, done, ranges: new Uint8Array(ranges) }
-  if (source === undefined) return restore
+function decodeRestore([id, index, done, ranges, source, past]: RestoreRow): TopicRestore {
+  const restore = { id, index, done, ranges: new Uint8Array(ranges), ...(past && { past }) }
+  if (source === undefined || source === null) return restore
   return { ...restore, source: { ...source, leaderEpochs: new Uint8Array(source.leaderEpochs) } }
 }
 

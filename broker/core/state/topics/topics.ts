@@ -112,6 +112,18 @@ export interface TopicRestore {
    */
   readonly ranges: Uint8Array
   readonly source?: ImportSource
+  readonly past?: PastRestore
+}
+
+/** A finished restore of a past moment, whose records must not expire at once. */
+export interface PastRestore {
+  /** The log time and the position at which it finished. */
+  readonly time: number
+  readonly lsn: number
+  /** How long ago the moment was then. */
+  readonly ageMs: number
+  /** The end of the first partition. A table's rows below it were restored. */
+  readonly end: number
 }
 
 export interface TopicState {

@@ -13,6 +13,7 @@ export class BulkWriter {
   private readonly committer: Committer
   private readonly signal: AbortSignal | undefined
   private readonly beforeCommit: (() => Promise<unknown>) | undefined
+  private readonly scannedWhole: ReadonlySet<string>
   private relation: Relation | undefined
   private writes = new WriteSet()
   /** How many of the last `writes` are linked to a change that has not been added yet. */
@@ -24,10 +25,12 @@ export class BulkWriter {
   constructor(
     committer: Committer,
     signal: AbortSignal | undefined,
+    scannedWhole: ReadonlySet<string>,
     beforeCommit?: () => Promise<unknown>,
   ) {
     this.committer = committer
     this.signal = signal
+    this.scannedWhole = scannedWhole
     this.beforeCommit = beforeCommit
   }
 
@@ -98,15 +101,21 @@ export class BulkWriter {
     const checks = isTable ? changes.map(({ key, revision = null }) => ({ key, revision })) : []
     const tables = isTable ? [{ table: name, topicId, checks }] : []
     await this.beforeCommit?.()
-    await writes.commit(this.committer, { tables }, this.signal).catch((error: unknown) => {
-      const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
-      const failed = isConflict ? checks[Number(error.details['check'])] : undefined
-      if (failed === undefined) throw error
-      if (failed.revision === null) throw duplicateKey(name, failed.key)
-      const message = `row ${JSON.stringify(failed.key)} of ${name} was changed concurrently`
-      const hint = 'run the statement again for the remaining rows'
-      throw new LogloomError('CONFLICT', message, { table: name }, { hint })
-    })
+    // The history lists the statement once, at its first commit.
+    const rewrites = writes.findRewrites(
+      table => this.rowsWritten === 0 && this.scannedWhole.has(table),
+    )
+    await writes
+      .commit(this.committer, { tables, ...rewrites }, this.signal)
+      .catch((error: unknown) => {
+        const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
+        const failed = isConflict ? checks[Number(error.details['check'])] : undefined
+        if (failed === undefined) throw error
+        if (failed.revision === null) throw duplicateKey(name, failed.key)
+        const message = `row ${JSON.stringify(failed.key)} of ${name} was changed concurrently`
+        const hint = 'run the statement again for the remaining rows'
+        throw new LogloomError('CONFLICT', message, { table: name }, { hint })
+      })
     this.rowsWritten += changes.length
   }
 }

@@ -17,6 +17,8 @@ const sqlSavepointsMax = 100
 export class Transaction {
   /** Undefined unless a statement has set it. */
   isReadOnly: boolean | undefined
+  /** The relations that were read without a key. */
+  readonly scannedWhole = new Set<string>()
   private readonly request: Requester
   private readonly asOf: number | undefined
   private view!: LogView
@@ -89,6 +91,7 @@ export class Transaction {
     const keys = filter.keys?.filter(key => !replaced.has(idOf(key)))
     const chunks = this.isNew(name) ? [] : this.view.scan(relation, { ...filter, keys }, context)
     if (!isSample) this.scanned.add(name)
+    if (!isSample && keys === undefined) this.scannedWhole.add(name)
     for await (const chunk of isTable && !isSample
       ? this.reads.track(relation, keys, chunks)
       : chunks)
@@ -168,21 +171,24 @@ export class Transaction {
       isChecked,
     )
     if (writes.isEmpty && conditions.tables.length === 0) return
-    await writes.commit(committer, conditions, signal).catch((error: unknown) => {
-      if (!(error instanceof LogloomError)) throw error
-      if (error.code === 'INVALID_REQUEST' && error.details['field'] === 'expect')
-        throw new LogloomError(
-          'UNSUPPORTED_VERSION',
-          'a write that reads more than 1000 rows (commitCheckedRowsMax) needs a broker of 0.8.0 or newer',
-          {},
-          { hint: 'upgrade the broker, select the rows by key, or use bulk mode' },
-        )
-      if (error.code !== 'CONFLICT' && error.code !== 'OFFSET_CONFLICT') throw error
-      const table = String(error.details['table'] ?? error.details['topic'])
-      const message = `could not serialize the transaction: rows that it read from ${table} have changed`
-      const hint = 'nothing was written: run the transaction again'
-      throw new LogloomError('CONFLICT', message, { table }, { hint })
-    })
+    const rewrites = writes.findRewrites(table => this.scannedWhole.has(table))
+    await writes
+      .commit(committer, { ...conditions, ...rewrites }, signal)
+      .catch((error: unknown) => {
+        if (!(error instanceof LogloomError)) throw error
+        if (error.code === 'INVALID_REQUEST' && error.details['field'] === 'expect')
+          throw new LogloomError(
+            'UNSUPPORTED_VERSION',
+            'a write that reads more than 1000 rows (commitCheckedRowsMax) needs a broker of 0.8.0 or newer',
+            {},
+            { hint: 'upgrade the broker, select the rows by key, or use bulk mode' },
+          )
+        if (error.code !== 'CONFLICT' && error.code !== 'OFFSET_CONFLICT') throw error
+        const table = String(error.details['table'] ?? error.details['topic'])
+        const message = `could not serialize the transaction: rows that it read from ${table} have changed`
+        const hint = 'nothing was written: run the transaction again'
+        throw new LogloomError('CONFLICT', message, { table }, { hint })
+      })
   }
 
   create(relation: Relation, ifNotExists: boolean): void {

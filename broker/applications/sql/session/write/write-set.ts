@@ -21,6 +21,8 @@ const batchOverheadBytes = 1024
 export interface Conditions {
   readonly tables: readonly Frame[]
   readonly expect?: readonly Frame[]
+  /** See {@link WriteSet.findRewrites}. */
+  readonly rewrites?: readonly Frame[]
 }
 
 export interface Limit {
@@ -53,6 +55,16 @@ export class WriteSet {
 
   changesOf(name: string): Change[] {
     return [...(this.byName.get(name)?.changes.values() ?? [])]
+  }
+
+  /** For the history: how many existing rows it changes in each table that was read without a key. */
+  findRewrites(isScanned: (table: string) => boolean): Pick<Conditions, 'rewrites'> {
+    const rewrites = this.relations.flatMap(({ name: table, isTable }) => {
+      const changes = isTable && isScanned(table) ? this.changesOf(table) : []
+      const rows = changes.filter(({ revision }) => revision !== undefined).length
+      return rows === 0 ? [] : { table, rows }
+    })
+    return rewrites.length === 0 ? {} : { rewrites }
   }
 
   /** A copy, without the writes to the relation `omitted`. */

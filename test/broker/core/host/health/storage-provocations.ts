@@ -25,6 +25,12 @@ const tiered = { tierTo: 'blocks://bucket', tierAfterMs: 1000 }
 export const storageProvocations = {
   STORAGE_FULL: onStandalone(fillLog),
 
+  HISTORY_SHORTENED: onStandalone(async setup => {
+    await setup.broker.undo.setWindow({ windowMs: 3_600_000 }, { kind: 'setWindow' })
+    await fillLog(setup)
+    await setup.broker.propose({ type: 'deleteTopic', topicId: 1 })
+  }),
+
   STORAGE_LOW: onNodes(nodes => {
     const { disk } = nodes.machine('n3')
     disk.otherBytes += disk.freeBytes

@@ -43,6 +43,7 @@ async function lowestOf(machine: StateMachine): Promise<number> {
 function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = {}) {
   const counts = { moved: 0, trims: 0 }
   const relocation = new Relocation({
+    window: { holdsLog: false },
     machine: fed.machine,
     log: fed.log,
     liveBatches: new LiveBatches(fed.machine, nodeClock),

@@ -1,0 +1,107 @@
+// `logloom history`: lists destructive changes with the commands that undo them, and sets the history window
+// (docs/reference/history.md).
+
+import type { Command } from 'commander'
+import type { HistoryDescription, HistoryWindow } from '../../../wire/responses/history.ts'
+import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
+import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
+import { withConnection } from '../base/broker-client.ts'
+import {
+  duration,
+  examples,
+  type GlobalOptions,
+  integer,
+  subcommandFactory,
+} from '../base/options.ts'
+import { writeResult } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
+import { formatFields, formatTable } from '../base/table.ts'
+
+interface ListFlags extends GlobalOptions {
+  readonly topic?: string
+  readonly group?: string
+  readonly limit: number
+}
+
+interface SetFlags extends GlobalOptions {
+  readonly mirror?: boolean
+}
+
+/** The first restore point of a large state takes long. */
+const setTimeoutMs = 3_600_000
+
+export function addHistoryCommand(program: Command): void {
+  const history = program
+    .command('history')
+    .description('list deletions and other changes, with the commands that undo them')
+    .option('--topic <name>', 'only the events of this topic, table or queue')
+    .option('--group <name>', 'only the events of this group')
+    .option('--limit <n>', 'how many of the latest events to list', integer(0, 1000), 20)
+    .addHelpText('after', examples('history', 'history --topic orders', 'history set 24h'))
+    .action((_, command: Command) => list(command.optsWithGlobals()))
+  subcommandFactory(history)(
+    'set',
+    'set how long mistakes can be undone',
+    'set 24h',
+    'set 7d --mirror',
+    'set off',
+  )
+    .argument('<window>', 'a duration, or off', parseWindow)
+    .option('--mirror', "set the mirror's window instead of the log's")
+    .action((windowMs: number, _, command: Command) => set(windowMs, command.optsWithGlobals()))
+}
+
+function parseWindow(text: string): number {
+  return text === 'off' || text === '0' ? 0 : duration(undefined, 1000)(text)
+}
+
+function list({ url, format, topic, group, limit }: ListFlags): Promise<void> {
+  return withConnection(url, async connection => {
+    const response = await connection.call(
+      'describeHistory',
+      withoutUndefined({ topic, group, limit }),
+    )
+    const history = response as unknown as HistoryDescription
+    return writeResult(format, history, `${formatWindows(history)}\n${formatEvents(history)}`)
+  })
+}
+
+function set(windowMs: number, { url, format, mirror }: SetFlags): Promise<void> {
+  return withConnection(url, async connection => {
+    const fields = mirror === true ? { mirrorWindowMs: windowMs } : { windowMs }
+    const response = await connection.call('setHistory', fields, { timeoutMs: setTimeoutMs })
+    return writeResult(format, response, formatWindows(response as unknown as HistoryDescription))
+  })
+}
+
+function formatWindows({ mirror, ...own }: Omit<HistoryDescription, 'events'>): string {
+  const describe = ({ windowMs, oldest, bytes }: HistoryWindow): string => {
+    const window =
+      windowMs === 0 ? 'off' : `${formatDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
+    if (oldest === undefined) return `${window}; only what the log happens to have can be restored`
+    return `${window}; restorable since ${formatIsoSeconds(oldest.time)} (position ${oldest.position})`
+  }
+  return formatFields({ WINDOW: describe(own), ...(mirror && { MIRROR: describe(mirror) }) })
+}
+
+/** Each event's commands follow on lines of their own, so that they can be copied. */
+function formatEvents({ events }: HistoryDescription): string {
+  if (events.length === 0) return 'no events\n'
+  const rows = events.map(({ id, time, position, principal, summary }) => [
+    id,
+    formatIsoSeconds(time),
+    position,
+    principal ?? null,
+    printableLine(summary),
+  ])
+  const [header, ...lines] = formatTable(
+    ['EVENT', 'TIME', 'POSITION', 'PRINCIPAL', 'CHANGE'],
+    rows,
+  ).split('\n')
+  const blocks = events.map(({ undo }, i) => [
+    lines[i],
+    ...undo.map(command => `    undo: ${printableLine(command)}`),
+  ])
+  return `${[header, ...blocks.flat()].join('\n')}\n`
+}

@@ -1,0 +1,262 @@
+// The operator's commands on the history window, and the snapshot of the past that this broker is serving
+// (docs/design/history.md). There is one at a time, because it holds a second state.
+
+import { withTimeout } from '../../wire/async/abortable.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { HistoryDescription } from '../../wire/responses/history.ts'
+import { formatDuration } from '../../wire/text/units.ts'
+import { heapUsageOf } from './engine/space/heap-usage.ts'
+import { windowMsMax } from './engine/undo/history-window.ts'
+import { findBases } from './engine/undo/past-bases.ts'
+import { unavailable } from './engine/undo/past-log.ts'
+import { describeTarget, type PastTarget, rebuildPast } from './engine/undo/rebuild-past.ts'
+import type { Engine } from './engine.ts'
+import type { SnapshotImage } from './snapshot/image.ts'
+import { type PastSelection, PastSnapshot } from './snapshot/past-snapshot.ts'
+import { copySecurity } from './snapshot/state-copy.ts'
+import { historyLevel } from './state/feature-level.ts'
+import type { StateMachine } from './state/state-machine.ts'
+import { MemoryStore } from './state/store/memory-store.ts'
+import type { StateStore } from './state/store/store.ts'
+import type { EventNote } from './state/undo/commands.ts'
+import type { StoredEvent } from './state/undo/event-list.ts'
+
+/** Exactly one field is set. `event` means just before that event. */
+export interface AsOf {
+  readonly time?: number | undefined
+  readonly position?: number | undefined
+  readonly event?: number | undefined
+}
+
+export interface PastRequest extends PastSelection {
+  readonly asOf: AsOf
+  /** Adds today's API keys, ACLs and quotas to the image. */
+  readonly security: boolean
+  readonly force: boolean
+}
+
+export interface OpenPast {
+  readonly past: PastSnapshot
+  readonly image: SnapshotImage
+}
+
+interface Session {
+  readonly id: string
+  readonly stopping: AbortController
+  readonly opening: Promise<OpenPast>
+  readonly store: Promise<StateStore>
+  opened?: OpenPast
+  /** Bytes of the log. */
+  progress: { readonly done: number; readonly total: number }
+  /** On the monotonic clock. */
+  usedAt: number
+}
+
+/** A client that has sent no request for this long gives way to the next one. It has probably been killed. */
+const replaceAfterMs = 5000
+const closeAfterMs = 60_000
+const heapCheckEntries = 1000
+/** A client's clock may be ahead by this much. */
+const clockLeadMsMax = 5000
+
+export class UndoAdmin {
+  private readonly engine: Engine
+  private session: Session | undefined
+  private closing: Promise<void> = Promise.resolve()
+
+  constructor(engine: Engine) {
+    this.engine = engine
+  }
+
+  /** Oldest first, with their corrected times. */
+  get events(): readonly StoredEvent[] {
+    const { undo, time } = this.engine.machine
+    return undo.events.all.map(each => ({
+      ...each,
+      time: time.corrections.correct(each.time, each.position),
+    }))
+  }
+
+  describe(): Omit<HistoryDescription, 'events'> {
+    const { window, options, liveBatches } = this.engine
+    return window.describe('log', options.log, liveBatches.lowestSeen)
+  }
+
+  /** Resolves once later mistakes can be undone. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+  async setWindow(
+    windows: { readonly windowMs?: number; readonly mirrorWindowMs?: number },
+    event: EventNote,
+  ): Promise<void> {
+    const { engine } = this
+    engine.levels.require('a history window', historyLevel)
+    const { logEraseIntervalMs } = engine.settings
+    const limit = windowMsMax(logEraseIntervalMs)
+    const actual = Math.max(windows.windowMs ?? 0, windows.mirrorWindowMs ?? 0)
+    if (actual > limit) {
+      throw new LogloomError(
+        'INVALID_REQUEST',
+        `a window of ${formatDuration(actual)} would delay erasure: the limit is ${formatDuration(limit)}, ` +
+          'half of logEraseIntervalMs',
+        { limit, actual },
+        { hint: 'choose a shorter window, or raise --log-erase-interval-ms' },
+      )
+    }
+    await engine.propose({ type: 'setWindow', ...windows, event })
+    await engine.window.ensurePoint()
+    engine.maintenance.scheduleCheck()
+  }
+
+  /** Gives up the history that needs the log below `before`, which must have no live batches. */
+  async cut(before: number): Promise<void> {
+    await this.engine.window.cut(before)
+    await this.engine.window.ensurePoint(before)
+  }
+
+  /** Starts to rebuild the past, after the caller has caught up. @throws LIMIT_EXCEEDED, INVALID_REQUEST, … */
+  open(id: string, request: PastRequest): void {
+    const { clock, openScratchStore = async () => new MemoryStore() } = this.engine.options
+    const target = this.resolve(request.asOf)
+    if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
+      throw new LogloomError(
+        'LIMIT_EXCEEDED',
+        'this broker is already serving a snapshot of the past, and the limit is 1',
+        { limit: 1, actual: 2 },
+        { retriable: true, hint: 'try again when that has ended, or on another broker' },
+      )
+    }
+    const stopping = new AbortController()
+    const store = this.close().then(openScratchStore)
+    const opening = store.then(each => this.build(session, each, target, request))
+    // Its next request gets the error.
+    opening.catch(() => {})
+    const progress = { done: 0, total: 0 }
+    const session: Session = { id, stopping, opening, store, progress, usedAt: clock.now() }
+    this.session = session
+  }
+
+  /** Waits for the snapshot for up to `ms`. @returns the progress if it is not ready @throws its error */
+  async poll(id: string, ms: number): Promise<OpenPast | Session['progress']> {
+    const session = this.use(id)
+    const { clock } = this.engine.options
+    try {
+      return await withTimeout(clock, ms, session.opening, () => session.progress)
+    } finally {
+      session.usedAt = clock.now()
+    }
+  }
+
+  /** @throws SNAPSHOT_EXPIRED */
+  opened(id: string): PastSnapshot {
+    const { opened } = this.use(id)
+    if (opened === undefined) throw expired(id)
+    return opened.past
+  }
+
+  /** Counts as a request of the snapshot's client, if it is one of the past. */
+  touch(id: string): void {
+    if (this.session?.id === id) this.use(id)
+  }
+
+  /** Without `id`, closes any snapshot. Resolves once its store is deleted. */
+  close(id?: string): Promise<void> {
+    const { session } = this
+    if (session === undefined || (id ?? session.id) !== session.id) return this.closing
+    this.session = undefined
+    session.stopping.abort(expired(session.id))
+    const release = async (): Promise<void> => {
+      const [store] = await Promise.allSettled([session.store, session.opening])
+      if (store.status === 'fulfilled') await store.value.close()
+    }
+    this.closing = release().catch(this.engine.tasks.reporterOf('history').failed)
+    return this.closing
+  }
+
+  /** The periodic task. */
+  async closeIfAbandoned(): Promise<void> {
+    const idleMs = this.engine.options.clock.now() - (this.session?.usedAt ?? Infinity)
+    if (idleMs >= closeAfterMs) await this.close()
+  }
+
+  private use(id: string): Session {
+    if (this.session?.id !== id) throw expired(id)
+    this.session.usedAt = this.engine.options.clock.now()
+    return this.session
+  }
+
+  /** @throws INVALID_REQUEST, HISTORY_UNAVAILABLE */
+  private resolve({ time, position = 0, event }: AsOf): PastTarget {
+    const { machine, clockGuard } = this.engine
+    if (event !== undefined) {
+      const found = machine.undo.events.all.find(({ id }) => id === event)
+      if (found !== undefined) return { position: found.position, index: found.index }
+      throw unavailable(`the history has no event ${event}`, '`logloom history` lists the events')
+    }
+    const now = Math.max(clockGuard.now, clockGuard.time)
+    const target = time === undefined ? { position, index: 0 } : { time }
+    if (time === undefined ? position <= machine.applied : time <= now + clockLeadMsMax)
+      return target
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      `${describeTarget(target)} is in the future: the log is at position ${machine.applied}, ` +
+        `and the time is ${new Date(now).toISOString()}`,
+      { field: 'asOf' },
+      { hint: 'choose an earlier moment, and check the time zone' },
+    )
+  }
+
+  private async build(
+    session: Session,
+    store: StateStore,
+    target: PastTarget,
+    request: PastRequest,
+  ): Promise<OpenPast> {
+    const { machine, options, window, checkpointer } = this.engine
+    const { log, applications } = options
+    const { meter, applied: tail } = machine
+    const bases = await findBases(log, window.points, checkpointer)
+    const next = bases.findLast(({ time = 0 }) => 'time' in target && time > target.time)
+    const end = 'time' in target ? (next?.position ?? tail) : target.position
+    const onProgress = (past: StateMachine, start: number): void => {
+      const [from, at, to] = [start, past.applied, end].map(each => meter.estimateBelow(each)) as [
+        number,
+        number,
+        number,
+      ]
+      session.progress = { done: at - from, total: Math.max(at, to) - from }
+      if (past.entryCount % heapCheckEntries === 1) this.checkHeap(past)
+    }
+    const correctTime = (time: number, position: number): number =>
+      machine.time.corrections.correct(time, position)
+    const { signal } = session.stopping
+    const state = await rebuildPast(
+      { log, tail, bases, store, applications, correctTime, onProgress, signal },
+      target,
+    )
+    const past = new PastSnapshot(log, state, request.force)
+    const image = await past.capture(request, request.security ? copySecurity(machine) : undefined)
+    session.opened = { past, image }
+    return session.opened
+  }
+
+  /** @throws LIMIT_EXCEEDED */
+  private checkHeap(past: StateMachine): void {
+    const { usage, limit } = this.engine.heapGate
+    const parts = [...Object.values(usage), ...Object.values(heapUsageOf(past))]
+    const actual = parts.reduce((sum, bytes) => sum + bytes, 0)
+    if (actual <= limit.bytes) return
+    throw new LogloomError(
+      'LIMIT_EXCEEDED',
+      `the present and the past state need ${actual} bytes of memory together, and the limit is ${limit.bytes}`,
+      { limit: limit.bytes, actual },
+      { hint: 'restart the broker with more memory' },
+    )
+  }
+}
+
+function expired(id: string): LogloomError {
+  return new LogloomError(
+    'SNAPSHOT_EXPIRED',
+    `this broker does not have snapshot ${id.slice(0, 40)}: it was idle for too long, or started on another broker`,
+    { reason: 'image' },
+  )
+}

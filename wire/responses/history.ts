@@ -1,0 +1,61 @@
+// The response of `describeHistory` (protocol.md 13.5): what can be restored, and the changes that one may want to undo.
+
+export const historyEventKinds = [
+  'deleteTopic',
+  'alterTopic',
+  'trimTopic',
+  'rewriteRows',
+  'clearQueue',
+  'deleteGroup',
+  'resetGroup',
+  'alterGroup',
+  'trimLog',
+  'setWindow',
+] as const
+export type HistoryEventKind = (typeof historyEventKinds)[number]
+
+export type TopicKind = 'topic' | 'table' | 'queue' | 'stream'
+
+/** A value of null means that the setting is not set. */
+export type SettingChange = readonly [name: string, before: string | null, after: string | null]
+
+export interface HistoryEvent {
+  /** It increases with each event of the log. */
+  readonly id: number
+  readonly kind: HistoryEventKind
+  /** Ms since the epoch. */
+  readonly time: number
+  readonly position: number
+  /** Absent without authentication. */
+  readonly principal?: string
+  readonly topics?: readonly { readonly name: string; readonly kind: TopicKind }[]
+  readonly group?: string
+  /** Absent if the values are too long to be recorded. */
+  readonly changes?: readonly SettingChange[]
+  /** The deleted offsets of a trim, the changed rows, or the position of a log trim. */
+  readonly count?: number
+}
+
+export interface ListedEvent extends HistoryEvent {
+  /** What happened, as a phrase. */
+  readonly summary: string
+  /** The commands that undo it, in order. Empty if nothing can. */
+  readonly undo: readonly string[]
+}
+
+/** The history on one log: the broker's own, or its mirror. */
+export interface HistoryWindow {
+  /** 0 if it is off. */
+  readonly windowMs: number
+  /** From here on, everything can be restored. Absent if there is no such moment. */
+  readonly oldest?: { readonly time: number; readonly position: number }
+  /** The bytes of the log that only the window keeps. */
+  readonly bytes: number
+}
+
+export interface HistoryDescription extends HistoryWindow {
+  /** Absent without a mirror. */
+  readonly mirror?: HistoryWindow
+  /** Newest first. */
+  readonly events: readonly ListedEvent[]
+}
