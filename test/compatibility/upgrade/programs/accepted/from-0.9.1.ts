@@ -25,13 +25,13 @@ export const from091: readonly AcceptedDifference[] = [
     ],
   },
   {
-    reason: 'Dead letters have one more header, `__dlq.errors.stack`.',
+    reason: 'Dead letters have two more headers, `__dlq.errors.stack` and `__dlq.errors.timestamp`.',
     checks: [
       [
         `${consumer} copies a failed record unchanged with its origin, and commits it`,
         'consumer.test.ts:342',
       ],
-      [`${consumer} dead-letters undecodable records`, '…(6)'],
+      [`${consumer} dead-letters undecodable records`, '…(7)'],
     ],
   },
   {
