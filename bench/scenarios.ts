@@ -30,6 +30,7 @@ import { peers } from './peers/scenario.ts'
 import { replicated } from './replicated/scenario.ts'
 import { compaction } from './scale/compaction.ts'
 import { groupMembers } from './scale/group-members.ts'
+import { historyWindow } from './scale/history-window.ts'
 import { keyedSubscribers } from './scale/keyed-subscribers.ts'
 import { logLength } from './scale/log-length.ts'
 import { retainedBatches } from './scale/retained-batches.ts'
@@ -96,6 +97,7 @@ export const scenarios: readonly Scenario[] = [
   groupMembers,
   logLength,
   retainedBatches,
+  historyWindow,
   compaction,
   background,
   sendMemory,

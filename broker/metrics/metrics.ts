@@ -11,6 +11,7 @@ import type { CanaryStats } from './canary.ts'
 import { Families, type MetricDescription, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { healthMetrics } from './health-metrics.ts'
+import { historyMetrics } from './history-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
 import { type LinkSources, linkMetrics } from './link-metrics.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
@@ -78,6 +79,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)
   sortMetrics(families, options)
+  historyMetrics(families, options.broker)
   linkMetrics(families, options)
   mirrorMetrics(families, broker)
   connectionMetrics(families, gateway)

@@ -15,6 +15,7 @@ services:
       LOGLOOM_INSECURE_PUBLIC: 'true'
       LOGLOOM_ALLOWED_HOSTS: 'logloom'
       LOGLOOM_ADVERTISED_URL: 'ws://logloom:5640'
+      LOGLOOM_HISTORY_MS: '24h'
       LOGLOOM_KAFKA_PORT: '9092'
       LOGLOOM_KAFKA_ADVERTISED_ADDRESS: 'localhost:9092'
     ports: ['127.0.0.1:5640:5640', '127.0.0.1:9092:9092']

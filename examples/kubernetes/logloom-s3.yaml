@@ -67,6 +67,7 @@ spec:
             - start
             - --storage=s3://my-bucket/logloom?region=$(AWS_REGION)
             - --data=/data/logloom
+            - --history-ms=24h
             - --host=0.0.0.0
             - --advertised-url=wss://logloom.$(NAMESPACE).svc:5640
             - --node=$(POD_NAME)

@@ -74,6 +74,7 @@ spec:
           args:
             - start
             - --data=/data/logloom
+            - --history-ms=24h
             - --host=0.0.0.0
             - --advertised-url=wss://$(POD_NAME).logloom-nodes.$(NAMESPACE).svc:5640
             # For Kafka clients outside the cluster: README.md forwards a local port to each pod.

@@ -69,6 +69,21 @@ tests:
             exp_annotations:
               summary: 'a:1 was off or its clock has jumped: check the clock within a day'
               runbook_url: docs/guides/alerts.md#logloomclockjumped
+  # So does a shortened history, once for all brokers.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_health_finding{job="a",instance="a:1",code="HISTORY_SHORTENED",level="note"}'
+        values: '1x10'
+      - series: 'logloom_health_finding{job="a",instance="a:2",code="HISTORY_SHORTENED",level="note"}'
+        values: '1x10'
+    alert_rule_test:
+      - alertname: LogloomHistoryShortened
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a }
+            exp_annotations:
+              summary: Less of the past can be restored than the history window asks for
+              runbook_url: docs/guides/alerts.md#logloomhistoryshortened
   # One alert per cluster. A paused mirror is neither lagging nor failing, and a healthy one fires nothing.
   - interval: 1m
     input_series:

@@ -46,6 +46,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} was off or its clock has jumped: check the clock within a day'
           runbook_url: docs/guides/alerts.md#logloomclockjumped
+      - alert: LogloomHistoryShortened
+        expr: 'max by (job) (logloom_health_finding{code="HISTORY_SHORTENED"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Less of the past can be restored than the history window asks for'
+          runbook_url: docs/guides/alerts.md#logloomhistoryshortened
       - alert: LogloomLogDamaged
         expr: 'logloom_log_damaged_ranges > 0'
         for: 0m

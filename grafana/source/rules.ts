@@ -131,6 +131,14 @@ export const alerts: readonly Alert[] = [
     summary: '{{ $labels.instance }} was off or its clock has jumped: check the clock within a day',
   },
   {
+    name: 'LogloomHistoryShortened',
+    value: 'max by (job) (logloom_health_finding{code="HISTORY_SHORTENED"})',
+    condition: '> 0',
+    for: '5m',
+    severity: 'warning',
+    summary: 'Less of the past can be restored than the history window asks for',
+  },
+  {
     name: 'LogloomLogDamaged',
     value: 'logloom_log_damaged_ranges',
     condition: '> 0',

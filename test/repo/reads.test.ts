@@ -4,7 +4,9 @@ import { expect, it } from 'vitest'
 import { codeOf, sourceFiles } from './sources.ts'
 
 it('calls broker.read only to fetch and to subscribe', () => {
-  const callers = sourceFiles('broker').filter(file => /\bbroker\s*\.read\(/.test(codeOf(file)))
+  const callers = sourceFiles('broker').filter(file =>
+    /\b(broker|view)\s*\.read\(/.test(codeOf(file)),
+  )
   expect(callers.sort()).toEqual([
     'broker/service/read/fetch-many.ts',
     'broker/service/read/fetch.ts',

@@ -1,4 +1,4 @@
-// The response of `describeHistory` (protocol.md 13.5): what can be restored, and the changes that one may want to undo.
+// The response of `describeHistory` (protocol.md 13.5): what can be restored, and the destructive changes.
 
 export const historyEventKinds = [
   'deleteTopic',

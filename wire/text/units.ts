@@ -56,6 +56,12 @@ export function formatBytes(bytes: number): string {
   return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`
 }
 
+/** Formats a duration so that {@link parseDuration} reads it back: `1d`, `90m`, `1500ms`. */
+export function formatExactDuration(ms: number): string {
+  const at = unitsMs.findIndex((unitMs, i) => i > 0 && ms % unitMs === 0)
+  return `${ms / (unitsMs[at] ?? 1)}${['w', 'd', 'h', 'm', 's'][at] ?? 'ms'}`
+}
+
 /** Formats a duration, rounded to a single unit: `40 s`, `5 min`, `3 h`, `2 d`. */
 export function formatDuration(ms: number): string {
   const seconds = Math.max(0, ms) / 1000

@@ -4,7 +4,7 @@
 import type { Command } from 'commander'
 import type { HistoryDescription, HistoryWindow } from '../../../wire/responses/history.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
-import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
+import { formatBytes, formatExactDuration } from '../../../wire/text/units.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
 import {
@@ -78,7 +78,7 @@ function set(windowMs: number, { url, format, mirror }: SetFlags): Promise<void>
 function formatWindows({ mirror, ...own }: Omit<HistoryDescription, 'events'>): string {
   const describe = ({ windowMs, oldest, bytes }: HistoryWindow): string => {
     const window =
-      windowMs === 0 ? 'off' : `${formatDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
+      windowMs === 0 ? 'off' : `${formatExactDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
     if (oldest === undefined) return `${window}; only what the log happens to have can be restored`
     return `${window}; restorable since ${formatIsoSeconds(oldest.time)} (position ${oldest.position})`
   }

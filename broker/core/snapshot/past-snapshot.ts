@@ -6,8 +6,8 @@ import { lsn } from '../../../loglets/contract.ts'
 import { yieldInBackground } from '../../../wire/async/background-slice.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { failedTopicName } from '../../../wire/jobs.ts'
 import type { TopicKind } from '../../../wire/responses/history.ts'
+import { companionTopics, topicKind } from '../../../wire/topic-kind.ts'
 import { isInternalTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
 import { Reader } from '../engine/read/reader.ts'
 import { TailCache } from '../engine/read/tail-cache.ts'
@@ -16,7 +16,7 @@ import type { PastState } from '../engine/undo/rebuild-past.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { rowsPerStep, type Steps } from '../state/steps.ts'
 import { isHidden, isVisible, type TopicState } from '../state/topics/topics.ts'
-import { type Moment, topicKind } from '../state/undo/undo-machine.ts'
+import type { Moment } from '../state/undo/undo-machine.ts'
 import { packImage, type SnapshotImage } from './image.ts'
 import { copyState, type SecurityCopy, selectTopics } from './state-copy.ts'
 
@@ -147,7 +147,7 @@ export class PastSnapshot {
     return `did not exist at position ${position} (${new Date(time).toISOString()})`
   }
 
-  /** A topic brings its internal topics, and a queue the topic of its failures. */
+  /** A topic brings its internal topics and its companions. */
   private select(names: readonly string[] | undefined): void {
     const all = [...this.machine.topics.byId.values()].filter(
       each => isVisible(each) && !isHidden(each),
@@ -163,7 +163,7 @@ export class PastSnapshot {
           { topic: name },
           lookEarlier,
         )
-      if (topicKind(topic) === 'queue') wanted.add(failedTopicName(name))
+      for (const companion of companionTopics(topic)) wanted.add(companion)
     }
     for (const topic of all)
       if (names === undefined || wanted.has(sourceTopicName(topic.name)))
@@ -181,7 +181,8 @@ export class PastSnapshot {
           const isGone = entry.lsn < trimPoint || segmentAt(chain, lsn(entry.lsn))?.isTrimmed
           if (isGone && entry.length > 0) {
             throw unavailable(
-              `${name} cannot be restored whole: the log no longer has offset ${entry.base} of partition ${state.partition}`,
+              `${name} cannot be restored whole: ` +
+                `the log no longer has offset ${entry.base} of partition ${state.partition}`,
             )
           }
           if (++count % rowsPerStep === 0) yield

@@ -1,4 +1,4 @@
-// `restoreOffsets` (protocol.md 13.6): gives a group the offsets that it had at a past moment, in topics that exist now.
+// `restoreOffsets` (protocol.md 13.6): gives a group its offsets of a past moment, in topics that exist now.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'

@@ -1,10 +1,10 @@
 // Describes an event of the history, and builds the commands that undo it, given what exists now.
 
 import type { HistoryEvent, ListedEvent, SettingChange } from '../../../wire/responses/history.ts'
-import { streamNameOf } from '../../../wire/streams.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
-import { formatDuration } from '../../../wire/text/units.ts'
+import { formatExactDuration } from '../../../wire/text/units.ts'
+import { describeKind } from '../../../wire/topic-kind.ts'
 import type { StateView } from '../../core/api.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
 
@@ -22,9 +22,7 @@ export function listEvent(view: View, stored: StoredEvent): ListedEvent {
 }
 
 function summarize({ kind, topics = [], group = '', changes, count = 0 }: HistoryEvent): string {
-  const subject = topics
-    .map(each => `${each.kind} ${each.kind === 'stream' ? streamNameOf(each.name) : each.name}`)
-    .join(', ')
+  const subject = topics.map(describeKind).join(', ')
   const changed = changes === undefined ? '' : `: ${changes.map(describeChange).join(', ')}`
   const summaries: Record<HistoryEvent['kind'], string> = {
     deleteTopic: `deleted ${subject}`,
@@ -43,7 +41,9 @@ function summarize({ kind, topics = [], group = '', changes, count = 0 }: Histor
 
 function describeChange([name, before, after]: SettingChange): string {
   if (name === 'windowMs' || name === 'mirrorWindowMs') {
-    const [from, to] = [before, after].map(ms => (ms === '0' ? 'off' : formatDuration(Number(ms))))
+    const [from, to] = [before, after].map(ms =>
+      ms === '0' ? 'off' : formatExactDuration(Number(ms)),
+    )
     return `${name === 'windowMs' ? 'log' : 'mirror'} from ${from} to ${to}`
   }
   return `${name} from ${before ?? 'the default'} to ${after ?? 'the default'}`
@@ -54,7 +54,7 @@ function undoOf(view: View, event: StoredEvent): readonly Words[] {
   const before = ['--before', String(id)]
   if (kind === 'setWindow') {
     return (changes ?? []).map(([name, ms]) => [
-      ...['history', 'set', ms === '0' ? 'off' : `${ms}ms`],
+      ...['history', 'set', ms === '0' ? 'off' : formatExactDuration(Number(ms))],
       ...(name === 'windowMs' ? [] : ['--mirror']),
     ])
   }

@@ -361,6 +361,30 @@ export const log = baseDashboard(
   )
 
   .withRow(
+    collapsedRow('History')
+      .withPanel(
+        graph(
+          'Restorable history',
+          'How far back `logloom restore` reaches. It should not be below the window.',
+          's',
+          {
+            '{{place}}': aggregate('min', ofCluster('logloom_history_restorable_seconds'), 'place'),
+            '{{place}} window': aggregate(
+              'max',
+              ofCluster('logloom_history_window_seconds'),
+              'place',
+            ),
+          },
+        ),
+      )
+      .withPanel(
+        graph('Size of the history', 'Log bytes that only the history window keeps.', 'bytes', {
+          '{{place}}': aggregate('max', ofCluster('logloom_history_bytes'), 'place'),
+        }),
+      ),
+  )
+
+  .withRow(
     collapsedRow('Mirror')
       .withPanel(
         graph('Mirror lag', 'Age of the oldest write that a promotion would lose.', 's', {

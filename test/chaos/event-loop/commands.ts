@@ -358,6 +358,21 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeLog: plain,
   snapshot: plain,
   openSnapshot: [{ fields: () => ({ security: true }), after: close }],
+  openPastSnapshot: [{ fields: () => ({ asOf: { time: Date.now() } }), after: close }],
+  readPastBatches: [
+    {
+      fields: () => ({ snapshot: 'none', topic: 'none', partitions: [] }),
+      refused: 'SNAPSHOT_EXPIRED',
+    },
+  ],
+  restoreOffsets: [{ fields: () => ({ group: 'restored', offsets: [] }) }],
+  describeHistory: [{ fields: () => ({ limit: 1000 }) }],
+  setHistory: [
+    {
+      fields: () => ({ windowMs: 3_600_000 }),
+      after: async world => (await world.client()).call('setHistory', { windowMs: 0 }),
+    },
+  ],
   readSnapshot: [
     {
       fields: async world => ({ snapshot: await world.snapshot(), page: 0 }),

@@ -158,7 +158,7 @@ export class MirrorMaintenance {
     })
   }
 
-  /** Follows the primary's trims after the mirror's window, for which it stores checkpoints at the rate of the retention checks. */
+  /** Follows the primary's trims after the window, and stores checkpoints for that at the retention checks' rate. */
   private async trim(): Promise<void> {
     const { checkTail, clock, machine, mirror, progress, settings, signal, window } = this.options
     const { applied, meter } = machine

@@ -6,6 +6,7 @@ import { LogletLostError } from '../../../../loglets/contract.ts'
 import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { hasCode, type LogloomError } from '../../../../wire/errors.ts'
+import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import type { StateApplication } from '../../state/application.ts'
 import { StateMachine } from '../../state/state-machine.ts'
 import type { StateStore } from '../../state/store/store.ts'
@@ -69,7 +70,7 @@ export async function rebuildPast(options: RebuildOptions, target: PastTarget): 
 }
 
 export function describeTarget(target: PastTarget): string {
-  return 'time' in target ? new Date(target.time).toISOString() : `position ${target.position}`
+  return 'time' in target ? formatIsoSeconds(target.time) : `position ${target.position}`
 }
 
 /** Whether the command at `moment` is excluded. */

@@ -36,7 +36,8 @@ export class SparseSegments {
 
   /**
    * Returns a segment that is dead, or whose live bytes are less than `fraction` of its size. Each call checks all
-   * segments for the first condition, and one segment, round robin, for the second. A dead segment that `mustStay` is skipped.
+   * segments for the first condition, and one segment, round robin, for the second.
+   * A dead segment that `mustStay` is skipped.
    */
   async find(
     segments: readonly Segment[],

@@ -1,6 +1,6 @@
 // The latest destructive changes, for `logloom history`. Runs inside apply.
 //
-// The list is bounded. The most frequent kind loses its oldest event first, so that a job which trims a topic every
+// The list is bounded. The most frequent kind loses its oldest event first, so that a client which trims a topic every
 // minute cannot displace a deletion.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'

@@ -1,15 +1,12 @@
 // Applies the commands of the history window, and records destructive commands as events (docs/design/history.md).
 
-import { jobsConfigKey } from '../../../../wire/jobs.ts'
-import type { SettingChange, TopicKind } from '../../../../wire/responses/history.ts'
-import { tableConfigKey } from '../../../../wire/tables.ts'
-import { isManagedTopicName } from '../../../../wire/topic-name.ts'
+import type { SettingChange } from '../../../../wire/responses/history.ts'
+import { topicKind } from '../../../../wire/topic-kind.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import type { GroupConfigs } from '../groups/group-configs.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
-import type { TopicState } from '../topics/topics.ts'
 import type { EventNote, UndoCommand } from './commands.ts'
 import { EventList } from './event-list.ts'
 import { RestorePoints } from './restore-points.ts'
@@ -39,12 +36,6 @@ const changesLengthMax = 4000
 /** When an entry was written: its broker's clock, as far as log time confirms it. */
 export function entryTime(stamp: number, logTime: number): number {
   return Math.min(Math.max(stamp, logTime), logTime + logTimeLagMsMax)
-}
-
-export function topicKind({ name, config }: Pick<TopicState, 'name' | 'config'>): TopicKind {
-  if (isManagedTopicName(name)) return 'stream'
-  if (tableConfigKey in config) return 'table'
-  return config[jobsConfigKey] === 'true' ? 'queue' : 'topic'
 }
 
 export class UndoMachine {

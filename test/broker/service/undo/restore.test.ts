@@ -1,0 +1,254 @@
+// Restores of the past into a running broker: what comes back, and what a restore refuses to do.
+
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
+import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
+import { type PastRestoreOptions, restorePast } from '../../../../broker/cli/undo/restore-past.ts'
+import { retained } from '../../../../broker/core/state/topics/retained-batches.ts'
+import type { PartitionState, TopicState } from '../../../../broker/core/state/topics/topics.ts'
+import type { StartBrokerOptions } from '../../../../broker/index.ts'
+import type { Connection } from '../../../../client/connection/connection.ts'
+import { openConnection } from '../../../../client/connection/open-connection.ts'
+import type { Frame } from '../../../../wire/frames/frame.ts'
+import type { HistoryDescription } from '../../../../wire/responses/history.ts'
+import { dump } from '../../../support/broker/core/snapshot/dump.ts'
+import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
+import { metric } from '../../../support/metrics-page.ts'
+import { until } from '../../../support/until.ts'
+
+const scene = useSnapshotFixture()
+const nothing = { topics: [], groups: [], rename: {}, replaceOffsets: false, dryRun: false }
+const eager = { reclaimBytesMin: 1024, retentionCheckIntervalMs: 50 }
+
+async function setUp(options: StartBrokerOptions = {}) {
+  const running = await scene.broker({ data: join(scene.directory, 'data'), ...eager, ...options })
+  const client = await scene.clientOf(running.url)
+  const connection = await openConnection(running.url, {})
+  scene.open.push(connection)
+  const admin = client.admin()
+  const history = async () =>
+    (await connection.call('describeHistory')) as unknown as HistoryDescription
+  const lastEvent = async () => ({ event: (await history()).events[0]?.id ?? 0 })
+  const fill = async (topic: string, count: number, config = {}): Promise<void> => {
+    await admin.createTopic(topic, { partitions: 4, config, ifNotExists: true })
+    const producer = client.producer()
+    await Promise.all(
+      Array.from({ length: count }, (_, i) =>
+        producer.send(topic, { key: `k${i}`, value: `${i}`.padEnd(100) }),
+      ),
+    )
+  }
+  const restore = (o: Partial<PastRestoreOptions> & Pick<PastRestoreOptions, 'asOf'>) =>
+    restorePast(connection, { ...nothing, ...o })
+  const recordsOf = async (name: string) =>
+    (await admin.listTopics()).find(({ topic }) => topic === name)?.records
+  const trimPoint = () => running.broker.describeLog().trim
+  return {
+    running,
+    client,
+    connection,
+    admin,
+    history,
+    lastEvent,
+    fill,
+    restore,
+    recordsOf,
+    trimPoint,
+  }
+}
+
+describe('a deleted topic', () => {
+  it('comes back with its records, settings and offsets, once', async () => {
+    const { running, admin, connection, fill, lastEvent, restore } = await setUp({
+      historyMs: 3_600_000,
+    })
+    await fill('orders', 12_000, { 'retention.ms': '-1' })
+    await admin.resetOffsets('billing', { topics: ['orders'], to: 7 })
+    const before = await dump(connection)
+    await admin.deleteTopic('orders')
+    await until(async () => (await metric(running, 'logloom_history_bytes{place="log"}')) > 1e6)
+    const request = { topics: ['orders'], asOf: await lastEvent() }
+    expect(await restore({ ...request, dryRun: true })).toMatchObject({
+      outcome: 'dry run',
+      topics: [{ records: 12_000 }],
+    })
+    expect(await admin.listTopics()).toEqual([])
+    expect((await restore(request)).outcome).toBe('restored')
+    expect((await restore(request)).outcome).toBe('already restored')
+    expect(await dump(connection)).toEqual(before)
+  })
+
+  it('has the writes that took effect before it in the same entry', async () => {
+    const { running, connection, fill, lastEvent, restore, recordsOf } = await setUp()
+    await fill('orders', 1)
+    const topicId = running.broker.topicByName('orders')?.id ?? 0
+    const change = { type: 'alterTopic', topicId, config: { 'retention.ms': '-1' } } as const
+    const deletion = { type: 'deleteTopic', topicId, event: { kind: 'deleteTopic' } } as const
+    const decisions = await Promise.all(
+      [change, change, deletion].map(each => running.broker.propose(each)),
+    )
+    expect(decisions[1]).toMatchObject({ lsn: decisions[2]?.ok && decisions[2].lsn })
+    await restore({ topics: ['orders'], asOf: await lastEvent() })
+    expect(await recordsOf('orders')).toBe(1)
+    expect(await connection.call('describeTopic', { topic: 'orders' })).toMatchObject({
+      config: change.config,
+    })
+  })
+
+  it('is kept beside the one that a producer has created again', async () => {
+    const { admin, fill, history, lastEvent, restore, recordsOf } = await setUp({
+      historyMs: 3_600_000,
+    })
+    await fill('orders', 20)
+    await admin.deleteTopic('orders')
+    await fill('orders', 3)
+    const request = { topics: ['orders'], asOf: await lastEvent() }
+    await expect(restore(request)).rejects.toMatchObject({
+      code: 'TOPIC_EXISTS',
+      hint: expect.stringContaining('--rename orders='),
+    })
+    expect((await history()).events[0]?.undo).toEqual([
+      'logloom restore --topic orders --before 1 --rename orders=orders-before-1',
+    ])
+    await restore({ ...request, rename: { orders: 'old' } })
+    expect([await recordsOf('orders'), await recordsOf('old')]).toEqual([3, 20])
+  })
+
+  it('is an error without a window, once the log is trimmed', async () => {
+    const { admin, fill, lastEvent, restore, trimPoint } = await setUp()
+    await fill('orders', 2000)
+    await admin.deleteTopic('orders')
+    await until(() => trimPoint() > 0)
+    await expect(restore({ topics: ['orders'], asOf: await lastEvent() })).rejects.toMatchObject({
+      code: 'HISTORY_UNAVAILABLE',
+    })
+    expect(await admin.listTopics()).toEqual([])
+  })
+
+  it('leaves the log once the window has passed, or is cut', async () => {
+    const { running, admin, connection, fill, trimPoint } = await setUp()
+    await connection.call('setHistory', { windowMs: 3_600_000 })
+    await fill('orders', 2000)
+    await admin.deleteTopic('orders')
+    const { applied: lsn } = running.broker
+    expect(await connection.call('trimLog', { lsn })).toMatchObject({
+      trim: expect.toSatisfy(trim => trim < 5),
+    })
+    expect(await connection.call('trimLog', { lsn, cutHistory: true })).toMatchObject({ trim: lsn })
+    await connection.call('setHistory', { windowMs: 200 })
+    await fill('orders', 2000)
+    await admin.deleteTopic('orders')
+    await until(() => trimPoint() > lsn + 2)
+  })
+})
+
+describe('restored data does not expire at once', () => {
+  it('in a topic, whose retention starts again', async () => {
+    const { running, admin, fill, lastEvent, restore } = await setUp({ historyMs: 3_600_000 })
+    await fill('orders', 50)
+    const writtenAt = running.broker.now
+    await admin.deleteTopic('orders')
+    await until(() => running.broker.now > writtenAt + 1)
+    await restore({ topics: ['orders'], asOf: await lastEvent() })
+    const { topics } = running.broker['engine'].machine
+    const topic = topics.byName.get('orders') as TopicState
+    const startAfter = (ms: number): number => {
+      const [partition, time] = [
+        topic.partitions[0] as PartitionState,
+        (topic.restore?.past?.time ?? 0) + ms,
+      ]
+      return retained(topics, topic, partition, { ms: 60_000, bytes: -1 }, time, 100).from
+    }
+    expect(startAfter(60_000)).toBe(0)
+    expect(startAfter(60_001)).toBeGreaterThan(0)
+  })
+
+  it('in a table, whose rows have the TTL that they had left', async () => {
+    const { running, client, connection } = await setUp({ historyMs: 3_600_000 })
+    await connection.call('createTable', { table: 'sessions' })
+    const table = client.table('sessions')
+    await table.put('a', 'alive', { ttlMs: 100 })
+    const [put] = running.broker.entriesFrom(
+      running.broker.topicByName('sessions')?.partitions[0] as PartitionState,
+      0,
+    )
+    const asOf = { position: (put?.effectLsn ?? 0) + 1 }
+    await until(async () => (await table.get('a')) === undefined)
+    // As if that moment had been an hour ago, so that the test need not be faster than the TTL.
+    const call: Connection['call'] = (op, fields = {}, options) => {
+      const earlier = op === 'finishRestore' && { asOfTime: Number(fields['asOfTime']) - 3_600_000 }
+      return connection.call(op, { ...fields, ...earlier }, options)
+    }
+    const options = { ...nothing, topics: ['sessions'], asOf, rename: { sessions: 'old' } }
+    await restorePast({ call } as Connection, options)
+    const row = await client.table('old').get('a')
+    expect(row?.value).toBe('alive')
+    expect(Number(row?.expiresAt) - running.broker.now).toBeGreaterThan(3_500_000)
+  })
+})
+
+it('a cleared queue comes back paused, with its waiting and scheduled jobs', async () => {
+  const { client, lastEvent, restore } = await setUp({ historyMs: 3_600_000 })
+  const mail = client.jobs('mail')
+  await mail.add('now')
+  await mail.add('later', { delayMs: 3_600_000 })
+  await mail.clear()
+  const result = await restore({
+    topics: ['mail'],
+    asOf: await lastEvent(),
+    rename: { mail: 'old' },
+  })
+  expect(result.topics[0]).toMatchObject({ topic: 'old', kind: 'queue', paused: true })
+  expect(await client.jobs('old').counts()).toMatchObject({
+    waiting: 1,
+    scheduled: 1,
+    paused: true,
+  })
+})
+
+it('a group gets its offsets back only if it may replace the others, or under another name', async () => {
+  const { admin, connection, fill, lastEvent, restore } = await setUp()
+  await fill('orders', 40)
+  await admin.resetOffsets('billing', { topics: ['orders'], to: 2 })
+  await admin.resetOffsets('billing', { to: 'end' })
+  const request = { groups: ['billing'], asOf: await lastEvent() }
+  const offsetsOf = async (group: string) =>
+    ((await connection.call('fetchOffsets', { group }))['offsets'] as Frame[]).map(
+      row => row['offset'],
+    )
+  await expect(restore(request)).rejects.toMatchObject({ code: 'CONFLICT' })
+  await restore({ ...request, rename: { billing: 'audit' } })
+  expect(await offsetsOf('audit')).toEqual([2, 2, 2, 2])
+  expect(await offsetsOf('billing')).not.toContain(2)
+  await restore({ ...request, replaceOffsets: true })
+  expect(await offsetsOf('billing')).toEqual([2, 2, 2, 2])
+})
+
+it('a snapshot of the past has the state of then, and the credentials of today', async () => {
+  const { running, admin, connection, fill } = await setUp()
+  await fill('orders', 50)
+  const revoked = await admin.createToken({ principal: 'User:leaked' })
+  const before = await dump(connection)
+  const asOf = { position: running.broker.applied }
+  await admin.revokeToken(revoked.tokenId)
+  await admin.createToken({ principal: 'User:new' })
+  await admin.deleteTopic('orders')
+  await createSnapshot(connection, scene.snapshot, { past: { asOf } })
+  const other = await scene.broker({ loglet: 'memory' })
+  const target = await openConnection(other.url, {})
+  scene.open.push(target)
+  await restoreSnapshot(target, scene.snapshot, { security: true })
+  expect(await dump(target)).toEqual(before)
+  expect([...other.broker.security.apiKeys()].map(({ principal }) => principal)).toEqual([
+    'User:new',
+  ])
+})
+
+it('a window may not delay erasure', async () => {
+  const { connection } = await setUp({ logEraseIntervalMs: 86_400_000 })
+  await expect(connection.call('setHistory', { windowMs: 86_400_000 })).rejects.toMatchObject({
+    code: 'INVALID_REQUEST',
+    details: { limit: 43_200_000 },
+  })
+})
