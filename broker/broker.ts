@@ -15,7 +15,7 @@ import type { ProposalOutcome, ProposalResult } from './core/engine/proposal.ts'
 import type { MovedSegment, MoveOptions } from './core/engine/segment-moves.ts'
 import type { ClockGuard } from './core/engine/time/clock-guard.ts'
 import type { VerifyResult } from './core/engine/verify-log.ts'
-import { findingsOf } from './core/findings.ts'
+import { findingsOf, quickFindingsOf } from './core/findings.ts'
 import type { Task } from './core/host/background-tasks.ts'
 import { type BrokerHealth, summarizeHealth } from './core/host/health.ts'
 import { Lifecycle } from './core/lifecycle.ts'
@@ -214,7 +214,7 @@ export class Broker extends StateView implements BrokerCore {
   }
 
   get isReady(): boolean {
-    return findingsOf(this.engine).every(
+    return quickFindingsOf(this.engine).every(
       ({ level, isServing }) => level !== 'unavailable' || isServing,
     )
   }

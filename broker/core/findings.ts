@@ -14,6 +14,12 @@ import { type Finding, finding } from './host/health.ts'
 import { longRunLevel } from './state/feature-level.ts'
 
 export function findingsOf(engine: Engine): readonly Finding[] {
+  const { machine, clockGuard } = engine
+  return [...quickFindingsOf(engine), ...engine.expiry.findings(machine, () => clockGuard.now)]
+}
+
+/** All but those that need a scan of the groups, none of which makes the broker unavailable. */
+export function quickFindingsOf(engine: Engine): readonly Finding[] {
   const { options, failure, clockGuard, levels, machine } = engine
   const { problem } = engine.barrier.healer
   return [
@@ -28,7 +34,6 @@ export function findingsOf(engine: Engine): readonly Finding[] {
     ...engine.maintenance.tierFindings(),
     ...(options.readOnly ? [] : engine.window.findings()),
     ...transactionFindings(machine, clockGuard.now),
-    ...engine.expiry.findings(machine, () => clockGuard.now),
     ...corruptionFindings(engine.corruptRanges),
     ...(options.findings?.() ?? []),
     ...(engine.mirroring.isBlocking ? [] : stallFindings(engine.applier, engine.proposer)),

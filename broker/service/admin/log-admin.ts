@@ -138,8 +138,11 @@ export const moveSegment: OpHandler<'moveSegment'> = async (
 export const trimLog: OpHandler<'trimLog'> = async ({ broker }, request, caller) => {
   const { lsn, force = false, cutHistory = false } = request
   // Without `force`, no record is deleted.
-  if (force && lsn <= broker.applied && broker.levels.has(historyLevel))
-    await broker.propose({ type: 'recordEvent', event: eventBy(caller, 'trimLog', { count: lsn }) })
+  if (force && broker.levels.has(historyLevel)) {
+    await broker.fresh()
+    const event = eventBy(caller, 'trimLog', { count: lsn })
+    if (lsn <= broker.applied) await broker.propose({ type: 'recordEvent', event })
+  }
   const trim = await broker.trimLog(lsn, force)
   if (!cutHistory) return { trim }
   await broker.undo.cut(lsn)

@@ -20,6 +20,7 @@ import { until } from '../../support/until.ts'
 import { Clients } from './clients.ts'
 import { filteredReads, keyIndex } from './filter-gates.ts'
 import { groupGate } from './group-gates.ts'
+import { history } from './history-gates.ts'
 import { imports } from './import-gates.ts'
 import { JobControlsGate, jobSchedules } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
@@ -101,7 +102,7 @@ export async function checkRollingUpgrade(
           '0.20.0': [...working, keyIndex, jobSchedules],
           '0.21.0': working,
           '0.22.0': working,
-          [lastRelease]: [...working, replays],
+          [lastRelease]: [...working, replays, history],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -4,7 +4,7 @@
 import { acceptedLossEndOf } from '../../../../loglets/chain.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
-import { LogloomError } from '../../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../../wire/errors.ts'
 import type { HistoryWindow as WindowStatus } from '../../../../wire/responses/history.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import { formatDuration } from '../../../../wire/text/units.ts'
@@ -25,7 +25,8 @@ import { isExpiryPaused } from '../time/paused-expiry.ts'
 import { writeParts } from './point-parts.ts'
 import { isIntact, isPointDue, type LogExtent, neededPoints, usesRange } from './window-plan.ts'
 
-export interface HistoryWindowOptions extends Pick<EngineOptions, 'log' | 'random' | 'store'> {
+export interface HistoryWindowOptions
+  extends Pick<EngineOptions, 'clock' | 'log' | 'random' | 'store'> {
   readonly settings: Pick<
     BrokerSettings,
     'entryBytesMax' | 'historyMs' | 'logEraseIntervalMs' | 'tierTo'
@@ -45,6 +46,8 @@ export type Place = 'log' | 'mirror'
 
 export const windowCheckMs = 1000
 const partBytesMax = 256 << 10
+const throttledRetryMs = 100
+const throttledMsMax = 30_000
 
 /** The longest window that leaves a rewrite for erasure its time. */
 export function windowMsMax(logEraseIntervalMs: number): number {
@@ -236,11 +239,12 @@ export class HistoryWindow {
   }
 
   private async write(): Promise<void> {
-    const { checkpointer, liveBatches, random, settings, propose, signal } = this.options
+    const { checkpointer, liveBatches, random, settings, signal } = this.options
     // Batches only die or move to the tail, so what is unused now is unused in the later checkpoint.
     const floor = await liveBatches.lowest(signal)
     const unused = await this.findUnused(floor)
     const partBytes = Math.min(partBytesMax, settings.entryBytesMax >> 1)
+    const propose = (command: Command): Promise<Decision> => this.proposeWhenAdmitted(command)
     const writer = { id: random.hex(8), partBytes, propose }
     // An incremental checkpoint may have rows that were deleted long ago.
     const isFull = settings.logEraseIntervalMs >= 0
@@ -250,6 +254,19 @@ export class HistoryWindow {
     const point = { ...stored, floor, unused }
     const decision = await propose({ type: 'addRestorePoint', point, expiredBelow })
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
+  }
+
+  /** A full backlog must not make a large point start over. */
+  private async proposeWhenAdmitted(command: Command): Promise<Decision> {
+    const { clock, propose, signal } = this.options
+    for (let waitedMs = 0; ; waitedMs += throttledRetryMs) {
+      try {
+        return await propose(command)
+      } catch (error) {
+        if (!hasCode(error, ['THROTTLED']) || waitedMs >= throttledMsMax) throw error
+      }
+      await clock.sleep(throttledRetryMs, signal)
+    }
   }
 
   /** The sealed segments without live batches, which only tiering deletes out of order. */

@@ -199,11 +199,11 @@ export class Relocation {
 
   /** The live bytes plus this fraction of the allowed excess. */
   private sizeLimit(fraction: number, live = this.options.machine.topics.bytes): number {
-    const { log, slackBytes, targetPercent } = this.options
+    const { log, machine, slackBytes, targetPercent } = this.options
     const excess = (live * (targetPercent - 100)) / 100 + slackBytes
     // The window keeps each copy's original, so a long one takes less space with fewer copies.
-    const heldBytes = this.bytesFrom(log.trimPoint) - this.logBytes
-    return live + fraction * Math.max(excess, Math.sqrt(live * Math.max(0, heldBytes)))
+    const heldBytes = machine.meter.below(this.start) - machine.meter.below(log.trimPoint)
+    return live + fraction * Math.max(excess, Math.sqrt(live * heldBytes))
   }
 
   /** Reads the batches in log order, and appends them by partition. */
