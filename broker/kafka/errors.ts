@@ -127,6 +127,7 @@ const codes: Partial<Record<ErrorCode, number>> = {
   GROUP_NOT_EMPTY: kafkaError.nonEmptyGroup,
   INCONSISTENT_GROUP_PROTOCOL: kafkaError.inconsistentGroupProtocol,
   POLICY_VIOLATION: kafkaError.policyViolation,
+  TOPIC_PROTECTED: kafkaError.policyViolation,
   READ_ONLY: kafkaError.policyViolation,
   LIMIT_EXCEEDED: kafkaError.policyViolation,
   QUOTA_EXCEEDED: kafkaError.policyViolation,

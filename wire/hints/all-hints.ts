@@ -37,6 +37,8 @@ export const hints = {
     'keep the files as evidence; see docs/reference/verifiable.md, "When an audit fails"',
   POLICY_VIOLATION:
     'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
+  TOPIC_PROTECTED:
+    'check the name; removing the protection needs the alterConfigs permission on the topic',
   READ_ONLY: 'send writes to a broker that was started without --read-only',
   OUT_OF_ORDER_SEQUENCE: 'resend all unacknowledged requests of this lane in order',
   UNKNOWN_PRODUCER: 'the producer id expired: start a new one with initProducer',

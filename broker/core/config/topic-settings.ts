@@ -1,6 +1,7 @@
 // The topic settings of Kafka 4.4: their types, defaults and allowed values, and whether they have an effect here.
 // Validation, `describeTopic` and Kafka's DescribeConfigs all read this table, to which applications add theirs.
 
+import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import type { Settings } from './settings.ts'
 
 type Config = Readonly<Record<string, string>>
@@ -157,6 +158,12 @@ const kafkaSettings: TopicSettings = {
 export const keyIndexSetting = 'logloom.key.index'
 
 const ownSettings: TopicSettings = {
+  [deletionProtectionKey]: {
+    type: 'boolean',
+    default: 'false',
+    values: ['true', 'false'],
+    doc: 'Whether deleting the topic fails. Retention and trims still delete its records.',
+  },
   [keyIndexSetting]: {
     type: 'boolean',
     default: 'false',

@@ -23,6 +23,7 @@ const statuses: Readonly<Record<string, number>> = {
   UNKNOWN_ROW: 404,
   UNKNOWN_TILE: 404,
   TOPIC_EXISTS: 409,
+  TOPIC_PROTECTED: 409,
   GROUP_NOT_EMPTY: 409,
   NOT_A_TABLE: 409,
   NOT_VERIFIABLE: 409,

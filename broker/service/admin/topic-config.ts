@@ -1,5 +1,6 @@
 // Validates and describes topic configs; config/topic-settings.ts defines the keys.
 
+import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import type {
@@ -14,7 +15,7 @@ import {
   keyIndexSetting,
   type TopicSetting,
 } from '../../core/config/topic-settings.ts'
-import { kafka4Level, keyIndexLevel } from '../../core/state/feature-level.ts'
+import { historyLevel, kafka4Level, keyIndexLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
@@ -34,6 +35,11 @@ const topicConfigKeys = ({ applications: { topicSettings } }: ServiceContext): s
 const verbatimKeys = /^(max\.compaction\.lag\.ms|message\.timestamp\..*\.ms|segment\.(ms|bytes))$/
 const javaLong = /^-?\d{1,19}$/
 const javaIntMax = 2 ** 31 - 1
+/** Logloom's own boolean settings, with the feature level at which every broker enforces them. */
+const switchLevels: ReadonlyMap<string, number> = new Map([
+  [keyIndexSetting, keyIndexLevel],
+  [deletionProtectionKey, historyLevel],
+])
 
 /** The origin of a config: a native client, a Kafka client, or a snapshot, which may contain all keys and the owner. */
 export type ConfigSource = 'native' | 'kafka' | 'stored'
@@ -73,7 +79,9 @@ export function topicConfigOf(
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
   checkMessageBytes(context.settings, config)
-  if (keyIndexSetting in config) context.broker.levels.require(keyIndexSetting, keyIndexLevel)
+  for (const [key, level] of switchLevels) {
+    if (key in config) context.broker.levels.require(key, level)
+  }
   return config
 }
 
@@ -162,7 +170,7 @@ function suggestKeys(context: ServiceContext, key: string): string {
 /** Rejects maps and lists, which could control their own string conversion. @throws INVALID_CONFIG */
 function textOf(key: string, value: unknown): string {
   if (typeof value === 'string') return value.trim()
-  if (typeof value === 'boolean' && key === keyIndexSetting) return String(value)
+  if (typeof value === 'boolean' && switchLevels.has(key)) return String(value)
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   throw new LogloomError('INVALID_CONFIG', `${key}: the value must be a string or a number`, {
     key,

@@ -26,6 +26,7 @@ import { jobs } from './job-gates.ts'
 import { mirrors } from './mirror-gates.ts'
 import { draining, kafkaNodeIds } from './operations-gates.ts'
 import { placementGate, topologyArgs } from './placement-gates.ts'
+import { deletionProtection } from './protection-gate.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { replays } from './replay-gates.ts'
@@ -101,7 +102,7 @@ export async function checkRollingUpgrade(
           '0.20.0': [...working, keyIndex, jobSchedules],
           '0.21.0': working,
           '0.22.0': working,
-          [lastRelease]: [...working, replays],
+          [lastRelease]: [...working, replays, deletionProtection],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -2,6 +2,7 @@
 //
 // Records that a snapshot still has to read are never dropped, and a relocated batch keeps its identity.
 
+import { isProtected, protectionMessage } from '../../../../wire/deletion-protection.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
@@ -154,6 +155,8 @@ export class TopicMachine {
   private delete({ topicId }: Of<'deleteTopic'>, context: ApplyContext): Decision {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
+    if (isProtected(topic))
+      return rejected('TOPIC_PROTECTED', protectionMessage(topic.name), { topic: topic.name })
     this.topics.delete(topic)
     // Groups read the replay topics among the internal ones.
     for (const each of [topic, ...deleteInternalTopics(this.topics, topic)]) {
