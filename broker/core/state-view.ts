@@ -30,6 +30,8 @@ import type { StateMachine } from './state/state-machine.ts'
 import type { ManagedTopicIndex } from './state/topics/managed-topics.ts'
 import { countSkipped, shiftOffset } from './state/topics/offset-jumps.ts'
 import type { PastRange } from './state/topics/past.ts'
+import type { RetentionDefaults } from './state/topics/retained-batches.ts'
+import { estimateExpiredFraction } from './state/topics/retention-estimate.ts'
 import type { Jump } from './state/topics/topics.ts'
 import {
   type IndexEntry,
@@ -418,6 +420,23 @@ export class StateView {
   /** Number of records at or after `offset`. Unlike `lagMs`, it usually needs no index lookup. */
   lagRecords(topicId: number, partition: number, offset: number): number {
     return lagRecords(this.machine.topics, this.reader.partition(topicId, partition), offset)
+  }
+
+  /** Estimates the fraction of a partition that retention would delete now. `topic` may have other settings. */
+  expiredFraction(
+    topic: TopicState,
+    partition: PartitionState,
+    defaults: RetentionDefaults,
+  ): number {
+    const { topics, applications } = this.machine
+    return estimateExpiredFraction(topics, {
+      topic,
+      partition,
+      defaults,
+      time: this.engine.clockGuard.now,
+      trimLimit: applications.trimLimit(topic, partition.partition),
+      countFrom: offset => lagRecords(topics, partition, offset),
+    })
   }
 
   /** Number of records at or after `offset` that retention or a trim has deleted. */

@@ -152,6 +152,8 @@ export interface DescribeTopicRequest extends TopicRef {
   readonly allowStale?: boolean | undefined
   /** Returns only the number of partitions. */
   readonly brief?: boolean | undefined
+  /** Validates this change of settings, and estimates what it would delete. */
+  readonly ifAltered?: Pick<AlterTopicRequest, 'config' | 'unset'> | undefined
 }
 
 export interface ListOffsetsRequest extends TopicRef {

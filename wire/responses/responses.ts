@@ -54,6 +54,7 @@ import type {
   AlteredTopic,
   CreatedTable,
   CreatedTopic,
+  ExpiringRecords,
   TableListing,
   TopicDescription,
   TopicListing,
@@ -88,7 +89,7 @@ export interface Responses {
   alterTopic: AlteredTopic & { partitions?: number }
   deleteRecords: { partition: number; startOffset: number }
   listTopics: { topics: readonly TopicListing[] }
-  describeTopic: TopicDescription
+  describeTopic: TopicDescription & { expiring?: ExpiringRecords }
   listOffsets: { offsets: readonly { partition: number; offset: Offset; skipped?: number }[] }
   createTable: CreatedTable
   describeJobs: { queues: readonly JobQueueListing[] }

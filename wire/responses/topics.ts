@@ -68,6 +68,13 @@ export interface TopicSetting {
   readonly note?: string
 }
 
+/** An estimate of what retention would delete at once if a topic's settings changed. */
+export interface ExpiringRecords {
+  readonly records: number
+  readonly bytes: number
+  readonly totalRecords: number
+}
+
 export interface TopicDescription {
   readonly topic: string
   readonly topicId: number

@@ -35,11 +35,15 @@ export const adminParsers = {
     producer: producerOf(frame),
   }),
   deleteRecords: frame => ({ ...topicPartitionOf(frame), before: uint(frame, 'before') }),
-  describeTopic: frame => ({
-    topic: str(frame, 'topic'),
-    allowStale: optBool(frame, 'allowStale'),
-    brief: optBool(frame, 'brief'),
-  }),
+  describeTopic: frame => {
+    const change = optMap(frame, 'ifAltered')
+    return {
+      topic: str(frame, 'topic'),
+      allowStale: optBool(frame, 'allowStale'),
+      brief: optBool(frame, 'brief'),
+      ifAltered: change && { config: optMap(change, 'config'), unset: optStrings(change, 'unset') },
+    }
+  },
   initProducer: frame => ({
     producerId: optUint(frame, 'producerId'),
     producerEpoch: optUint(frame, 'producerEpoch'),

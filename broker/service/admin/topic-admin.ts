@@ -43,6 +43,7 @@ import {
   ownerName,
   qualifyTransactionalId,
 } from '../write/producer-owner.ts'
+import { estimateExpiring } from './retention-preview.ts'
 import {
   checkCompactionLags,
   checkUnset,
@@ -259,7 +260,7 @@ export const listTopics: OpHandler<'listTopics'> = async (context, _request, { a
  */
 export async function describeTopic(
   context: ServiceContext,
-  { topic: name, allowStale = false, brief = false }: DescribeTopicRequest,
+  { topic: name, allowStale = false, brief = false, ifAltered }: DescribeTopicRequest,
   { access }: Caller,
 ): Promise<HandlerResponse<'describeTopic'>> {
   const topic = await currentTopic(context, name).catch((error: unknown) => {
@@ -302,7 +303,10 @@ export async function describeTopic(
     const origin = startOffset > 0 && trimmedAt === 0 && ({ untrimmed: true } as const)
     return { partition, startOffset, endOffset, bytes, ...(skipped > 0 && { skipped }), ...origin }
   })
-  return { ...description, partitions }
+  if (ifAltered === undefined || !mayReadConfig) return { ...description, partitions }
+  const { config, unset } = await changeOf(context, { topic: name, ...ifAltered })
+  const expiring = await estimateExpiring(context, topic, mergeConfig(topic.config, config, unset))
+  return { ...description, partitions, expiring }
 }
 
 function publicConfig(context: ServiceContext, { config }: TopicState): TopicState['config'] {
