@@ -11,7 +11,13 @@ import type {
 } from '../../../client/index.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { timeFormatsHelp } from '../../../wire/text/iso-time.ts'
+import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import {
+  committedPartitions,
+  previewGroupDeletion,
+  previewReset,
+} from '../../../wire/text/previews/group-previews.ts'
 import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -21,22 +27,18 @@ import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../ba
 import { type Format, writeJson, writeText } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { offsetFormats, parseStartOffset } from '../base/start-offset.ts'
-import { formatFields, formatList, formatTable } from '../base/table.ts'
+import { formatFields, formatTable } from '../base/table.ts'
+import { confirmOnTerminal, type GuardOptions, withGuardFlags } from '../preview/guard.ts'
 
 /** Maximum number of partitions in the details of an error. */
 const partitionsShownMax = 5
 
 type Target = OffsetSpec | { readonly shift: number }
 
-interface ResetOptions {
+interface ResetOptions extends GuardOptions {
   readonly to: Target
   readonly topic?: readonly string[]
   readonly partition?: readonly number[]
-  readonly dryRun?: boolean
-}
-
-interface DeleteOptions {
-  readonly dryRun?: boolean
 }
 
 export function addGroupCommand(program: Command): void {
@@ -50,30 +52,31 @@ export function addGroupCommand(program: Command): void {
     "show a group's members, offsets, lag and failures",
     'describe billing',
   ).action((name: string, _, command: Command) => describe(name, globalsOf(command)))
-  add(
-    'reset <group>',
-    'reset the offsets of a group with no active members',
-    'reset billing --to beginning --dry-run',
-    'reset billing --to shift:-100',
-    'reset billing --to @2026-01-31T08:00:00Z --topic orders,payments',
-    'reset billing --to 1200 --topic orders --partition 3',
-  )
-    .requiredOption(
-      '--to <where>',
-      'beginning, end, an offset N, -N (the last N records), @TIME, or shift:N (relative)',
-      parseTarget,
+  withGuardFlags(
+    add(
+      'reset <group>',
+      'reset the offsets of a group with no active members',
+      'reset billing --to beginning --dry-run',
+      'reset billing --to shift:-100',
+      'reset billing --to @2026-01-31T08:00:00Z --topic orders,payments',
+      'reset billing --to 1200 --topic orders --partition 3',
     )
-    .option(
-      '--topic <names>',
-      'comma-separated topics (default: those with committed offsets)',
-      names,
-    )
-    .option('--partition <numbers>', 'comma-separated partitions of --topic', numbers)
-    .option('--dry-run', 'show the new offsets without committing them')
-    .action((name: string, _, command: Command) => reset(name, command.optsWithGlobals()))
-  add('delete <group>', 'delete an empty group and its offsets', 'delete billing')
-    .option('--dry-run', 'show what would be deleted')
-    .action((name: string, _, command: Command) => remove(name, command.optsWithGlobals()))
+      .requiredOption(
+        '--to <where>',
+        'beginning, end, an offset N, -N (the last N records), @TIME, or shift:N (relative)',
+        parseTarget,
+      )
+      .option(
+        '--topic <names>',
+        'comma-separated topics (default: those with committed offsets)',
+        names,
+      )
+      .option('--partition <numbers>', 'comma-separated partitions of --topic', numbers),
+    'show the new offsets without committing them',
+  ).action((name: string, _, command: Command) => reset(name, command.optsWithGlobals()))
+  withGuardFlags(
+    add('delete <group>', 'delete an empty group and its offsets', 'delete billing'),
+  ).action((name: string, _, command: Command) => remove(name, command.optsWithGlobals()))
 }
 
 function list({ url, format }: GlobalOptions): Promise<void> {
@@ -223,23 +226,32 @@ function formatGroup({
   ].join('\n')
 }
 
-function reset(name: string, o: ResetOptions & GlobalOptions): Promise<void> {
+function reset(name: string, o: ResetOptions): Promise<void> {
   const { url, format, to, topic, partition, dryRun } = o
   if (partition !== undefined && topic === undefined)
     throw new UsageError('group reset: --partition requires --topic', 'add --topic')
-  return withBroker(url, async client => {
+  return withBroker(url, async (client, connection) => {
     const admin = client.admin()
     const request = { to, ...withoutUndefined({ topics: topic, partitions: partition }) }
     // The broker would clamp an out-of-range offset, so do a dry run first and reject it here.
     const preview = await admin.resetOffsets(name, { ...request, dryRun: true })
     if (typeof to === 'number') assertInRange(preview.offsets, to)
+    await confirmOnTerminal(connection, o, {
+      question: `Reset ${name}?`,
+      preview: () => previewReset(name, preview.offsets),
+      details: () => formatResets(preview.offsets),
+    })
     const { offsets } = dryRun === true ? preview : await admin.resetOffsets(name, request)
     if (typeof to === 'object' && 'shift' in to && to.shift !== 0)
       warnIfClamped(offsets, to.shift, format)
     if (format === 'json') return writeJson({ group: name, offsets, dryRun: dryRun === true })
-    const rows = offsets.map(each => [each.topic, each.partition, each.from, each.to])
-    return writeText(formatTable(['TOPIC', 'PARTITION', 'FROM', 'TO'], rows))
+    return writeText(formatResets(offsets))
   })
+}
+
+function formatResets(offsets: readonly OffsetReset[]): string {
+  const rows = offsets.map(each => [each.topic, each.partition, each.from, each.to])
+  return formatTable(['TOPIC', 'PARTITION', 'FROM', 'TO'], rows)
 }
 
 /** @throws OFFSET_OUT_OF_RANGE naming the partitions that lack the offset */
@@ -273,17 +285,16 @@ function warnIfClamped(offsets: readonly OffsetReset[], shift: number, format: F
   warn(`the shift of ${amount} stopped at the ${boundary} of ${names}`, format)
 }
 
-function remove(
-  name: string,
-  { url, format, dryRun }: DeleteOptions & GlobalOptions,
-): Promise<void> {
-  return withBroker(url, async client => {
+function remove(name: string, o: GuardOptions): Promise<void> {
+  const { url, format, dryRun } = o
+  return withBroker(url, async (client, connection) => {
     const group = await describeAny(client, name)
+    await confirmOnTerminal(connection, o, {
+      question: `Delete group ${name}?`,
+      preview: () => previewGroupDeletion(group),
+    })
     if (dryRun !== true) await client.admin().deleteGroup(name)
-    const offsets =
-      group.type === 'share'
-        ? group.partitions.length
-        : group.partitions.filter(({ offset }) => offset !== null).length
+    const offsets = committedPartitions(group).length
     if (format === 'json') return writeJson({ group: name, offsets, dryRun: dryRun === true })
     const verb = dryRun === true ? 'would delete' : 'deleted'
     return writeText(

@@ -22,6 +22,7 @@ import { formatFields, formatTable } from '../base/table.ts'
 import { addMirrorCommand } from './log-mirror.ts'
 import { addMoveCommand } from './log-move.ts'
 import { addTakeoverCommand } from './log-takeover.ts'
+import { addTrimCommand } from './log-trim.ts'
 import { formatMirror } from './mirror-text.ts'
 import { formatSegments } from './segment-table.ts'
 import { warnIfStale } from './stale-warning.ts'
@@ -36,10 +37,6 @@ interface TryFlags {
   readonly for: number
   readonly keep?: boolean
   readonly yes?: boolean
-}
-
-interface TrimOptions {
-  readonly force?: boolean
 }
 
 interface VerifyOptions {
@@ -119,10 +116,7 @@ export function addLogCommand(program: Command): void {
     'retire s3://backups/orders',
   ).action((spec: string, _, command: Command) => retire(spec, globalsOf(command)))
   addTakeoverCommand(log)
-  add('trim', 'delete the log before a position; fails if that includes live records', 'trim 40960')
-    .argument('<lsn>', 'first position to keep', integer(0))
-    .option('--force', 'delete live records too')
-    .action((lsn: number, _, command: Command) => trim(lsn, command.optsWithGlobals()))
+  addTrimCommand(log)
   add(
     'verify',
     'read the whole log and report corrupt ranges',
@@ -205,13 +199,6 @@ function report(result: SwitchOutcome, o: GlobalOptions): Promise<void> {
     `sealed segment ${sealed.index} at ${sealed.end}, opened segment ${opened.index} ${opened.spec}, ` +
       `longest pause ${pauseMs === null ? 'unknown' : `${pauseMs} ms`}\n`,
   )
-}
-
-function trim(lsn: number, o: TrimOptions & GlobalOptions): Promise<void> {
-  return withBroker(o.url, async client => {
-    const result = await client.admin().trimLog(lsn, { force: o.force ?? false })
-    return writeResult(o.format, result, `the log starts at ${result.trim}\n`)
-  })
 }
 
 /** Long enough to read the whole log. */

@@ -6,6 +6,9 @@
 
 import { type Admin, LogloomError } from '../../../client/index.ts'
 import { checkTopicName } from '../../../wire/index.ts'
+import { formatList } from '../../../wire/text/list.ts'
+import type { PreviewSource } from '../../../wire/text/previews/preview.ts'
+import { previewDeletions } from '../../../wire/text/previews/topic-previews.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -13,7 +16,7 @@ import { warn } from '../base/failure.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
-import { formatList } from '../base/table.ts'
+import { type GuardOptions, guard } from '../preview/guard.ts'
 
 export interface CreateOptions {
   readonly partitions?: number
@@ -47,11 +50,16 @@ export function createTopics(
   })
 }
 
-/** @throws UNKNOWN_TOPIC, … */
-export function deleteTopics(names: readonly string[], o: GlobalOptions): Promise<void> {
+/** @throws UNKNOWN_TOPIC, TOPIC_PROTECTED, … */
+export function deleteTopics(names: readonly string[], o: GuardOptions): Promise<void> {
   return change(names, o, {
     doing: 'deleting',
     done: 'deleted',
+    mayStart: (source, topics) =>
+      guard(source, o, {
+        question: `Delete ${topics.length === 1 ? topics.join() : `these ${topics.length} topics`}?`,
+        preview: () => previewDeletions(source, topics),
+      }),
     isWrong: exists => !exists,
     wrong: ['UNKNOWN_TOPIC', 'do not exist', 'run `logloom topic list` to see the topics'],
     run: async (admin, topic) => {
@@ -64,6 +72,7 @@ export function deleteTopics(names: readonly string[], o: GlobalOptions): Promis
 interface Change {
   readonly doing: string
   readonly done: string
+  readonly mayStart?: (source: PreviewSource, topics: readonly string[]) => Promise<boolean>
   readonly isWrong: (exists: boolean) => boolean
   readonly wrong: readonly [code: 'TOPIC_EXISTS' | 'UNKNOWN_TOPIC', problem: string, hint: string]
   readonly run: (admin: Admin, topic: string) => Promise<readonly [result: object, text: string]>
@@ -72,11 +81,11 @@ interface Change {
 async function change(
   given: readonly string[],
   o: GlobalOptions,
-  { doing, done, isWrong, wrong, run }: Change,
+  { doing, done, mayStart, isWrong, wrong, run }: Change,
 ): Promise<void> {
   const names = [...new Set(given)]
   if (names.length > 1) for (const name of names) checkTopicName(name)
-  await withBroker(o.url, async client => {
+  await withBroker(o.url, async (client, connection) => {
     const admin = client.admin()
     if (names.length > 1) {
       const existing = new Set((await admin.listTopics()).map(({ topic }) => topic))
@@ -90,6 +99,7 @@ async function change(
           { hint },
         )
     }
+    if ((await mayStart?.(connection, names)) === false) return
     const line = progressLine(o)
     const failures: { readonly name: string; readonly error: LogloomError }[] = []
     for (const [i, name] of names.entries()) {

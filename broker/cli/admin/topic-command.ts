@@ -5,11 +5,15 @@ import type { TopicDescription } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import type { Preview } from '../../../wire/text/previews/preview.ts'
+import { previewSettings, previewTrim } from '../../../wire/text/previews/topic-previews.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import {
+  collect,
   type GlobalOptions,
   globalsOf,
   integer,
@@ -19,16 +23,28 @@ import {
 import { writeJson, writeText } from '../base/output.ts'
 import { parseStartOffset, type StartOffset } from '../base/start-offset.ts'
 import { formatFields, formatTable } from '../base/table.ts'
+import { confirmOnTerminal, type GuardOptions, guard, withGuardFlags } from '../preview/guard.ts'
 
-interface AlterOptions {
+interface AlterOptions extends GuardOptions {
+  readonly unset?: readonly string[]
   readonly config?: Record<string, string>
   readonly partitions?: number
 }
 
-interface TrimOptions {
+interface TrimOptions extends GuardOptions {
   readonly before: StartOffset
   readonly partition?: number
-  readonly dryRun?: boolean
+}
+
+interface Target {
+  readonly partition: number
+  readonly skipped?: number
+}
+
+interface Trimmed {
+  readonly partition: number
+  readonly startOffset: number
+  readonly deleted: number
 }
 
 export function addTopicCommand(program: Command): void {
@@ -58,38 +74,45 @@ export function addTopicCommand(program: Command): void {
   add('describe <name>', "show a topic's settings and partition offsets", 'describe orders').action(
     (name: string, _, command: Command) => describeTopic(name, globalsOf(command)),
   )
-  add(
-    'delete <name...>',
-    'delete topics and their records; if any is missing, none is deleted',
-    'delete orders',
-    'delete test-1 test-2 test-3',
+  withGuardFlags(
+    add(
+      'delete <name...>',
+      'delete topics and their records; if any is missing, none is deleted',
+      'delete orders',
+      'delete test-1 test-2 test-3 --yes',
+    ),
   ).action(async (names: readonly string[], _, command: Command) =>
-    (await import('./topic-changes.ts')).deleteTopics(names, globalsOf(command)),
+    (await import('./topic-changes.ts')).deleteTopics(names, command.optsWithGlobals()),
   )
-  add(
-    'alter <name>',
-    "change a topic's settings or add partitions",
-    'alter orders --config max.message.bytes=65536',
-    'alter orders --partitions 12',
-  )
-    .option('--config <key=value>', 'topic setting to change; repeatable', keyValue)
-    .option('--partitions <n>', 'new partition count; can only increase', integer(1))
-    .action((name: string, _, command: Command) => alter(name, command.optsWithGlobals()))
-  add(
-    'trim <name>',
-    "delete a topic's records before an offset or time",
-    'trim orders --before @-7d',
-    'trim orders --before @2026-01-31T00:00:00Z',
-    'trim orders --before 1200 --partition 0 --dry-run',
-  )
-    .requiredOption(
-      '--before <where>',
-      'end, an offset N, -N (keep the last N per partition), or @TIME',
-      parseStartOffset,
+  withGuardFlags(
+    add(
+      'alter <name>',
+      "change a topic's settings or add partitions",
+      'alter orders --config max.message.bytes=65536',
+      'alter orders --config retention.ms=1h --dry-run',
+      'alter orders --unset retention.ms',
+      'alter orders --partitions 12',
     )
-    .option('--partition <n>', 'this partition only (default: all)', integer(0))
-    .option('--dry-run', 'show what would be deleted')
-    .action((name: string, _, command: Command) => trim(name, command.optsWithGlobals()))
+      .option('--config <key=value>', 'topic setting to change; repeatable', keyValue)
+      .option('--unset <key>', 'topic setting to reset to its default; repeatable', collect)
+      .option('--partitions <n>', 'new partition count; can only increase', integer(1)),
+    'show what the settings would delete',
+  ).action((name: string, _, command: Command) => alter(name, command.optsWithGlobals()))
+  withGuardFlags(
+    add(
+      'trim <name>',
+      "delete a topic's records before an offset or time",
+      'trim orders --before @-7d',
+      'trim orders --before @2026-01-31T00:00:00Z',
+      'trim orders --before 1200 --partition 0 --dry-run',
+    )
+      .requiredOption(
+        '--before <where>',
+        'end, an offset N, -N (keep the last N per partition), or @TIME',
+        parseStartOffset,
+      )
+      .option('--partition <n>', 'this partition only (default: all)', integer(0)),
+  ).action((name: string, _, command: Command) => trim(name, command.optsWithGlobals()))
 }
 
 function list(o: GlobalOptions): Promise<void> {
@@ -173,17 +196,42 @@ function describeRetention({ config, settings }: TopicDescription): string {
   return `${ms === '-1' ? limit : formatDuration(Number(ms))} (the broker's logRetentionMs)`
 }
 
-function alter(name: string, o: AlterOptions & GlobalOptions): Promise<void> {
-  const { partitions, config } = o
-  if (partitions === undefined && config === undefined)
-    throw new UsageError('topic alter: specify --config, --partitions or both')
-  return withBroker(o.url, async client => {
+function alter(name: string, o: AlterOptions): Promise<void> {
+  const { partitions, config, unset } = o
+  if (partitions === undefined && config === undefined && unset === undefined)
+    throw new UsageError('topic alter: specify --config, --unset or --partitions')
+  // Two requests could leave half of the change.
+  if (partitions !== undefined && unset !== undefined)
+    throw new UsageError(
+      'topic alter: --unset cannot be used with --partitions',
+      'run two commands',
+    )
+  return withBroker(o.url, async (client, connection) => {
+    const preview = async (): Promise<Preview> => {
+      const change = { config: config ?? {}, unset: unset ?? [] }
+      const settings = await previewSettings(connection, name, change)
+      if (partitions === undefined) return settings
+      const added = `It sets the number of partitions to ${partitions}, which can never be lowered.`
+      return { ...settings, effects: [...settings.effects, added] }
+    }
+    if (!(await guard(connection, o, { question: `Alter ${name}?`, preview }))) return
     const admin = client.admin()
     const grown =
       partitions === undefined
         ? undefined
         : await admin.createPartitions(name, partitions, config && { config })
-    const altered = grown ?? (await admin.alterTopic(name, config ?? {}))
+    const altered = grown ?? (await admin.alterTopic(name, config ?? {}, unset && { unset }))
+    // A broker that does not know the field ignores it.
+    const kept = unset?.find(key => Object.hasOwn(altered.config, key))
+    if (kept !== undefined) {
+      const hint = 'upgrade the broker, or set the default value with --config'
+      throw new LogloomError(
+        'UNSUPPORTED_VERSION',
+        `this broker cannot unset ${kept}`,
+        {},
+        { hint },
+      )
+    }
     for (const warning of altered.warnings ?? []) warn(warning, o.format)
     if (o.format === 'json') return writeJson(altered)
     const count = grown === undefined ? '' : ` partitions=${grown.partitions}`
@@ -197,46 +245,55 @@ function settingsOf(config: Readonly<Record<string, string>>): string {
     .join('')
 }
 
-function trim(name: string, o: TrimOptions & GlobalOptions): Promise<void> {
-  return withBroker(o.url, async client => {
+function trim(name: string, o: TrimOptions): Promise<void> {
+  return withBroker(o.url, async (client, connection) => {
     const admin = client.admin()
-    const { before, partition: only } = o
-    const { partitions } = await admin.describeTopic(name)
+    const { before, partition: only, dryRun = false } = o
+    const description = await admin.describeTopic(name)
+    const { partitions } = description
     if (typeof before === 'number' && only === undefined && partitions.length > 1)
       throw new UsageError(
         `${name} has ${partitions.length} partitions: an offset requires --partition; a time, -N and end do not`,
       )
-    const filter = only === undefined ? {} : { partition: only }
-    const trimmed: { partition: number; startOffset: number; deleted: number }[] = []
-    for (const { partition, offset, skipped = 0 } of await admin.listOffsets(
-      name,
-      before,
-      filter,
-    )) {
-      const oldStart = partitions[partition]?.startOffset ?? 0
-      const end = partitions[partition]?.endOffset ?? offset
-      if (o.dryRun === true && offset > end)
-        throw new LogloomError(
-          'OFFSET_OUT_OF_RANGE',
-          `${name}-${partition} ends at ${end}: offset ${offset} is out of range`,
-          { start: oldStart, end },
-          { hint: 'use an offset up to the end, or --before end' },
-        )
-      const { startOffset } =
-        o.dryRun === true
-          ? { startOffset: Math.max(oldStart, offset) }
-          : await admin.deleteRecords(name, partition, offset)
-      trimmed.push({ partition, startOffset, deleted: startOffset - oldStart - skipped })
+    const offsets = await admin.listOffsets(name, before, withoutUndefined({ partition: only }))
+    const resultOf = ({ partition, skipped = 0 }: Target, startOffset: number): Trimmed => {
+      const deleted = startOffset - (partitions[partition]?.startOffset ?? 0) - skipped
+      return { partition, startOffset, deleted }
     }
-    if (o.format === 'json')
-      return writeJson({ topic: name, dryRun: o.dryRun === true, partitions: trimmed })
-    const rows = trimmed.map(({ partition, startOffset, deleted }) => [
-      partition,
-      startOffset,
-      deleted,
-    ])
-    return writeText(
-      formatTable(['PARTITION', 'START', o.dryRun ? 'WOULD DELETE' : 'DELETED'], rows),
-    )
+    const plan = (): readonly Trimmed[] =>
+      offsets.map(each => {
+        const { partition, offset } = each
+        const { startOffset = 0, endOffset = offset } = partitions[partition] ?? {}
+        // Any other position comes from the broker, and may be newer than the description.
+        if (typeof before === 'number' && offset > endOffset)
+          throw new LogloomError(
+            'OFFSET_OUT_OF_RANGE',
+            `${name}-${partition} ends at ${endOffset}: offset ${offset} is out of range`,
+            { start: startOffset, end: endOffset },
+            { hint: 'use an offset up to the end, or --before end' },
+          )
+        return resultOf(each, Math.max(startOffset, offset))
+      })
+    await confirmOnTerminal(connection, o, {
+      question: `Trim ${name}?`,
+      preview: () => previewTrim(connection, description, plan()),
+      details: () => formatTrimmed(plan(), true),
+    })
+    const trimmed = dryRun ? [...plan()] : []
+    for (const each of dryRun ? [] : offsets) {
+      const { startOffset } = await admin.deleteRecords(name, each.partition, each.offset)
+      trimmed.push(resultOf(each, startOffset))
+    }
+    if (o.format === 'json') return writeJson({ topic: name, dryRun, partitions: trimmed })
+    return writeText(formatTrimmed(trimmed, dryRun))
   })
+}
+
+function formatTrimmed(trimmed: readonly Trimmed[], isPlan: boolean): string {
+  const rows = trimmed.map(({ partition, startOffset, deleted }) => [
+    partition,
+    startOffset,
+    deleted,
+  ])
+  return formatTable(['PARTITION', 'START', isPlan ? 'WOULD DELETE' : 'DELETED'], rows)
 }

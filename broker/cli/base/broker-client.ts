@@ -12,13 +12,20 @@ import { activeProfile, identity } from './identity.ts'
 const options = { clientId: 'logloom-cli', balance: false, lazy: true } as const
 
 /** Connects, runs `work` and closes the connection. @throws CONNECTION_CLOSED if there is no broker */
-export async function withBroker<T>(url: string, work: (client: Client) => Promise<T>): Promise<T> {
+export async function withBroker<T>(
+  url: string,
+  work: (client: Client, connection: Connection) => Promise<T>,
+): Promise<T> {
   // Imported lazily: help and `start` do not need the SDK.
-  const { connect } = await import('../../../client/index.ts')
-  const client = await connect(url, { ...options, ...identity() })
+  const { Client } = await import('../../../client/client.ts')
+  const { deliveryTimeoutOption, openConnection } = await import(
+    '../../../client/connection/open-connection.ts'
+  )
+  const connection = await openConnection(url, { ...options, ...identity() })
+  const client = new Client(connection, deliveryTimeoutOption(options))
   try {
     await untilConnected(client.status(), url)
-    return await work(client)
+    return await work(client, connection)
   } finally {
     await client.close()
   }

@@ -38,12 +38,6 @@ export function formatFields(fields: Readonly<Record<string, Cell>>): string {
   return `${lines.join('\n')}\n`
 }
 
-/** Joins the first `max` items with commas and counts the rest: `a, b and 3 more`. */
-export function formatList(items: readonly string[], max = 5): string {
-  const rest = items.length - max
-  return `${items.slice(0, max).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`
-}
-
 function text(cell: Cell): string {
   return cell === null ? '-' : printableLine(String(cell))
 }

@@ -10,9 +10,9 @@ import {
   describeUserScramCredentials,
 } from '../../../wire/kafka/messages/security.ts'
 import { wireLimits } from '../../../wire/limits.ts'
+import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
-import { formatList } from '../base/table.ts'
 import type { SourceCluster, SourceTopic } from './kafka-source.ts'
 import { listAllGroups } from './listed-groups.ts'
 import type { Migration } from './migration.ts'

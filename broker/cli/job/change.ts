@@ -4,24 +4,32 @@
 
 import { type Jobs, LogloomError } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { canPrompt, confirm } from '../base/confirm.ts'
+import {
+  previewClear,
+  previewDiscardAll,
+  previewRemoveFinished,
+} from '../../../wire/text/previews/job-previews.ts'
+import {
+  ifAvailable,
+  type Preview,
+  type PreviewSource,
+} from '../../../wire/text/previews/preview.ts'
+import { formatDuration } from '../../../wire/text/units.ts'
+import { canPrompt } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
+import { type GuardedChange, type GuardOptions, guard } from '../preview/guard.ts'
 import { formatSelection, type OneJob, selectOne, unknownJob, withQueue } from './selection.ts'
 
-export interface ConfirmedOptions extends GlobalOptions {
-  readonly yes?: boolean
-}
-
-export interface RemoveFinishedOptions extends ConfirmedOptions {
+export interface RemoveFinishedOptions extends GuardOptions {
   /** In ms. */
   readonly olderThan?: number
   readonly all?: boolean
 }
 
-export interface ResolveOptions extends ConfirmedOptions {
+export interface ResolveOptions extends GuardOptions {
   readonly offset?: number
   readonly all?: boolean
 }
@@ -39,12 +47,14 @@ export function resolve(
   if (o.all === true && (id ?? o.offset) !== undefined) throw new UsageError(usage)
   const selected = o.all === true ? 'all' : selectOne(id, o.offset, usage)
   const done = participles[verb]
-  return withQueue(o.url, topic, async (client, queue) => {
+  return withQueue(o.url, topic, async (client, queue, source) => {
     const jobs = client.jobs(topic)
-    const needsConfirmation = verb === 'discard' && selected === 'all' && o.yes !== true
-    if (needsConfirmation) {
+    if (verb === 'discard') {
       const failed = `all failed jobs of ${topic} (currently ${queue.failed})`
-      await confirmChange('Discard', failed, 'They cannot be retried afterwards.')
+      const mayStart = await (selected === 'all'
+        ? guardAll(source, o, { verb: 'Discard', jobs: failed, preview: previewDiscardAll(queue) })
+        : guard(source, o, changeOfOne('discards', jobs, selected)))
+      if (!mayStart) return
     }
     const count = await jobs[verb](selected)
     if (count === 0 && selected !== 'all')
@@ -59,9 +69,10 @@ export function resolve(
 }
 
 /** @throws UNKNOWN_JOB, CONFLICT */
-export function cancel(topic: string, id: string, o: GlobalOptions): Promise<void> {
-  return withQueue(o.url, topic, async client => {
+export function cancel(topic: string, id: string, o: GuardOptions): Promise<void> {
+  return withQueue(o.url, topic, async (client, _queue, source) => {
     const jobs = client.jobs(topic)
+    if (!(await guard(source, o, changeOfOne('cancels', jobs, { id })))) return
     const rule = 'only a scheduled, repeating or waiting job can be cancelled'
     // A repeating job ends even if `cancel` returns false. Cancelling needs no permission to read.
     const before = await jobs.get(id).catch((error: unknown) => {
@@ -93,10 +104,11 @@ export function setPaused(topic: string, paused: boolean, o: GlobalOptions): Pro
   })
 }
 
-export function clear(topic: string, o: ConfirmedOptions): Promise<void> {
-  return withQueue(o.url, topic, async (client, { waiting, scheduled }) => {
+export function clear(topic: string, o: GuardOptions): Promise<void> {
+  return withQueue(o.url, topic, async (client, queue, source) => {
+    const { waiting, scheduled } = queue
     const jobs = `the waiting and scheduled jobs of ${topic} (currently up to ${waiting + scheduled})`
-    if (o.yes !== true) await confirmChange('Remove', jobs, 'They will not run.')
+    if (!(await guardAll(source, o, { verb: 'Remove', jobs, preview: previewClear(queue) }))) return
     const removed = await client.jobs(topic).clear()
     await writeResult(
       o.format,
@@ -117,15 +129,17 @@ export function removeFinished(
       'job remove-finished: specify exactly one of an id, --older-than and --all',
     )
   }
-  return withQueue(o.url, topic, async client => {
+  return withQueue(o.url, topic, async (client, _queue, source) => {
     const jobs = client.jobs(topic)
-    if (id === undefined && o.yes !== true) {
-      await confirmChange(
-        'Remove',
-        `ids and results of finished jobs of ${topic}`,
-        'The ids can then be added again.',
-      )
-    }
+    const age = o.olderThan ? ` that finished at least ${formatDuration(o.olderThan)} ago` : ''
+    const mayStart = await (id === undefined
+      ? guardAll(source, o, {
+          verb: 'Remove',
+          jobs: `ids and results of finished jobs of ${topic}`,
+          preview: previewRemoveFinished(topic, age),
+        })
+      : guard(source, o, changeOfOne('deletes the id and the result of', jobs, { id })))
+    if (!mayStart) return
     const removed = await jobs.removeFinished(
       id === undefined ? { olderThanMs: o.olderThan ?? 0 } : { id },
     )
@@ -140,11 +154,38 @@ export function removeFinished(
   })
 }
 
-async function confirmChange(verb: string, jobs: string, effect: string): Promise<void> {
-  if (!canPrompt())
+/** For a change of many jobs, which a script must confirm with `--yes`. @returns false after a dry run */
+function guardAll(
+  source: PreviewSource,
+  o: GuardOptions,
+  {
+    verb,
+    jobs,
+    preview,
+  }: { readonly verb: string; readonly jobs: string; readonly preview: Preview },
+): Promise<boolean> {
+  if (o.yes !== true && o.dryRun !== true && !canPrompt())
     throw new UsageError(`this would ${verb.toLowerCase()} ${jobs}`, 'pass --yes to confirm')
-  if (!(await confirm(`${verb} ${jobs}? ${effect}`)))
-    throw new UsageError('not confirmed, so no job was changed', '')
+  return guard(source, o, { question: `${verb} ${jobs}?`, preview: () => preview })
+}
+
+/** `action` is followed by "the job". Changing a job needs no permission to read it. */
+function changeOfOne(action: string, jobs: Jobs, job: OneJob): GuardedChange {
+  const { name: topic } = jobs
+  const preview = async (): Promise<Preview> => {
+    const state =
+      'id' in job
+        ? await ifAvailable(jobs.get(job.id).then(found => found?.state ?? 'not found'))
+        : undefined
+    return {
+      fields: { topic, ...job, ...(state !== undefined && { state }) },
+      effects: [
+        `This ${action} the job ${formatSelection(job)} of ${topic}${state ? ` (${state})` : ''}.`,
+      ],
+      recovery: 'time',
+    }
+  }
+  return { question: 'Continue?', preview }
 }
 
 /** Distinguishes a job in another state from one that does not exist. */

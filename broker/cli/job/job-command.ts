@@ -3,6 +3,7 @@
 import { type Command } from 'commander'
 import { jobLimits, listedStates } from '../../../wire/jobs.ts'
 import { choiceOption, duration, globalsOf, integer, subcommandFactory } from '../base/options.ts'
+import { withGuardFlags } from '../preview/guard.ts'
 
 const offsetHelp = 'select a failed job by its offset in `job list --state failed`'
 const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
@@ -52,24 +53,26 @@ export function addJobCommand(program: Command): void {
     .action(async (topic: string, id: string | undefined, _, command: Command) =>
       (await change()).resolve('retry', topic, id, command.optsWithGlobals()),
     )
-  add(
-    'discard <topic> [id]',
-    'remove failed jobs, which then cannot be retried',
-    'discard emails --offset 12',
-    'discard emails --all --yes',
-  )
-    .option('--offset <n>', offsetHelp, integer(0))
-    .option('--all', 'select all failed jobs; asks for confirmation')
-    .option('--yes', 'with --all, do not ask for confirmation')
-    .action(async (topic: string, id: string | undefined, _, command: Command) =>
-      (await change()).resolve('discard', topic, id, command.optsWithGlobals()),
+  withGuardFlags(
+    add(
+      'discard <topic> [id]',
+      'remove failed jobs, which then cannot be retried',
+      'discard emails --offset 12',
+      'discard emails --all --yes',
     )
-  add(
-    'cancel <topic> <id>',
-    'cancel a scheduled, repeating or waiting job; exits with 4 in any other state',
-    'cancel emails welcome-7',
+      .option('--offset <n>', offsetHelp, integer(0))
+      .option('--all', 'select all failed jobs; without a terminal, it needs --yes'),
+  ).action(async (topic: string, id: string | undefined, _, command: Command) =>
+    (await change()).resolve('discard', topic, id, command.optsWithGlobals()),
+  )
+  withGuardFlags(
+    add(
+      'cancel <topic> <id>',
+      'cancel a scheduled, repeating or waiting job; exits with 4 in any other state',
+      'cancel emails welcome-7',
+    ),
   ).action(async (topic: string, id: string, _, command: Command) =>
-    (await change()).cancel(topic, id, globalsOf(command)),
+    (await change()).cancel(topic, id, command.optsWithGlobals()),
   )
   add(
     'run <topic> <id>',
@@ -78,31 +81,31 @@ export function addJobCommand(program: Command): void {
   ).action(async (topic: string, id: string, _, command: Command) =>
     (await change()).runNow(topic, id, globalsOf(command)),
   )
-  add(
-    'clear <topic>',
-    'remove the waiting and scheduled jobs; running, repeating and failed ones stay',
-    'clear emails --yes',
+  withGuardFlags(
+    add(
+      'clear <topic>',
+      'remove the waiting and scheduled jobs; running, repeating and failed ones stay',
+      'clear emails --yes',
+    ),
+  ).action(async (topic: string, _, command: Command) =>
+    (await change()).clear(topic, command.optsWithGlobals()),
   )
-    .option('--yes', 'do not ask for confirmation')
-    .action(async (topic: string, _, command: Command) =>
-      (await change()).clear(topic, command.optsWithGlobals()),
+  withGuardFlags(
+    add(
+      'remove-finished <topic> [id]',
+      'remove the ids and results of finished jobs',
+      'remove-finished emails welcome-7',
+      'remove-finished emails --older-than 1h --yes',
     )
-  add(
-    'remove-finished <topic> [id]',
-    'remove the ids and results of finished jobs',
-    'remove-finished emails welcome-7',
-    'remove-finished emails --older-than 1h --yes',
+      .option(
+        '--older-than <duration>',
+        'select the jobs that finished at least this long ago',
+        duration(undefined, 0, jobLimits.jobDelayMsMax),
+      )
+      .option('--all', 'select all finished jobs'),
+  ).action(async (topic: string, id: string | undefined, _, command: Command) =>
+    (await change()).removeFinished(topic, id, command.optsWithGlobals()),
   )
-    .option(
-      '--older-than <duration>',
-      'select the jobs that finished at least this long ago',
-      duration(undefined, 0, jobLimits.jobDelayMsMax),
-    )
-    .option('--all', 'select all finished jobs')
-    .option('--yes', 'with --older-than or --all, do not ask for confirmation')
-    .action(async (topic: string, id: string | undefined, _, command: Command) =>
-      (await change()).removeFinished(topic, id, command.optsWithGlobals()),
-    )
   add(
     'pause <topic>',
     'stop workers from getting further jobs; jobs can still be added',

@@ -4,6 +4,7 @@
 
 import { type Client, type JobQueueListing, LogloomError } from '../../../client/index.ts'
 import { failedTopicName, jobsConfigKey } from '../../../wire/jobs.ts'
+import type { PreviewSource } from '../../../wire/text/previews/preview.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 
@@ -13,12 +14,12 @@ export type OneJob = { readonly id: string } | { readonly offset: number }
 export function withQueue(
   url: string,
   topic: string,
-  work: (client: Client, queue: JobQueueListing) => Promise<void>,
+  work: (client: Client, queue: JobQueueListing, source: PreviewSource) => Promise<void>,
 ): Promise<void> {
-  return withBroker(url, async client => {
+  return withBroker(url, async (client, connection) => {
     const queues = await client.admin().listJobQueues()
     const queue = queues.find(each => each.topic === topic)
-    if (queue !== undefined) return work(client, queue)
+    if (queue !== undefined) return work(client, queue, connection)
     // Throws if the topic is missing, or if the user may not describe it.
     await client.admin().describeTopic(topic)
     const source = queues.find(each => failedTopicName(each.topic) === topic)?.topic

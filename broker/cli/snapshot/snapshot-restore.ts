@@ -10,6 +10,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
+import { formatList } from '../../../wire/text/list.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { ArchiveReader, type Chunk } from '../../core/snapshot/archive-reader.ts'
@@ -25,7 +26,6 @@ import { parseItems } from '../../core/snapshot/items.ts'
 import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../core/snapshot/rows.ts'
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { RequestWindow } from '../base/request-window.ts'
-import { formatList } from '../base/table.ts'
 import {
   renamedGroups,
   renameGroups,

@@ -4,8 +4,9 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { CompleterResult } from 'node:readline'
 import { createInterface, type Interface } from 'node:readline/promises'
-import { linkSignals } from '../../../wire/async/abortable.ts'
+import { abortable, linkSignals } from '../../../wire/async/abortable.ts'
 import { onAbort } from '../../../wire/async/on-abort.ts'
+import type { PreviewSource } from '../../../wire/text/previews/preview.ts'
 import {
   namesIn,
   quoteName,
@@ -14,11 +15,14 @@ import {
   tokenize,
 } from '../../applications/sql/session/lexer.ts'
 import type { SqlSession } from '../../applications/sql/session/session.ts'
+import { isYes } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { formatFailure, warn } from '../base/failure.ts'
 import { type Format, printStderr } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { profilesFile } from '../base/profiles.ts'
+import { formatPreviews, loadNotice, notConfirmed } from '../preview/guard.ts'
+import { findDestructive, previewStatement } from './destructive-statement.ts'
 import { canceled, type Runner } from './runner.ts'
 
 const historySize = 1000
@@ -31,8 +35,13 @@ const help = String.raw`End a statement with a semicolon. Tab completes names, a
   \q       quit (or Ctrl-D)
 `
 
-/** Returns when the user quits. @throws the reason of `stop` */
-export async function prompt(runner: Runner, format: Format, stop: AbortSignal): Promise<void> {
+/** Returns when the user quits. With `previews`, it asks before destructive statements. @throws the reason of `stop` */
+export async function prompt(
+  runner: Runner,
+  format: Format,
+  stop: AbortSignal,
+  previews: PreviewSource | undefined,
+): Promise<void> {
   const historyFile = join(dirname(profilesFile()), 'sql-history')
   const saved = await readFile(historyFile, 'utf8').catch(() => '')
   const history = saved.split('\n').filter(Boolean).reverse().slice(0, historySize)
@@ -43,6 +52,7 @@ export async function prompt(runner: Runner, format: Format, stop: AbortSignal):
   let running: AbortController | undefined
   let isClosed = false
   let wake = (): void => {}
+  let onCancel = (): void => {}
   const terminal: Interface = createInterface({
     input: process.stdin,
     output: process.stderr,
@@ -68,8 +78,28 @@ export async function prompt(runner: Runner, format: Format, stop: AbortSignal):
     printStderr('^C\n')
     if (running === undefined) showPrompt()
     else running.abort(canceled())
+    onCancel()
   })
   onAbort(stop, () => terminal.close())
+  /** In a transaction, the user sees the row count before COMMIT. @throws UsageError unless the user confirms */
+  const confirmStatement = async (text: string, signal: AbortSignal): Promise<void> => {
+    const statement = runner.session.status === 'idle' ? findDestructive(text) : undefined
+    if (previews === undefined || statement === undefined) return
+    const found = await abortable(previewStatement(previews, statement), signal)
+    if (found.length === 0) return
+    printStderr(formatPreviews(found, await abortable(loadNotice(previews, found), signal)))
+    // Lines that were pasted with the statement are not the answer, and must not run if it is no.
+    const pasted = lines.splice(0)
+    if (isClosed) throw notConfirmed()
+    terminal.setPrompt('Continue? [y/N] ')
+    terminal.prompt()
+    await new Promise<void>(resolve => (wake = onCancel = resolve))
+    terminal.setPrompt('')
+    const answer = lines.shift() ?? ''
+    if (history[0] === answer) history.shift()
+    if (!isYes(answer)) throw notConfirmed()
+    lines.unshift(...pasted)
+  }
 
   printStderr('Type "help" for help.\n')
   for (;;) {
@@ -96,8 +126,10 @@ export async function prompt(runner: Runner, format: Format, stop: AbortSignal):
     const { signal, release } = linkSignals(running.signal, stop)
     terminal.setPrompt('')
     try {
-      for (const each of statements)
+      for (const each of statements) {
+        await confirmStatement(each.text, signal)
         await runner.run(await expand(each.text, runner.session, signal), signal)
+      }
     } catch (error) {
       if (stop.aborted) throw error
       printStderr(formatFailure(error, format))

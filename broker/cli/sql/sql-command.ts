@@ -32,6 +32,10 @@ export function addSqlCommand(program: Command): void {
     )
   addFileOptions(sql)
     .option('--threads <n>', "DuckDB's threads (default: one per CPU)", integer(1, 1024))
+    .option(
+      '--yes',
+      'at the prompt, do not ask before a statement drops a table or changes all its rows',
+    )
     .addHelpText(
       'after',
       examples(

@@ -8,6 +8,7 @@ export interface SqlOptions extends GlobalOptions {
   readonly param?: readonly string[]
   readonly asOf?: number
   readonly bulk?: boolean
+  readonly yes?: boolean
   readonly json?: boolean
   readonly csv?: boolean
   readonly raw?: boolean

@@ -10,6 +10,7 @@ import { sqlError } from '../../applications/sql/session/errors.ts'
 import { splitStatements } from '../../applications/sql/session/lexer.ts'
 import { classify } from '../../applications/sql/session/statement.ts'
 import { withConnection } from '../base/broker-client.ts'
+import { canPrompt } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { formatFailure } from '../base/failure.ts'
 import { printStderr } from '../base/output.ts'
@@ -44,7 +45,8 @@ export async function sql(
       stop.abort(canceled())
     })
     try {
-      if (isInteractive) return await prompt(runner, o.format, stop.signal)
+      const previews = canPrompt() && o.yes !== true ? connection : undefined
+      if (isInteractive) return await prompt(runner, o.format, stop.signal, previews)
       if (argument === undefined) await runScript(runner, text, source, o.output, stop.signal)
       else await runner.run(await expand(text, runner.session, stop.signal), stop.signal, o.output)
       if (runner.session.status === 'idle') return

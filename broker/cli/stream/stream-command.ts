@@ -1,7 +1,8 @@
 // Declares `logloom stream …`. The implementations in streams.ts are loaded on demand.
 
 import type { Command } from 'commander'
-import { globalsOf, integer, subcommandFactory } from '../base/options.ts'
+import { integer, subcommandFactory } from '../base/options.ts'
+import { withGuardFlags } from '../preview/guard.ts'
 
 export function addStreamCommand(program: Command): void {
   const stream = program.command('stream').description('list and delete streams')
@@ -12,8 +13,9 @@ export function addStreamCommand(program: Command): void {
     .action(async (prefix: string | undefined, _, command: Command) =>
       (await load()).listStreams(prefix ?? '', command.optsWithGlobals()),
     )
-  add('delete <name>', 'delete a stream and its content', 'delete replies/42').action(
-    async (name: string, _, command: Command) =>
-      (await load()).deleteStream(name, globalsOf(command)),
+  withGuardFlags(
+    add('delete <name>', 'delete a stream and its content', 'delete replies/42'),
+  ).action(async (name: string, _, command: Command) =>
+    (await load()).deleteStream(name, command.optsWithGlobals()),
   )
 }

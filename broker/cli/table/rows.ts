@@ -7,6 +7,8 @@ import { isUtf8 } from 'node:buffer'
 import { isatty } from 'node:tty'
 import { type Client, LogloomError, type Row } from '../../../client/index.ts'
 import { tableLimits } from '../../../wire/tables.ts'
+import { ifAvailable, type Preview } from '../../../wire/text/previews/preview.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
 import { jsonBytes } from '../../core/batches/json-record.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { delimiterBytes } from '../base/escapes.ts'
@@ -16,6 +18,7 @@ import { writeBytes, writeResult, writeText } from '../base/output.ts'
 import { printable, printableBytes } from '../base/printable.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { valueJson } from '../consume/record-json.ts'
+import { type GuardOptions, guard } from '../preview/guard.ts'
 import { readWhole } from '../produce/read-whole.ts'
 
 export interface RowOptions extends GlobalOptions {
@@ -76,11 +79,34 @@ export async function put(
 }
 
 /** @throws CONFLICT */
-export function remove(name: string, key: string, o: WriteOptions): Promise<void> {
-  return withBroker(o.url, async client => {
+export function remove(name: string, key: string, o: WriteOptions & GuardOptions): Promise<void> {
+  return withBroker(o.url, async (client, connection) => {
+    const preview = () => previewRemoval(client, name, keyOf(key, o))
+    if (!(await guard(connection, o, { question: 'Remove the row?', preview }))) return
     const { revision } = await tableOf(client, name).delete(keyOf(key, o), conditionOf(o))
     await writeWritten('removed', name, keyOf(key, o), revision, o)
   })
+}
+
+/** Deleting a row needs no permission to read it. */
+async function previewRemoval(client: Client, table: string, key: Uint8Array): Promise<Preview> {
+  const found = await ifAvailable(
+    tableOf(client, table)
+      .get(key)
+      .then(row => ({ row })),
+  )
+  const isMissing = found !== undefined && found.row === undefined
+  const size =
+    found?.row && ` (${formatBytes(found.row.value.length)}, revision ${found.row.revision})`
+  const effect = isMissing
+    ? `Table ${table} has no row ${printableBytes(key)}.`
+    : `This deletes the row ${printableBytes(key)} of table ${table}${size ?? ''}.`
+  return {
+    fields: { table, key: jsonBytes(key), rows: isMissing ? 0 : 1 },
+    effects: [effect],
+    recovery: 'time',
+    isMinor: isMissing,
+  }
 }
 
 export function printRows(name: string, o: RangeOptions): Promise<void> {

@@ -1,6 +1,7 @@
 // Declares `logloom table …`. The implementation in rows.ts is loaded on demand.
 
 import { type Command, Option } from 'commander'
+import { previewDeletions } from '../../../wire/text/previews/topic-previews.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { describeTopic, requireTable } from '../admin/topic-command.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -15,6 +16,7 @@ import {
 } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
+import { type GuardOptions, guard, withGuardFlags } from '../preview/guard.ts'
 
 interface CreateOptions {
   readonly config?: Record<string, string>
@@ -47,10 +49,10 @@ export function addTableCommand(program: Command): void {
     (name: string, _, command: Command) =>
       describeTopic(name, globalsOf(command), { isTable: true }),
   )
-  add('delete <table>', 'delete a table with all its rows', 'delete stock')
+  withGuardFlags(add('delete <table>', 'delete a table with all its rows', 'delete stock'))
     .allowExcessArguments()
     .action((name: string, _, command: Command) => {
-      if (command.args.length === 1) return deleteTable(name, globalsOf(command))
+      if (command.args.length === 1) return deleteTable(name, command.optsWithGlobals())
       const hint = 'to delete a row, use `logloom table remove TABLE KEY`'
       throw new UsageError('table delete: expected one table, and no key', hint)
     })
@@ -78,7 +80,9 @@ export function addTableCommand(program: Command): void {
     .action(async (name: string, key: string, value: string | undefined, _, command: Command) =>
       (await rows()).put(name, key, value, command.optsWithGlobals()),
     )
-  add('remove <table> <key>', 'delete a row, if there is one', 'remove stock fruit/apple')
+  withGuardFlags(
+    add('remove <table> <key>', 'delete a row, if there is one', 'remove stock fruit/apple'),
+  )
     .option('--if-revision <n>', 'exit with 4 unless the row has this revision', integer(0))
     .action(async (name: string, key: string, _, command: Command) =>
       (await rows()).remove(name, key, command.optsWithGlobals()),
@@ -115,9 +119,11 @@ function create(name: string, options: CreateOptions, o: GlobalOptions): Promise
   })
 }
 
-function deleteTable(name: string, o: GlobalOptions): Promise<void> {
-  return withBroker(o.url, async client => {
+function deleteTable(name: string, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async (client, connection) => {
     requireTable(await client.admin().describeTopic(name))
+    const preview = () => previewDeletions(connection, [name])
+    if (!(await guard(connection, o, { question: `Delete ${name}?`, preview }))) return
     await writeResult(o.format, await client.admin().deleteTopic(name), `deleted ${name}\n`)
   })
 }

@@ -17,6 +17,8 @@ import {
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields, formatTable } from '../base/table.ts'
+import { type GuardOptions, guard, withGuardFlags } from '../preview/guard.ts'
+import { previewWindow } from '../preview/log-previews.ts'
 
 interface ListFlags extends GlobalOptions {
   readonly topic?: string
@@ -24,7 +26,7 @@ interface ListFlags extends GlobalOptions {
   readonly limit: number
 }
 
-interface SetFlags extends GlobalOptions {
+interface SetFlags extends GuardOptions {
   readonly mirror?: boolean
 }
 
@@ -40,16 +42,18 @@ export function addHistoryCommand(program: Command): void {
     .option('--limit <n>', 'how many of the latest events to list', integer(0, 1000), 20)
     .addHelpText('after', examples('history', 'history --topic orders', 'history set 24h'))
     .action((_, command: Command) => list(command.optsWithGlobals()))
-  subcommandFactory(history)(
-    'set',
-    'set how long mistakes can be undone',
-    'set 24h',
-    'set 7d --mirror',
-    'set off',
-  )
-    .argument('<window>', 'a duration, or off', parseWindow)
-    .option('--mirror', "set the mirror's window instead of the log's")
-    .action((windowMs: number, _, command: Command) => set(windowMs, command.optsWithGlobals()))
+  withGuardFlags(
+    subcommandFactory(history)(
+      'set',
+      'set how long mistakes can be undone',
+      'set 24h',
+      'set 7d --mirror',
+      'set off',
+    )
+      .argument('<window>', 'a duration, or off', parseWindow)
+      .option('--mirror', "set the mirror's window instead of the log's"),
+    'show what would no longer be restorable',
+  ).action((windowMs: number, _, command: Command) => set(windowMs, command.optsWithGlobals()))
 }
 
 function parseWindow(text: string): number {
@@ -67,8 +71,11 @@ function list({ url, format, topic, group, limit }: ListFlags): Promise<void> {
   })
 }
 
-function set(windowMs: number, { url, format, mirror }: SetFlags): Promise<void> {
+function set(windowMs: number, o: SetFlags): Promise<void> {
+  const { url, format, mirror } = o
   return withConnection(url, async connection => {
+    const preview = () => previewWindow(connection, windowMs, mirror === true)
+    if (!(await guard(connection, o, { question: 'Change the window?', preview }))) return
     const fields = mirror === true ? { mirrorWindowMs: windowMs } : { windowMs }
     const response = await connection.call('setHistory', fields, { timeoutMs: setTimeoutMs })
     return writeResult(format, response, formatWindows(response as unknown as HistoryDescription))

@@ -20,6 +20,7 @@ import {
   run,
   start,
 } from '../../../support/broker/cli/cli-process.ts'
+import { openTerminal } from '../../../support/broker/cli/terminal.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
@@ -161,3 +162,26 @@ it.runIf(process.platform === 'linux')('has a prompt that survives Ctrl-C', asyn
   expect(linesOf(readFileSync(history, 'utf8'))).toContain('from orders select max(total);')
   expect(statSync(history).mode & 0o777).toBe(0o600)
 })
+
+it.runIf(process.platform === 'linux')(
+  'asks before it changes all rows or drops a table',
+  async () => {
+    await sql([
+      "create table asked (id text primary key, n int); insert into asked values ('a', 1), ('b', 2)",
+    ])
+    const sum = async () => (await sql(['select sum(n)::int n from asked', '--json'])).stdout
+    const terminal = openTerminal(argsOf([]))
+    await terminal.type('', /logloom=> /)
+    const pasted = "update Asked set n = 0;\rupdate asked set n = 9 where id = 'a';\r"
+    await terminal.type(pasted, /updates every row of table asked: 2 rows[^]*window is off[^]*y\/N/)
+    await terminal.type('n\r', /not confirmed[^]*logloom=> /)
+    await terminal.type('truncate asked;\r', /deletes every row[^]*y\/N/)
+    await terminal.type('\x03', /not confirmed[^]*logloom=> /)
+    expect(await sum()).toBe('{"n":3}\n')
+    await terminal.type(pasted, /y\/N/)
+    await terminal.type('y\r', /UPDATE 2[^]*UPDATE 1[^]*logloom=> /)
+    expect(await sum()).toBe('{"n":9}\n')
+    await terminal.type('drop table asked;\r', /deletes table asked: 2 rows[^]*y\/N/)
+    await terminal.type('yes\r', /DROP TABLE[^]*logloom=> /)
+  },
+)

@@ -1,0 +1,85 @@
+// What a destructive change would remove, and whether it can be undone. The CLI and the console show the same
+// sentences. A preview only reads, and leaves out the groups and the history that the caller may not describe.
+
+import { hasCode } from '../../errors.ts'
+import type { Frame } from '../../frames/frame.ts'
+import type { HistoryDescription, HistoryWindow } from '../../responses/history.ts'
+import type { Responses } from '../../responses/responses.ts'
+import { formatDuration } from '../units.ts'
+
+/** The SDK's connection. */
+export interface PreviewSource {
+  call(op: string, fields: Frame, options: { readonly failFast: boolean }): Promise<Frame>
+}
+
+export interface Preview {
+  /** The subject and the counts, for JSON. */
+  readonly fields: Readonly<Record<string, unknown>>
+  /** Whole sentences. They contain names that users have chosen. */
+  readonly effects: readonly string[]
+  /** How a history window would undo it: `logloom history` lists it, a restore needs its time, or not at all. */
+  readonly recovery: 'event' | 'time' | 'none'
+  /** True if it removes little or nothing, and so needs no confirmation. */
+  readonly isMinor?: boolean
+}
+
+export interface UndoNotice {
+  readonly undoable: 'yes' | 'no' | 'unknown'
+  readonly text: string
+}
+
+type PreviewResponses = Responses & { describeHistory: HistoryDescription }
+
+export async function query<Op extends keyof PreviewResponses>(
+  source: PreviewSource,
+  op: Op,
+  fields: Frame = {},
+): Promise<PreviewResponses[Op]> {
+  return (await source.call(op, fields, { failFast: true })) as unknown as PreviewResponses[Op]
+}
+
+/** Undefined if the caller lacks the permission, or the broker is too old. */
+export async function ifAvailable<T>(response: Promise<T>): Promise<T | undefined> {
+  try {
+    return await response
+  } catch (error) {
+    if (hasCode(error, ['AUTHORIZATION_FAILED', 'UNKNOWN_OP'])) return undefined
+    throw error
+  }
+}
+
+/** The history windows, without events. */
+export function loadWindows(source: PreviewSource): Promise<HistoryDescription | undefined> {
+  return ifAvailable(query(source, 'describeHistory', { limit: 0 }))
+}
+
+export function undoNotice(
+  { recovery }: Pick<Preview, 'recovery'>,
+  history: Omit<HistoryDescription, 'events'> | undefined,
+): UndoNotice {
+  if (recovery === 'none') return { undoable: 'no', text: 'This cannot be undone.' }
+  if (history === undefined) {
+    const reason = 'that needs the describe permission on the cluster, and a broker with a history'
+    return { undoable: 'unknown', text: `It is unknown whether this can be undone: ${reason}.` }
+  }
+  const { windowMs, mirror } = history
+  if (isRestorable(history)) {
+    const how =
+      recovery === 'event'
+        ? '`logloom history` will show the command'
+        : 'use `logloom restore --as-of TIME`'
+    return { undoable: 'yes', text: `This can be undone for ${formatDuration(windowMs)}: ${how}.` }
+  }
+  if (mirror !== undefined && isRestorable(mirror)) {
+    const text = `This can be undone for ${formatDuration(mirror.windowMs)}, but only from the mirror.`
+    return { undoable: 'yes', text }
+  }
+  const reason =
+    windowMs === 0
+      ? 'the history window is off. `logloom history set 24h` turns it on'
+      : 'the history window has no restore point. See `logloom health`'
+  return { undoable: 'no', text: `Assume that this cannot be undone: ${reason}.` }
+}
+
+const isRestorable = ({ windowMs, oldest }: HistoryWindow): boolean =>
+  windowMs > 0 && oldest !== undefined
