@@ -8,10 +8,11 @@ import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
 import { sqlView } from './sql/page.ts'
 import { Stats } from './stats.ts'
-import { showError, type View } from './view.ts'
+import { type Session, showError, type View } from './view.ts'
 import { brokersView } from './views/brokers.ts'
 import { connectionsView } from './views/connections.ts'
 import { groupsView } from './views/groups.ts'
+import { historyView } from './views/history.ts'
 import { logView } from './views/log.ts'
 import { overviewView } from './views/overview.ts'
 import { securityView } from './views/security.ts'
@@ -29,6 +30,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   groups: { title: 'Groups', show: groupsView },
   brokers: { title: 'Brokers', show: brokersView },
   log: { title: 'Log', show: logView },
+  history: { title: 'History', show: historyView },
   connections: { title: 'Connections', show: connectionsView },
   security: { title: 'Security', show: securityView },
 }
@@ -45,7 +47,7 @@ function element(id: string): HTMLElement {
   return found
 }
 
-function show(client: Client, stats: Stats): void {
+function show(session: Session, stats: Stats): void {
   const [name = '', ...path] = currentPath()
   const key = Object.hasOwn(views, name) ? name : 'overview'
   const view = views[key]
@@ -61,7 +63,7 @@ function show(client: Client, stats: Stats): void {
     ),
   )
   document.title = escapeControls([...path.toReversed(), view.title, 'Logloom'].join(' – '))
-  view.show({ client, stats, main, signal: currentView.signal }, path)
+  view.show({ ...session, stats, main, signal: currentView.signal }, path)
 }
 
 /** Keeps the header's status up to date: the state of the connection. */
@@ -92,12 +94,13 @@ function brokerUrl(): string {
 }
 
 async function start(): Promise<void> {
-  const client = await signIn(brokerUrl(), main, state => fill(status, state))
+  const session = await signIn(brokerUrl(), main, state => fill(status, state))
+  const { client } = session
   const stats = new Stats(client.admin())
   void watchStatus(client, stats)
   await stats.ready
   addEventListener('hashchange', () => {
-    show(client, stats)
+    show(session, stats)
     // Start a new view at its top.
     scrollTo(0, 0)
     main.focus({ preventScroll: true })
@@ -111,7 +114,7 @@ async function start(): Promise<void> {
     shownFor = access
     const button = h('button', { type: 'button', onclick: signOut }, 'Sign out')
     if (isSignedIn()) fill(account, caller?.principal, button)
-    show(client, stats)
+    show(session, stats)
   })
 }
 

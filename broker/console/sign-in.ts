@@ -2,9 +2,10 @@
 //
 // Guarantees: the token is kept only in the tab's session storage. It is never displayed or put in a URL.
 
-import { type Client, connect } from '../../client/index.ts'
+import { Client } from '../../client/client.ts'
+import { deliveryTimeoutOption, openConnection } from '../../client/connection/open-connection.ts'
 import { field, fill, form, h } from './dom.ts'
-import { showError } from './view.ts'
+import { type Session, showError } from './view.ts'
 
 const tokenKey = 'logloom.token'
 const endedKey = 'logloom.ended'
@@ -18,17 +19,18 @@ export async function signIn(
   url: string,
   main: HTMLElement,
   onState: (state: string) => void,
-): Promise<Client> {
+): Promise<Session> {
   let token = load(tokenKey)
   let error: unknown = load(endedKey) === undefined ? undefined : sessionExpired
   discard(endedKey)
   for (;;) {
     try {
       const options = { clientId: 'console', ...(token === undefined ? {} : { token }) }
-      const client = await connect(url, { ...options, lazy: true })
+      const connection = await openConnection(url, { ...options, lazy: true })
+      const client = new Client(connection, deliveryTimeoutOption(options))
       await untilConnected(client, main, onState)
       if (token !== undefined) save(tokenKey, token)
-      return client
+      return { client, connection }
     } catch (cause) {
       const { code } = cause as { code?: unknown }
       if (!authErrorCodes.has(code)) throw cause

@@ -1,11 +1,17 @@
 // The context shared by all views: the client, the statistics, and a signal that stops background work.
 
 import type { Client } from '../../client/index.ts'
+import type { PreviewSource } from '../../wire/text/previews/preview.ts'
 import { type Child, fill, h, notice, refill } from './dom.ts'
 import type { ClusterOperation, Stats } from './stats.ts'
 
-export interface ViewContext {
+export interface Session {
   readonly client: Client
+  /** The client's connection, for requests that the SDK has no method for. */
+  readonly connection: PreviewSource
+}
+
+export interface ViewContext extends Session {
   readonly stats: Stats
   /** The view's container. */
   readonly main: HTMLElement

@@ -1,9 +1,15 @@
 // The buttons that change a job queue: retry, discard, run, cancel, clear, remove finished ids, pause and resume.
 
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
+import {
+  previewClear,
+  previewDiscardAll,
+  previewRemoveFinished,
+} from '../../../wire/text/previews/job-previews.ts'
 import { type Child, h } from '../dom.ts'
 import { counted } from '../format.ts'
 import { actionButton, type DialogAction } from '../forms.ts'
+import { previewBox, undoBox } from '../preview.ts'
 import type { ViewContext } from '../view.ts'
 import { jobName, shortText } from './job-text.ts'
 
@@ -13,7 +19,7 @@ export interface QueueContext extends ViewContext {
 
 const resolutions = {
   retry: { label: 'Retry', done: 'Retried', effect: 'back to the queue, with all attempts.' },
-  discard: { label: 'Discard', done: 'Discarded', effect: 'from the list. It cannot be undone.' },
+  discard: { label: 'Discard', done: 'Discarded', effect: 'from the list.' },
 } as const
 type Resolution = keyof typeof resolutions
 
@@ -24,7 +30,7 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
   const describe = (): DialogAction => ({
     title: `${label} the job?`,
     submit: label,
-    body: [effectOf(verb, h('code', {}, shortText(name)))],
+    body: [effectOf(verb, h('code', {}, shortText(name))), verb === 'discard' && undoBox(context)],
     run: async () => {
       if ((await context.client.jobs(context.topic)[verb](job)) > 0) return `${done} 1 job.`
       throw new Error(
@@ -38,14 +44,19 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
 /** Retry all and Discard all, if there are failed jobs. */
 export function failedJobsButtons(
   context: QueueContext,
-  { topic, failed }: JobQueueListing,
+  queue: JobQueueListing,
 ): readonly HTMLElement[] {
+  const { topic, failed } = queue
   const button = (verb: Resolution): HTMLElement => {
     const { label, done } = resolutions[verb]
     return actionButton(context, `${label} all`, () => ({
       title: `${label} all failed jobs?`,
       submit: `${label} all`,
-      body: [effectOf(verb, `all failed jobs (currently ${counted(failed, 'job')})`)],
+      body: [
+        verb === 'discard'
+          ? previewBox(context, () => previewDiscardAll(queue))
+          : effectOf(verb, `all failed jobs (currently ${counted(failed, 'job')})`),
+      ],
       ...(verb === 'discard' && { typed: topic }),
       run: async () => `${done} ${counted(await context.client.jobs(topic)[verb]('all'), 'job')}.`,
     }))
@@ -57,7 +68,10 @@ export function cancelButton(context: QueueContext, id: string, repeats: boolean
   const describe = (): DialogAction => ({
     title: 'Cancel the job?',
     submit: 'Cancel the job',
-    body: [h('p', {}, h('code', {}, shortText(id)), ' will not run, unless it is added again.')],
+    body: [
+      h('p', {}, h('code', {}, shortText(id)), ' will not run, unless it is added again.'),
+      undoBox(context),
+    ],
     run: async () => {
       if (await context.client.jobs(context.topic).cancel(id)) return 'Cancelled 1 job.'
       if (repeats) return 'This job no longer repeats. A worker may still have its last run.'
@@ -85,27 +99,22 @@ export function runButton(context: QueueContext, id: string, repeats: boolean): 
   return actionButton(context, 'Run now', describe, { subject: id })
 }
 
-export function removeButtons(context: QueueContext): readonly HTMLElement[] {
+export function removeButtons(
+  context: QueueContext,
+  queue: JobQueueListing,
+): readonly HTMLElement[] {
   const { client, topic } = context
   const clear = (): DialogAction => ({
     title: `Clear ${topic}?`,
     submit: 'Clear',
-    body: [
-      h(
-        'p',
-        {},
-        'This removes all waiting and scheduled jobs. Running, repeating and failed jobs stay.',
-      ),
-    ],
+    body: [previewBox(context, () => previewClear(queue))],
     typed: topic,
     run: async () => `Removed ${counted(await client.jobs(topic).clear(), 'job')}.`,
   })
   const removeFinished = (): DialogAction => ({
     title: 'Remove the ids of finished jobs?',
     submit: 'Remove',
-    body: [
-      h('p', {}, 'Their results are deleted, and jobs with these ids can be added and run again.'),
-    ],
+    body: [previewBox(context, () => previewRemoveFinished(topic, ''))],
     typed: topic,
     run: async () => `Removed ${counted(await client.jobs(topic).removeFinished(), 'id')}.`,
   })

@@ -3,6 +3,7 @@
 
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
+import { copyText } from '../clipboard.ts'
 import { escapeCharacter, fill, h } from '../dom.ts'
 import { bytes, count, hexOf, pretty, truncate } from '../format.ts'
 import { showError } from '../view.ts'
@@ -203,17 +204,4 @@ function hexDump(content: Uint8Array): string {
     lines.push(`${at.toString(16).padStart(4, '0')}  ${hexOf(line, ' ').padEnd(47)}  ${ascii}`)
   }
   return lines.join('\n')
-}
-
-/** The Clipboard API needs HTTPS or localhost, which a broker on a private network often lacks. */
-async function copyText(text: string): Promise<void> {
-  if (isSecureContext) return navigator.clipboard.writeText(text)
-  const write = (event: ClipboardEvent): void => {
-    event.clipboardData?.setData('text/plain', text)
-    event.preventDefault()
-  }
-  document.addEventListener('copy', write)
-  const isCopied = document.execCommand('copy')
-  document.removeEventListener('copy', write)
-  if (!isCopied) throw new Error('the browser did not allow copying: select the text instead')
 }

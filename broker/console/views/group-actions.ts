@@ -2,10 +2,13 @@
 
 import type { OffsetReset, ResetOffsetsOptions } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { previewGroupDeletion, previewReset } from '../../../wire/text/previews/group-previews.ts'
+import { query } from '../../../wire/text/previews/preview.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { buttons, field, fill, form, h, modal, note } from '../dom.ts'
 import { count } from '../format.ts'
 import { actionButton, type DialogAction, input, select, toast, writeButton } from '../forms.ts'
+import { previewBox } from '../preview.ts'
 import { href } from '../route.ts'
 import { type PositionKind, parsePosition, placeholders } from '../start-position.ts'
 import { refresh, showError, type ViewContext } from '../view.ts'
@@ -26,15 +29,15 @@ export function groupActions(context: ViewContext, group: string): readonly HTML
   ]
 }
 
-function deleteGroup({ client, signal }: ViewContext, group: string): DialogAction {
+function deleteGroup(context: ViewContext, group: string): DialogAction {
+  const { client, connection, signal } = context
+  const preview = async () =>
+    previewGroupDeletion(await query(connection, 'describeGroup', { group }))
   return {
     title: 'Delete the group?',
     submit: 'Delete',
     typed: group,
-    body: [
-      h('p', {}, `This deletes ${group} and its offsets, but no records. It cannot be undone.`),
-      note('Stop all members of the group first.'),
-    ],
+    body: [previewBox(context, preview)],
     run: async () => {
       await client.admin().deleteGroup(group)
       if (!signal.aborted) location.hash = href('groups')
@@ -44,7 +47,8 @@ function deleteGroup({ client, signal }: ViewContext, group: string): DialogActi
 }
 
 /** Opens the reset dialog. @returns the number of partitions reset, or undefined if canceled */
-function resetDialog({ client }: ViewContext, group: string): Promise<number | undefined> {
+function resetDialog(context: ViewContext, group: string): Promise<number | undefined> {
+  const { client } = context
   const to = select('to', {
     beginning: 'Beginning',
     end: 'End',
@@ -81,6 +85,7 @@ function resetDialog({ client }: ViewContext, group: string): Promise<number | u
         fill(
           previewArea,
           resetsTable(offsets),
+          offsets.length > 0 && previewBox(context, () => previewReset(group, offsets)),
           isClamped &&
             h(
               'p',

@@ -7,6 +7,8 @@ import { durationExamples } from '../../../wire/text/units.ts'
 import { field, h, modal } from '../dom.ts'
 import { bytes, dateTime, displayBytes, pretty, truncate, utf8 } from '../format.ts'
 import { actionForm, type DialogAction, input, quantityOf } from '../forms.ts'
+import { undoBox } from '../preview.ts'
+import type { ViewContext } from '../view.ts'
 
 export type RawTable = Table<Uint8Array, Uint8Array>
 export type RawRow = Row<Uint8Array, Uint8Array>
@@ -75,12 +77,12 @@ export function openRow(table: RawTable, row: RawRow): Promise<void> {
   })
 }
 
-export function deleteRow(table: RawTable, row: RawRow): DialogAction {
+export function deleteRow(context: ViewContext, table: RawTable, row: RawRow): DialogAction {
   const condition = `, if it is still at revision ${row.revision}.`
   return {
     title: 'Delete the row?',
     submit: 'Delete',
-    body: [h('p', {}, 'This deletes ', h('code', {}, titleOf(row)), condition)],
+    body: [h('p', {}, 'This deletes ', h('code', {}, titleOf(row)), condition), undoBox(context)],
     run: async () => {
       await table.delete(row.key, { ifRevision: row.revision })
       return `Deleted ${titleOf(row)}.`

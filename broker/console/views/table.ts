@@ -129,7 +129,9 @@ function rowsTable(
     return h('button', { type: 'button', class: 'row mono', onclick }, short(row.key))
   }
   const remove = (row: RawRow): HTMLElement =>
-    actionButton(context, 'Delete', () => deleteRow(source, row), { subject: short(row.key) })
+    actionButton(context, 'Delete', () => deleteRow(context, source, row), {
+      subject: short(row.key),
+    })
   return table<RawRow>(
     'Rows',
     [

@@ -1,10 +1,13 @@
 // The Partitions tab of a topic: offsets and sizes, adding partitions, and deleting records.
 
 import type { TopicDescription } from '../../../client/index.ts'
+import type { Preview } from '../../../wire/text/previews/preview.ts'
+import { previewTrim } from '../../../wire/text/previews/topic-previews.ts'
 import { actionsColumn, numberColumn, pagedTable } from '../data-table.ts'
 import { field, h, note } from '../dom.ts'
 import { bytes, count } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
+import { previewBox } from '../preview.ts'
 import type { TopicContext } from './topic-context.ts'
 
 type Partition = TopicDescription['partitions'][number]
@@ -59,23 +62,30 @@ function addPartitions({ client, topic }: TopicContext, current: number): Dialog
 }
 
 function deleteRecords(
-  { client, topic }: TopicContext,
+  context: TopicContext,
   { partition, startOffset, endOffset }: Partition,
 ): DialogAction {
+  const { client, connection, topic } = context
   const range = { min: startOffset, max: endOffset, value: endOffset }
   const before = input('before', { type: 'number', required: true, ...range })
+  const preview = async (): Promise<Preview> => {
+    if (!before.validity.valid)
+      throw new Error(`enter an offset from ${startOffset} to ${endOffset}`)
+    const admin = client.admin()
+    const offset = Number(before.value)
+    const description = await admin.describeTopic(topic)
+    const [{ skipped = 0 } = {}] = await admin.listOffsets(topic, offset, { partition })
+    const deleted = offset - (description.partitions[partition]?.startOffset ?? 0) - skipped
+    return previewTrim(connection, description, [{ partition, deleted }])
+  }
   return {
     title: `Delete records of partition ${partition}?`,
     submit: 'Delete',
     typed: topic,
     body: [
-      h(
-        'p',
-        {},
-        `The partition starts at offset ${startOffset} and ends at ${endOffset}. ` +
-          'This deletes all its records before the offset below. It cannot be undone.',
-      ),
+      h('p', {}, `The partition starts at offset ${startOffset} and ends at ${endOffset}.`),
       field('Before offset', before),
+      previewBox(context, preview, before),
     ],
     run: async () => {
       const deleted = await client.admin().deleteRecords(topic, partition, Number(before.value))

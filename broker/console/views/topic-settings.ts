@@ -1,10 +1,17 @@
 // The Settings tab of a topic: effective values with their source, editing and resetting them, and deleting the topic.
 
 import type { TopicSetting } from '../../../client/index.ts'
+import { deletionProtectionKey, isProtected } from '../../../wire/deletion-protection.ts'
+import {
+  mayDeleteRecords,
+  previewDeletions,
+  previewSettings,
+} from '../../../wire/text/previews/topic-previews.ts'
 import { actionsColumn, pagedTable } from '../data-table.ts'
-import { badge, card, field, h, note, panel } from '../dom.ts'
+import { badge, card, field, h, note, panel, refill } from '../dom.ts'
 import { bytes, seconds } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
+import { previewBox } from '../preview.ts'
 import { href } from '../route.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -28,17 +35,25 @@ export function settingsTab(context: TopicContext): HTMLElement {
     ],
     'Listing the settings needs the describeConfigs permission on the topic, and broker 0.7.0.',
   )
+  const deletion = h('div', { class: 'controls' })
   const element = h(
     'div',
     { hidden: true },
     panel(list.element),
-    card(
-      'Delete this topic',
-      actionButton(context, 'Delete topic', () => deleteTopic(context)),
-    ),
+    card('Delete this topic', deletion),
   )
-  context.watch(({ settings = [] }) => {
-    list.show(settings)
+  context.watch(description => {
+    list.show(description.settings ?? [])
+    const isOn = isProtected(description)
+    refill(
+      deletion,
+      isOn
+        ? note('This topic is protected against deletion.')
+        : actionButton(context, 'Delete topic', () => deleteTopic(context)),
+      actionButton(context, isOn ? 'Remove protection' : 'Protect against deletion', () =>
+        setProtection(context, !isOn),
+      ),
+    )
     element.hidden = false
   })
   return element
@@ -61,37 +76,37 @@ function valueCell({ name, value }: TopicSetting): HTMLElement {
   return h('span', {}, h('code', {}, value), ' ', readable)
 }
 
-const mayDelete = (setting: string): boolean => /^(retention|cleanup)\./.test(setting)
-
-function edit({ client, topic }: TopicContext, { name, value }: TopicSetting): DialogAction {
+function edit(context: TopicContext, { name, value }: TopicSetting): DialogAction {
+  const { client, connection, topic } = context
   const text = input('value', { value, required: true })
+  const change = (): Record<string, string> => ({ [name]: text.value.trim() })
+  const preview = () => previewSettings(connection, topic, { config: change(), unset: [] })
   return {
     title: `Edit ${name}`,
     submit: 'Save',
-    ...(mayDelete(name) && { typed: topic }),
+    ...(mayDeleteRecords(name) && { typed: topic }),
     body: [
       field('Value', text, true),
       /\.(ms|bytes)$/.test(name) && note('Durations and sizes may have a unit: 7d, 10MiB.'),
-      mayDelete(name) &&
-        h('p', { class: 'warn' }, 'Records that the new value does not retain are deleted.'),
+      mayDeleteRecords(name) && previewBox(context, preview, text),
     ],
     run: async () => {
-      const change = { [name]: text.value.trim() }
-      const { config, warnings = [] } = await client.admin().alterTopic(topic, change)
+      const { config, warnings = [] } = await client.admin().alterTopic(topic, change())
       return `${[`Set ${name} to ${config[name]}`, ...warnings].join('; ')}.`
     },
   }
 }
 
-function reset({ client, topic }: TopicContext, { name, value }: TopicSetting): DialogAction {
+function reset(context: TopicContext, { name, value }: TopicSetting): DialogAction {
+  const { client, connection, topic } = context
+  const preview = () => previewSettings(connection, topic, { config: {}, unset: [name] })
   return {
     title: `Reset ${name}?`,
     submit: 'Reset',
-    ...(mayDelete(name) && { typed: topic }),
+    ...(mayDeleteRecords(name) && { typed: topic }),
     body: [
       h('p', {}, `This replaces ${value} with the broker's default.`),
-      mayDelete(name) &&
-        h('p', { class: 'warn' }, 'Records that the default does not retain are deleted.'),
+      mayDeleteRecords(name) && previewBox(context, preview),
     ],
     run: async () => {
       await client.admin().alterTopic(topic, {}, { unset: [name] })
@@ -100,12 +115,29 @@ function reset({ client, topic }: TopicContext, { name, value }: TopicSetting): 
   }
 }
 
-function deleteTopic({ client, topic, signal }: TopicContext): DialogAction {
+function setProtection({ client, topic }: TopicContext, isOn: boolean): DialogAction {
+  const effect = isOn
+    ? `Deleting ${topic} will fail for every client. Retention and trims still delete its records.`
+    : `Any client with the delete permission can then delete ${topic}.`
+  return {
+    title: isOn ? 'Protect the topic?' : 'Remove the protection?',
+    submit: isOn ? 'Protect' : 'Remove',
+    body: [h('p', {}, effect)],
+    run: async () => {
+      if (isOn) await client.admin().alterTopic(topic, { [deletionProtectionKey]: 'true' })
+      else await client.admin().alterTopic(topic, {}, { unset: [deletionProtectionKey] })
+      return isOn ? `Protected ${topic}.` : `Removed the protection of ${topic}.`
+    },
+  }
+}
+
+function deleteTopic(context: TopicContext): DialogAction {
+  const { client, connection, topic, signal } = context
   return {
     title: 'Delete the topic?',
     submit: 'Delete',
     typed: topic,
-    body: [h('p', {}, `This deletes ${topic} and all its records. It cannot be undone.`)],
+    body: [previewBox(context, () => previewDeletions(connection, [topic]))],
     run: async () => {
       await client.admin().deleteTopic(topic)
       if (!signal.aborted) location.hash = href('topics')

@@ -203,6 +203,7 @@ async function pictures(ui: ConsolePage, take: (name: string) => Promise<void>):
     'groups',
     'brokers',
     'log',
+    'history',
     'connections',
   ]) {
     await open(view)
