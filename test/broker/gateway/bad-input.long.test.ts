@@ -419,6 +419,12 @@ const wrongValues: readonly unknown[] = [[1], { a: [] }, Buffer.from('x'), -1, 0
 const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   ifNotExists: v => v === true,
   force: v => v === true,
+  cutHistory: v => v === true,
+  isShare: v => v === true,
+  replace: v => v === true,
+  dryRun: v => v === true,
+  'describeHistory.topic': v => typeof v === 'string',
+  'readPastBatches.topic': v => typeof v === 'string',
   acks: v => v === -1,
   codecs: v => Array.isArray(v),
   slots: v => Array.isArray(v),
