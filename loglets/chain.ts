@@ -113,6 +113,11 @@ export interface Chain {
   readonly mirrorNotices?: readonly MirrorNotice[]
   /** Present while this log is a mirror (mirror/mirror-chain.ts). */
   readonly mirrorOf?: MirrorSource
+  /**
+   * A mirror with a history window would be trimmed here without it, so neither a promotion nor a read of the present
+   * needs an earlier position. It stays after a promotion.
+   */
+  readonly historyEnd?: Lsn
   readonly promotion?: Promotion
 }
 
@@ -415,6 +420,10 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError(`the chain's version is ${version}, not a positive integer`)
   if (chain.epoch !== undefined && !isCount(chain.epoch))
     throw new ChainInvalidError(`the chain's epoch is ${chain.epoch}, not an integer`)
+  if (chain.historyEnd !== undefined && !isCount(chain.historyEnd))
+    throw new ChainInvalidError(
+      `the chain's history ends at ${chain.historyEnd}, not at a position`,
+    )
   if (!isListOf(chain.checkpoints, isCheckpointRecord))
     throw new ChainInvalidError('the chain has an invalid list of checkpoints')
   if (!isListOf(chain.notes, note => typeof note?.id === 'string' && typeof note.spec === 'string'))

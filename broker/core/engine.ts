@@ -134,6 +134,7 @@ export class Engine {
       clock,
       machine,
       jumpMaxMs: settings.clockJumpMaxMs,
+      frozenAt: readOnly?.moment?.time,
       store: options.clockStore,
       isShared: settings.shared,
       source: clockSource,
@@ -282,6 +283,7 @@ export class Engine {
       clockGuard: this.clockGuard,
       gate: this.space.gate,
       isLeader: () => this.isLeader,
+      mirrorReport: () => this.mirrorContext.progress.report,
       signal: this.stopping.signal,
     })
     this.mirrorContext = createMirrorContext(options, {
@@ -510,7 +512,8 @@ export class Engine {
   }
 
   private onApplied(result: ApplyResult): void {
-    this.options.log.observeTrim(this.machine.meter.trimPoint as Lsn)
+    if (!this.window.keepsPrimaryTrims)
+      this.options.log.observeTrim(this.machine.meter.trimPoint as Lsn)
     this.levels.reportLevel()
     if (this.settings.shared) this.hashes.sample(this.machine.applied, () => this.machine.digest())
     if (result.opened !== undefined) this.proposer.onOpened(result.opened)

@@ -46,7 +46,10 @@ export class LogAdmin {
 
   /** Undefined if the log has no mirror. */
   describeMirror(): MirrorDescription | undefined {
-    return describeMirror(this.engine.mirrorContext)
+    const { mirrorContext, window } = this.engine
+    const mirror = describeMirror(mirrorContext)
+    const history = window.windowMs('mirror') > 0 ? window.describeMirror() : undefined
+    return mirror && { ...mirror, ...(history && { history }) }
   }
 
   /** Resolves once the change is recorded; {@link describeMirror} shows its progress. */
@@ -180,7 +183,8 @@ export class LogAdmin {
     }
     const { clock, defer } = engine.options
     const options = { clock, defer, pauseApply: () => engine.applier.pause() }
-    return packImage(await runWithApplyPaused(copyState(engine.machine, security), options))
+    const copy = await runWithApplyPaused(copyState(engine.machine, security), options)
+    return packImage({ ...copy, time: engine.options.readOnly?.moment?.time ?? copy.time })
   }
 
   /** Runs an operator's change. @throws READ_ONLY, or as mapped by {@link operatorError} */

@@ -1,15 +1,26 @@
 // The operator's commands on the history window, and the snapshot of the past that this broker is serving
 // (docs/design/history.md). There is one at a time, because it holds a second state.
 
+import { LogletLostError } from '../../loglets/contract.ts'
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../wire/errors.ts'
 import type { HistoryDescription } from '../../wire/responses/history.ts'
 import { formatDuration } from '../../wire/text/units.ts'
+import type { AsOf } from './config/as-of.ts'
+import { type MirrorReader, openMirrorReader } from './engine/mirror/mirror-reader.ts'
 import { heapUsageOf } from './engine/space/heap-usage.ts'
+import { asUnavailable } from './engine/unavailable.ts'
 import { windowMsMax } from './engine/undo/history-window.ts'
 import { findBases } from './engine/undo/past-bases.ts'
 import { unavailable } from './engine/undo/past-log.ts'
-import { describeTarget, type PastTarget, rebuildPast } from './engine/undo/rebuild-past.ts'
+import { describeOldest, resolveTarget } from './engine/undo/past-target.ts'
+import {
+  describeTarget,
+  type PastState,
+  type PastTarget,
+  type RebuildOptions,
+  rebuildPast,
+} from './engine/undo/rebuild-past.ts'
 import type { Engine } from './engine.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
 import { type PastSelection, PastSnapshot } from './snapshot/past-snapshot.ts'
@@ -20,13 +31,9 @@ import { MemoryStore } from './state/store/memory-store.ts'
 import type { StateStore } from './state/store/store.ts'
 import type { EventNote } from './state/undo/commands.ts'
 import type { StoredEvent } from './state/undo/event-list.ts'
+import type { Moment } from './state/undo/undo-machine.ts'
 
-/** Exactly one field is set. `event` means just before that event. */
-export interface AsOf {
-  readonly time?: number | undefined
-  readonly position?: number | undefined
-  readonly event?: number | undefined
-}
+export type { AsOf }
 
 export interface PastRequest extends PastSelection {
   readonly asOf: AsOf
@@ -40,12 +47,19 @@ export interface OpenPast {
   readonly image: SnapshotImage
 }
 
+interface PastSource extends Pick<RebuildOptions, 'log' | 'tail' | 'bases'> {
+  /** Whether it lacks the latest writes. */
+  readonly isBehind?: boolean
+}
+
 interface Session {
   readonly id: string
   readonly stopping: AbortController
   readonly opening: Promise<OpenPast>
   readonly store: Promise<StateStore>
   opened?: OpenPast
+  /** Present if the past is read from the mirror. */
+  mirror?: MirrorReader
   /** Bytes of the log. */
   progress: { readonly done: number; readonly total: number }
   /** On the monotonic clock. */
@@ -56,8 +70,6 @@ interface Session {
 const replaceAfterMs = 5000
 const closeAfterMs = 60_000
 const heapCheckEntries = 1000
-/** A client's clock may be ahead by this much. */
-const clockLeadMsMax = 5000
 
 export class UndoAdmin {
   private readonly engine: Engine
@@ -77,9 +89,17 @@ export class UndoAdmin {
     }))
   }
 
+  /** The past moment that a read-only broker with `asOf` serves. */
+  get servedMoment(): Readonly<Moment> | undefined {
+    return this.engine.options.readOnly?.moment
+  }
+
   describe(): Omit<HistoryDescription, 'events'> {
-    const { window, options, liveBatches } = this.engine
-    return window.describe('log', options.log, liveBatches.lowestSeen)
+    const { window, options, liveBatches, machine } = this.engine
+    const mirror = window.describeMirror()
+    // A read-only broker runs no cleaner, so it has not searched for its lowest live batch.
+    const dead = options.readOnly ? machine.meter.trimPoint : liveBatches.lowestSeen
+    return { ...window.describe('log', options.log, dead), ...(mirror && { mirror }) }
   }
 
   /** Resolves once later mistakes can be undone. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
@@ -103,6 +123,7 @@ export class UndoAdmin {
     }
     await engine.propose({ type: 'setWindow', ...windows, event })
     await engine.window.ensurePoint()
+    if (engine.window.windowMs('mirror') > 0) await engine.mirroring.catchUp()
     engine.maintenance.scheduleCheck()
   }
 
@@ -115,7 +136,8 @@ export class UndoAdmin {
   /** Starts to rebuild the past, after the caller has caught up. @throws LIMIT_EXCEEDED, INVALID_REQUEST, … */
   open(id: string, request: PastRequest): void {
     const { clock, openScratchStore = async () => new MemoryStore() } = this.engine.options
-    const target = this.resolve(request.asOf)
+    const { clockGuard, machine } = this.engine
+    const target = resolveTarget(request.asOf, machine, Math.max(clockGuard.now, clockGuard.time))
     if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
       throw new LogloomError(
         'LIMIT_EXCEEDED',
@@ -165,7 +187,10 @@ export class UndoAdmin {
     session.stopping.abort(expired(session.id))
     const release = async (): Promise<void> => {
       const [store] = await Promise.allSettled([session.store, session.opening])
-      if (store.status === 'fulfilled') await store.value.close()
+      await Promise.all([
+        session.mirror?.close(),
+        store.status === 'fulfilled' && store.value.close(),
+      ])
     }
     this.closing = release().catch(this.engine.tasks.reporterOf('history').failed)
     return this.closing
@@ -183,59 +208,98 @@ export class UndoAdmin {
     return this.session
   }
 
-  /** @throws INVALID_REQUEST, HISTORY_UNAVAILABLE */
-  private resolve({ time, position = 0, event }: AsOf): PastTarget {
-    const { machine, clockGuard } = this.engine
-    if (event !== undefined) {
-      const found = machine.undo.events.all.find(({ id }) => id === event)
-      if (found !== undefined) return { position: found.position, index: found.index }
-      throw unavailable(`the history has no event ${event}`, '`logloom history` lists the events')
-    }
-    const now = Math.max(clockGuard.now, clockGuard.time)
-    const target = time === undefined ? { position, index: 0 } : { time }
-    if (time === undefined ? position <= machine.applied : time <= now + clockLeadMsMax)
-      return target
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `${describeTarget(target)} is in the future: the log is at position ${machine.applied}, ` +
-        `and the time is ${new Date(now).toISOString()}`,
-      { field: 'asOf' },
-      { hint: 'choose an earlier moment, and check the time zone' },
-    )
-  }
-
   private async build(
     session: Session,
     store: StateStore,
     target: PastTarget,
     request: PastRequest,
   ): Promise<OpenPast> {
-    const { machine, options, window, checkpointer } = this.engine
-    const { log, applications } = options
-    const { meter, applied: tail } = machine
-    const bases = await findBases(log, window.points, checkpointer)
+    const { checkpointer, machine, options, window } = this.engine
+    const { log } = options
+    const build = async (source: PastSource): Promise<OpenPast> => {
+      const past = new PastSnapshot(
+        source.log,
+        await this.rebuild(session, store, source, target),
+        request.force,
+      )
+      const rights = request.security ? copySecurity(machine) : undefined
+      return { past, image: await past.capture(request, rights) }
+    }
+    const tail = machine.applied
+    try {
+      session.opened = await build({
+        log,
+        tail,
+        bases: await findBases(log, window.points, checkpointer),
+      })
+    } catch (error) {
+      if (!hasCode(error, ['HISTORY_UNAVAILABLE']) || log.chain.mirror === undefined) throw error
+      session.opened = await this.buildFromMirror(session, build, error)
+    }
+    return session.opened
+  }
+
+  /** `cause` is why the broker's own log has failed. */
+  private async buildFromMirror(
+    session: Session,
+    build: (source: PastSource) => Promise<OpenPast>,
+    cause: LogloomError,
+  ): Promise<OpenPast> {
+    const { machine, mirrorContext, mirroring, window } = this.engine
+    const needed = machine.visiblePosition
+    await mirroring.catchUp()
+    try {
+      session.mirror = await openMirrorReader(mirrorContext)
+      const { log, tail } = session.mirror
+      const points = window.points.filter(({ stored: [, end] }) => end <= tail)
+      return await build({
+        log,
+        tail,
+        bases: await findBases(log, points),
+        isBehind: tail < needed,
+      })
+    } catch (error) {
+      if (!(error instanceof LogletLostError) && !hasCode(error, ['HISTORY_UNAVAILABLE']))
+        throw asUnavailable(error) ?? error
+      const oldest = window.describeMirror()?.oldest
+      const reach = oldest === undefined ? '' : `; ${describeOldest(oldest)}`
+      throw unavailable(
+        `${cause.message}, and the mirror cannot supply that either (${error.message})${reach}`,
+        error instanceof LogloomError ? error.hint : undefined,
+      )
+    }
+  }
+
+  private async rebuild(
+    session: Session,
+    store: StateStore,
+    { isBehind = false, ...source }: PastSource,
+    target: PastTarget,
+  ): Promise<PastState> {
+    const { machine, options, window } = this.engine
+    const { bases, tail } = source
     const next = bases.findLast(({ time = 0 }) => 'time' in target && time > target.time)
-    const end = 'time' in target ? (next?.position ?? tail) : target.position
-    const onProgress = (past: StateMachine, start: number): void => {
-      const [from, at, to] = [start, past.applied, end].map(each => meter.estimateBelow(each)) as [
-        number,
-        number,
-        number,
-      ]
+    const to = window.bytesBelow('time' in target ? (next?.position ?? tail) : target.position)
+    let from: number | undefined
+    const onProgress = (past: StateMachine): void => {
+      const at = past.meter.total
+      from ??= at
       session.progress = { done: at - from, total: Math.max(at, to) - from }
       if (past.entryCount % heapCheckEntries === 1) this.checkHeap(past)
     }
     const correctTime = (time: number, position: number): number =>
       machine.time.corrections.correct(time, position)
+    const { applications } = options
     const { signal } = session.stopping
     const state = await rebuildPast(
-      { log, tail, bases, store, applications, correctTime, onProgress, signal },
+      { ...source, store, applications, correctTime, onProgress, signal },
       target,
     )
-    const past = new PastSnapshot(log, state, request.force)
-    const image = await past.capture(request, request.security ? copySecurity(machine) : undefined)
-    session.opened = { past, image }
-    return session.opened
+    if (!isBehind || state.moment.position < tail) return state
+    throw unavailable(
+      `it ends at position ${tail}, which may be before ${describeTarget(target)}`,
+      'try again once the mirror has caught up',
+    )
   }
 
   /** @throws LIMIT_EXCEEDED */

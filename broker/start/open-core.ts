@@ -38,13 +38,19 @@ import type { MemoryBudget } from '../core/load/memory-budget.ts'
 import { GatewayStats } from '../core/load/stats.ts'
 import { createSorter } from '../core/maintenance/sorting/create-sorter.ts'
 import { type AdminToken, reconcileNewToken } from '../core/security/admin-token.ts'
+import type { StateApplication } from '../core/state/application.ts'
 import { MemoryStore } from '../core/state/store/memory-store.ts'
 import type { StateStore } from '../core/state/store/store.ts'
 import type { Application } from '../gateway/application.ts'
 import { LogStats } from '../metrics/log-stats.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
 import type { OpenLog, OpenLogOptions } from './open-log.ts'
-import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
+import {
+  mirrorPeersOf,
+  openMirrorMetaStore,
+  openReadOnlyLoglets,
+  removeMirror,
+} from './open-mirror.ts'
 import {
   hasState,
   inspectState,
@@ -260,6 +266,7 @@ async function openCheckedLog(
     onFatal,
     backendLoglets: backends.createLogletProviders(cluster && sequencingIn(cluster)),
     applied: host.storedPosition,
+    applications: stateApplicationsOf(options),
     isStoreComplete,
     onCheckDeferred: () => {
       needsStoreCheck = true
@@ -314,7 +321,7 @@ function createBrokerOptions(
     log,
     store,
     openScratchStore: logDirs && (() => openScratchStore(logDirs.dirs.data, store)),
-    applications: (options.applications ?? registered).flatMap(({ state }) => state ?? []),
+    applications: stateApplicationsOf(options),
     checkpointsDir,
     ...(cluster && clusterOptionsOf(cluster)),
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
@@ -339,6 +346,7 @@ function createBrokerOptions(
     onAssumeLossUnused: reason => options.onFlagChecked?.('assumeLoss', reason),
     mirror: {
       openMetaStore: spec => openMirrorMetaStore(spec, backends),
+      openReadOnlyLoglets: () => openReadOnlyLoglets(backends),
       buckets: backends.buckets,
       directoryIds: () => [
         ...(directory === undefined ? [] : [directory.store]),
@@ -367,6 +375,10 @@ function createBrokerOptions(
     onFatal: error => (fence === undefined ? onFatal(error) : void fence.report(error, onFatal)),
     logger,
   }
+}
+
+function stateApplicationsOf({ applications = registered }: CoreOptions): StateApplication[] {
+  return applications.flatMap(({ state }) => state ?? [])
 }
 
 export function clusterOptionsOf(

@@ -40,6 +40,7 @@ import { memorySpace, type SpaceSource, standaloneSpace } from '../core/host/log
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { currentBootId } from '../core/host/process-liveness.ts'
+import type { StateApplication } from '../core/state/application.ts'
 import type { Cordon } from '../service/context.ts'
 import { monitorLogDirs } from './log-dir-monitor.ts'
 import { type LogObserver, reportEvent } from './log-observer.ts'
@@ -60,6 +61,8 @@ export interface OpenLogOptions {
   readonly backendLoglets: readonly LogletProvider[]
   /** The position of this broker's state. Default 0. */
   readonly applied?: number
+  /** For a read-only broker that rebuilds the past. */
+  readonly applications?: readonly StateApplication[]
   /** The plan has found no missing objects, so they are not checked again. */
   readonly isStoreComplete?: boolean
   /** See `CheckStoreOptions.onDeferred`. */

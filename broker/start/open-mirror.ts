@@ -9,7 +9,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { OpenBackends } from '../core/backends/open-backends.ts'
-import type { MirrorOptions } from '../core/engine/broker-options.ts'
+import type { MirrorOptions, ReadOnlyLoglets } from '../core/engine/broker-options.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 
 /** @throws INVALID_SPEC, {LogletSpecError} */
@@ -32,6 +32,11 @@ export function openMirrorMetaStore(spec: string, backends: OpenBackends): MetaS
     write: (value, version) => call(() => metaStore.write(value, version)),
     dispose: () => metaStore.dispose(),
   }
+}
+
+export function openReadOnlyLoglets(backends: OpenBackends): ReadOnlyLoglets {
+  const readOnly = backends.openReadOnly()
+  return { providers: readOnly.createLogletProviders(undefined), close: () => readOnly.close() }
 }
 
 export function mirrorPeersOf(cluster: ClusterNode): MirrorOptions['cluster'] {

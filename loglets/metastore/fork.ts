@@ -13,6 +13,7 @@ import {
   encodeChain,
   lastSegment,
   type Segment,
+  segmentAt,
   validate,
 } from '../chain.ts'
 import { LogletLostError, type Lsn, lsn } from '../contract.ts'
@@ -27,7 +28,7 @@ export interface ForkOptions {
   readonly ports: StripedPorts
   /** Spec of the private segment. */
   readonly spec: string
-  /** Where the source's open segment ends, if its own tail cannot be used. */
+  /** Where the fork leaves the source, in any of its segments. Default: at its tail. */
   readonly end?: Lsn | undefined
 }
 
@@ -68,7 +69,7 @@ function forkChain(chain: Chain, own: Segment): Chain {
   return validate({ ...source, segments: [...shared, own], checkpoints: earlier })
 }
 
-function endAt({ holes = [], ...segment }: Segment, end: Lsn): Segment {
+function endAt({ holes = [], discarded, ...segment }: Segment, end: Lsn): Segment {
   const kept = holes
     .filter(({ from }) => from < end)
     .map(hole => ({ ...hole, to: lsn(Math.min(hole.to, end)) }))
@@ -76,6 +77,7 @@ function endAt({ holes = [], ...segment }: Segment, end: Lsn): Segment {
     ...segment,
     end,
     ...(kept.length > 0 ? { holes: kept } : {}),
+    ...(discarded !== undefined && discarded.from < end && { discarded }),
     ...(segment.trimmedTo === undefined
       ? {}
       : { trimmedTo: lsn(Math.min(segment.trimmedTo, end)) }),
@@ -85,10 +87,10 @@ function endAt({ holes = [], ...segment }: Segment, end: Lsn): Segment {
 async function findTail(
   options: ForkOptions,
 ): Promise<{ readonly index: number; readonly tail: Lsn }> {
-  const { readChain, registry, ports } = options
+  const { end, readChain, registry, ports } = options
   for (let chain = await readChain(); ; ) {
     const { index, id, spec, placement, start } = lastSegment(chain)
-    if (options.end !== undefined) return { index, tail: options.end }
+    if (end !== undefined) return { index: segmentAt(chain, end)?.index ?? index, tail: end }
     try {
       const loglet = await registry.open(id, spec, ports, placement)
       try {

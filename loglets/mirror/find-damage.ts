@@ -25,6 +25,8 @@ export interface FindDamageOptions {
 export interface Damage extends MissingObjects {
   /** The segment's loglet, or the checkpoint's own. */
   readonly id: string
+  /** It is the segment's last missing range below `Chain.historyEnd`, which a promotion does not need. */
+  readonly isHistory?: true
 }
 
 type Part = Segment | CheckpointRecord
@@ -64,8 +66,8 @@ async function inspectParts(
   const parts = [...listParts(chain)].filter(([id]) => isSelected(id))
   const found: Damage[] = []
   await forEachConcurrentDrained(parts, concurrentPartsMax, async ([id, part]) => {
-    const missing = await inspectPart({ ...options, written }, part)
-    if (missing !== undefined) found.push({ ...missing, id })
+    const missing = await inspectPart({ ...options, written }, part, chain.historyEnd ?? 0)
+    found.push(...missing.map(range => ({ ...range, id })))
   })
   return found
 }
@@ -73,16 +75,27 @@ async function inspectParts(
 async function inspectPart(
   { registry, signal, written }: FindDamageOptions,
   part: Part,
-): Promise<MissingObjects | undefined> {
+  historyEnd: number,
+): Promise<readonly Omit<Damage, 'id'>[]> {
   if ('applied' in part) {
     const detail = await inspectCheckpoint(registry, part, signal)
-    return detail === undefined ? undefined : { from: part.applied, to: part.applied, detail }
+    return detail === undefined ? [] : [{ from: part.applied, to: part.applied, detail }]
   }
   const { start, end, isTrimmed, discarded } = part
-  if (isTrimmed || discarded || end === start) return undefined
+  if (isTrimmed || discarded || end === start) return []
   const length = Math.max(0, (end ?? written) - start)
-  const [first] = (await registry.inspect(part, length, signal))?.missing ?? []
-  if (first === undefined || start + first.from >= (end ?? Infinity)) return undefined
-  const to = Math.max(first.from, Math.min(first.to, length))
-  return { from: start + first.from, to: start + to, detail: first.detail }
+  const { missing = [] } = (await registry.inspect(part, length, signal)) ?? {}
+  const inSegment = missing.filter(({ from }) => start + from < (end ?? Infinity))
+  const isHistory = ({ to }: MissingObjects): boolean =>
+    Math.min(start + to, end ?? Infinity) <= historyEnd
+  const toLsns = ({ from, to, detail }: MissingObjects): MissingObjects => ({
+    from: start + from,
+    to: start + Math.max(from, Math.min(to, length)),
+    detail,
+  })
+  const [old, needed] = [inSegment.findLast(isHistory), inSegment.find(range => !isHistory(range))]
+  return [
+    ...(old ? [{ ...toLsns(old), isHistory: true as const }] : []),
+    ...(needed ? [toLsns(needed)] : []),
+  ]
 }

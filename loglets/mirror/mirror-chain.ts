@@ -76,6 +76,17 @@ export function endDamagedSegment(chain: Chain, index: number, end: Lsn, plan: S
   return withSource(extended, { isSynchronous: undefined })
 }
 
+/** Sets `Chain.historyEnd`. @throws {ChainConflictError} unless both checkpoints follow that position */
+export function withHistoryEnd(chain: Chain, historyEnd: Lsn): Chain {
+  if (historyEnd <= (chain.historyEnd ?? 0)) return chain
+  if (
+    chain.mirrorOf?.seedingFrom !== undefined ||
+    trimLimitOf(chain.checkpoints ?? []) < historyEnd
+  )
+    throw new ChainConflictError(`the mirror has a checkpoint before position ${historyEnd}`)
+  return validate({ ...chain, version: chain.version + 1, historyEnd })
+}
+
 /** Ends the seeding that began at `from`. @throws {ChainConflictError} unless a checkpoint follows that position */
 export function finishSeeding(chain: Chain, from: Lsn): Chain {
   const checkpoints = (chain.checkpoints ?? []).filter(({ applied }) => applied >= from)

@@ -37,7 +37,7 @@ import { LogletLifecycle } from '../virtual-log/loglet-lifecycle.ts'
 import { modifySegment } from '../virtual-log/modify.ts'
 import { sealAndDrain } from '../virtual-log/reconfigure.ts'
 import type { LsnItem } from '../virtual-log/segment.ts'
-import { trimSegments, truncateChain } from '../virtual-log/trim.ts'
+import { trimPointOf, trimSegments, truncateChain } from '../virtual-log/trim.ts'
 import { WriteWindow } from '../virtual-log/write-window.ts'
 import { type Damage, findDamage } from './find-damage.ts'
 import {
@@ -47,8 +47,10 @@ import {
   replaceSegment,
   type SourceGap,
   skipGap,
+  withHistoryEnd,
   withSource,
 } from './mirror-chain.ts'
+import { type MirrorExtent, summarizeExtent } from './mirror-extent.ts'
 import { restrictToMirror } from './mirror-metastore.ts'
 import { type RecopySource, recopy } from './recopy.ts'
 
@@ -56,7 +58,7 @@ export interface MirrorLogOptions extends Omit<ChainViewOptions, 'onEvent' | 'ow
   readonly id: string
   /** For new segments and checkpoints. */
   readonly spec: string
-  /** Called when `tail` or the chain has changed. */
+  /** Called when `tail`, `extent` or the chain has changed. */
   readonly onProgress?: () => void
   /** Called when an append has failed. */
   readonly onError?: (error: Error) => void
@@ -75,6 +77,9 @@ export class MirrorLog {
   /** The entries from `tail` to `next`. */
   private readonly slabs = new SlabQueue()
   private writer: SegmentWriter | undefined
+  /** Unlike `trimPoint`, it includes the trims of earlier shippers. */
+  private storedTrimPoint: number | undefined
+  private summarized: { readonly chain: Chain; readonly extent: MirrorExtent } | undefined
 
   /** Does no I/O. Continue with {@link refresh} and {@link open}, and end with {@link close}. */
   constructor(options: MirrorLogOptions) {
@@ -106,6 +111,15 @@ export class MirrorLog {
   /** The position of the newest checkpoint; 0 if there is none. */
   get checkpointed(): number {
     return this.checkpoints.kept.at(-1)?.applied ?? 0
+  }
+
+  /** What the mirror still has; undefined before {@link readTrimPoint}. */
+  get extent(): MirrorExtent | undefined {
+    const { chain, storedTrimPoint } = this
+    if (storedTrimPoint === undefined) return undefined
+    if (this.summarized?.chain !== chain)
+      this.summarized = { chain, extent: summarizeExtent(chain, storedTrimPoint) }
+    return this.summarized.extent
   }
 
   get isEmpty(): boolean {
@@ -322,6 +336,29 @@ export class MirrorLog {
     const reached = await trimSegments(this.view, before, this.trimPoint)
     await truncateChain(this.view, this.lifecycle, reached)
     this.trimPoint = reached
+    if (this.storedTrimPoint !== undefined) this.observeTrim(reached)
+  }
+
+  /** Reads how far the loglets are trimmed, which the chain does not record. */
+  async readTrimPoint(): Promise<void> {
+    this.observeTrim(await trimPointOf(this.view))
+  }
+
+  /** Records that only the history needs the positions below `end`. It has the requirements of {@link trim}. */
+  async setHistoryEnd(end: Lsn): Promise<void> {
+    await this.view.change(
+      chain => withHistoryEnd(chain, end),
+      () => false,
+    )
+  }
+
+  /** Like {@link trim}, for a prefix of the history that lacks objects. */
+  async dropHistory(before: Lsn): Promise<void> {
+    assert(before <= (this.chain.historyEnd ?? 0), 'a mirror drops only its history', before)
+    // A loglet whose last blocks are missing cannot be trimmed to its end.
+    await truncateChain(this.view, this.lifecycle, before)
+    this.trimPoint = lsn(Math.max(this.trimPoint, startOf(this.chain)))
+    await this.trim(before)
   }
 
   /** Like {@link trim}, for one sealed segment anywhere in the mirror. */
@@ -347,15 +384,21 @@ export class MirrorLog {
     this.slabs.releaseBelow(Infinity)
   }
 
+  private observeTrim(before: number): void {
+    this.storedTrimPoint = Math.max(this.storedTrimPoint ?? 0, before)
+    this.summarized = undefined
+    this.options.onProgress?.()
+  }
+
   private async inspectOpenSegment(written: number): Promise<Damage | undefined> {
     const { options, view } = this
     // It adopts no newer chain, whose open segment would not be the one that `tail` belongs to.
     const readChain = async (): Promise<Chain> => (await view.load()) ?? view.chain
-    const [damage] = await findDamage(
+    const found = await findDamage(
       { ...options, readChain, written, signal: view.closing.signal },
       view.last.id,
     )
-    return damage
+    return found.find(({ isHistory }) => !isHistory)
   }
 
   private get loglet(): Loglet {

@@ -48,6 +48,8 @@ export interface Completeness {
   readonly missing: readonly MissingRange[]
   /** Segments without objects that may have been lost before the log moved here. They do not prevent a start. */
   readonly absent: readonly MissingRange[]
+  /** The end of the last missing range below `Chain.historyEnd`, which counts as trimmed; 0 if there is none. */
+  readonly lostHistoryEnd: number
   /** Ids of the loglets that continue the log, but are not in the chain. */
   readonly successors: readonly string[]
   /** The log before this position is trimmed, so only a state can replace it. */
@@ -98,6 +100,7 @@ class Pass {
   private readonly checkpointProblems: string[] = []
   private readonly unchecked: Completeness['unchecked'][number][] = []
   private trimmedTo: number
+  private lostHistoryEnd = 0
 
   constructor(options: CompletenessOptions, chain: Chain) {
     this.options = options
@@ -116,8 +119,9 @@ class Pass {
     await this.inspectSealed()
     const stateAt = await this.findState()
     for (const ranges of [missing, absent]) ranges.sort((a, b) => a.from - b.from)
-    const { trimmedTo } = this
-    return { chain, missing, absent, successors, trimmedTo, stateAt, checkpointProblems, unchecked }
+    const { lostHistoryEnd, trimmedTo } = this
+    const state = { trimmedTo, stateAt, checkpointProblems }
+    return { chain, missing, absent, lostHistoryEnd, successors, ...state, unchecked }
   }
 
   private async inspect(segment: Segment, signal?: AbortSignal): Promise<Inspection | undefined> {
@@ -136,8 +140,10 @@ class Pass {
     if (found.trimPoint > 0) this.trimmedTo = Math.max(this.trimmedTo, start + found.trimPoint)
     for (const { detail, ...local } of found.missing) {
       const [from, to] = [Math.max(trimmedTo, start + local.from), Math.min(end, start + local.to)]
-      if (from < to && !accepted.some(range => range.from <= from && to <= range.to))
-        this.missing.push({ segment, from, to, detail })
+      if (from >= to || accepted.some(range => range.from <= from && to <= range.to)) continue
+      if (to > (this.chain.historyEnd ?? 0)) this.missing.push({ segment, from, to, detail })
+      else this.lostHistoryEnd = Math.max(this.lostHistoryEnd, to)
+      this.trimmedTo = Math.max(this.trimmedTo, this.lostHistoryEnd)
     }
     return found
   }

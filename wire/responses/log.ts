@@ -1,5 +1,6 @@
 // What the broker reports about the shared log and the cluster (protocol.md 7).
 
+import type { HistoryWindow } from './history.ts'
 import type { DiskCondition, LinkStatus, NodeCondition } from './links.ts'
 import type { Lsn } from './positions.ts'
 
@@ -107,6 +108,8 @@ export interface MirrorStatus {
   readonly node?: string
   /** Why it cannot be written. */
   readonly problem?: string
+  /** Present while the mirror has a history window. */
+  readonly history?: HistoryWindow
   /** The last loss of its objects, until it is dismissed. The state is `seeding` during the repair. */
   readonly damage?: {
     readonly detail: string

@@ -27,7 +27,7 @@ export async function currentStream(
 
 /** See {@link StreamMachine.hasExpired}. */
 export function hasExpired(broker: ApplicationContext['broker'], topicId: number): boolean {
-  return broker.machineOf(streamState).hasExpired(topicId, broker.clockGuard.expiryTime)
+  return broker.machineOf(streamState).hasExpired(topicId, broker.clockGuard.ttlTime)
 }
 
 export function unknownStream(topic: string, isRecreated = false): LogloomError {

@@ -38,7 +38,7 @@ export class UnexpiredRows {
   constructor(broker: ApplicationBroker) {
     this.broker = broker
     this.machine = broker.machineOf(tableState)
-    this.now = broker.clockGuard.expiryTime
+    this.now = broker.clockGuard.ttlTime
     this.wait = broker.clockGuard.wait
     this.deadline = broker.clock.now() + expiryWaitMsMax
   }

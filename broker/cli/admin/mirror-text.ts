@@ -4,10 +4,11 @@ import type { MirrorStatus } from '../../../client/index.ts'
 import { formatMirrorDamage, formatMirrorLag, mirrorGuarantee } from '../../../wire/text/mirror.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields } from '../base/table.ts'
+import { formatWindow } from '../undo/window-text.ts'
 
 /** One field per line. */
 export function formatMirror(mirror: MirrorStatus): string {
-  const { id, spec, acks, state, tail, node, problem, damage } = mirror
+  const { id, spec, acks, state, tail, node, problem, damage, history } = mirror
   return formatFields({
     MIRROR: spec,
     ID: id,
@@ -16,6 +17,7 @@ export function formatMirror(mirror: MirrorStatus): string {
     LAG: formatMirrorLag(mirror),
     TAIL: tail ?? null,
     NODE: node ?? null,
+    ...(history && { HISTORY: formatWindow(history) }),
     ...(problem !== undefined && { PROBLEM: problem }),
     ...(damage && { DAMAGE: `it ${formatMirrorDamage(damage)}` }),
   })

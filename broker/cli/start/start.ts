@@ -108,7 +108,11 @@ async function printPlan(
 
 function announce(running: RunningBroker, format: Format): Promise<void> {
   const { url, pid, data, loglet, zookeeperPort } = running
-  if (format === 'json') return writeJson({ event: 'ready', url, pid, data, loglet, zookeeperPort })
+  const moment = running.broker.undo.servedMoment
+  const past = moment && { position: moment.position, asOf: new Date(moment.time).toISOString() }
+  if (format === 'json')
+    return writeJson({ event: 'ready', url, pid, data, loglet, zookeeperPort, ...past })
+  const asOf = past === undefined ? '' : ` position=${past.position} asOf=${past.asOf}`
   const ports = zookeeperPort === undefined ? '' : ` zookeeperPort=${zookeeperPort}`
-  return writeText(`ready ${url} pid=${pid} data=${data} loglet=${loglet}${ports}\n`)
+  return writeText(`ready ${url} pid=${pid} data=${data} loglet=${loglet}${ports}${asOf}\n`)
 }

@@ -2,9 +2,8 @@
 // (docs/reference/history.md).
 
 import type { Command } from 'commander'
-import type { HistoryDescription, HistoryWindow } from '../../../wire/responses/history.ts'
+import type { HistoryDescription } from '../../../wire/responses/history.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
-import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
 import {
@@ -17,6 +16,7 @@ import {
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields, formatTable } from '../base/table.ts'
+import { formatWindow } from './window-text.ts'
 
 interface ListFlags extends GlobalOptions {
   readonly topic?: string
@@ -76,13 +76,10 @@ function set(windowMs: number, { url, format, mirror }: SetFlags): Promise<void>
 }
 
 function formatWindows({ mirror, ...own }: Omit<HistoryDescription, 'events'>): string {
-  const describe = ({ windowMs, oldest, bytes }: HistoryWindow): string => {
-    const window =
-      windowMs === 0 ? 'off' : `${formatDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
-    if (oldest === undefined) return `${window}; only what the log happens to have can be restored`
-    return `${window}; restorable since ${formatIsoSeconds(oldest.time)} (position ${oldest.position})`
-  }
-  return formatFields({ WINDOW: describe(own), ...(mirror && { MIRROR: describe(mirror) }) })
+  return formatFields({
+    WINDOW: formatWindow(own),
+    ...(mirror && { MIRROR: formatWindow(mirror) }),
+  })
 }
 
 /** Each event's commands follow on lines of their own, so that they can be copied. */

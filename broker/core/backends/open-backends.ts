@@ -31,6 +31,8 @@ export interface OpenBackends extends Pick<S3Backend, 'buckets' | 'quotaStore'> 
   readonly registers: readonly MetaStoreProvider[]
   /** Called once. With `sequencing`, one broker writes on behalf of the cluster if the backend benefits from that. */
   createLogletProviders(sequencing: Sequencing | undefined): readonly LogletProvider[]
+  /** Opens the same backends again. They reject each write, and have no disk cache. */
+  openReadOnly(): OpenBackends
   /** From now on, writes and deletions on object stores are subject to the fence. */
   setFence(fence: WriteFence | undefined): void
   /** For `health`. */
@@ -85,6 +87,8 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       const others = custom?.loglets.map(provider => inheritProperties(provider, own))
       return merged(own, others)
     },
+    openReadOnly: () =>
+      openBackends({ settings: { ...settings, readOnly: true }, logger, custom, aws }),
     setFence: fence => {
       writeFence = fence
     },

@@ -143,6 +143,10 @@ const storage = {
     false,
     'with `storage`: serve the log as of startup, and never write to the bucket',
   ),
+  asOf: text(
+    '',
+    'with `readOnly`: serve the log as of a past time, such as `-10m`, a log position, or `before:EVENT`',
+  ),
   promote: flag(
     false,
     'make the mirror at the address in `storage` or `fromStorage` the primary, and fence the old primary',

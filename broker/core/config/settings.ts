@@ -10,7 +10,7 @@ import {
   type SettingName,
   signatureAlgorithms,
 } from './settings-table.ts'
-import { applyStorageDefaults, checkRecoverySettings } from './storage-defaults.ts'
+import { applyStorageDefaults, checkAsOf, checkRecoverySettings } from './storage-defaults.ts'
 
 export type { SettingName }
 
@@ -26,8 +26,10 @@ export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K
 
 /** The defaults of the settings that a program for release 0.14.0 does not know. */
 export const addedSettings = {
+  asOf: '',
   assumeLoss: false,
   fromStorage: '',
+  historyMs: 0,
   kafkaAdvertisedAddress: '',
   kafkaRackRedirects: true,
   label: [],
@@ -100,6 +102,7 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
       'pass --storage s3://BUCKET/PREFIX; to inspect a log on disks, start a copy of its data directory',
     )
   checkRecoverySettings(resolved)
+  checkAsOf(resolved as Settings)
   if (!/^(file|paxos|[a-z0-9-]+:\/\/.+)$/.test(String(resolved.metastore)))
     throw invalidConfig(
       `metastore=${String(resolved.metastore)} is not valid`,

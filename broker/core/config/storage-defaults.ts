@@ -2,6 +2,7 @@
 // (docs/reference/storage.md).
 
 import { networkInterfaces } from 'node:os'
+import { asOfForms, parseMoment } from './as-of.ts'
 import { invalidConfig } from './setting-value.ts'
 import type { SettingName } from './settings-table.ts'
 
@@ -44,6 +45,25 @@ export function applyStorageDefaults(
   const advertised = routableAddress(String(resolved.host))
   if (advertised !== resolved.host)
     resolved.allowedHosts = [...new Set([...(resolved.allowedHosts as string[]), advertised])]
+}
+
+/** @throws INVALID_CONFIG */
+export function checkAsOf({
+  asOf,
+  readOnly,
+}: {
+  readonly asOf: string
+  readonly readOnly: boolean
+}): void {
+  if (asOf === '') return
+  if (parseMoment(asOf) === undefined)
+    throw invalidConfig(`asOf=${asOf} is not a moment`, 'asOf', `use ${asOfForms}`)
+  if (readOnly) return
+  throw invalidConfig(
+    'asOf needs readOnly, because a log is never rewound',
+    'asOf',
+    'pass --storage s3://BUCKET/PREFIX --read-only; to bring data back into a running broker, use `logloom restore`',
+  )
 }
 
 /** @throws INVALID_CONFIG for `promote` and `fromStorage` with settings that contradict them */

@@ -2,6 +2,7 @@
 
 import type { OpenStore } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
+import type { LogletProvider } from '../../../loglets/contract.ts'
 import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import type { Net } from '../../../loglets/ports/net.ts'
@@ -215,10 +216,17 @@ export interface MirrorOptions {
   readonly directoryIds?: () => readonly string[]
   /** The metastore in a bucket. Does no I/O. @throws INVALID_SPEC for any other spec */
   readonly openMetaStore: (spec: string) => MetaStore
+  /** Opens separate providers, which reject writes. Without it, the past is not read from the mirror. */
+  readonly openReadOnlyLoglets?: (() => ReadOnlyLoglets) | undefined
   /** The id that Kafka's clients know the log by, which a promoted mirror keeps. */
   readonly kafkaClusterId?: string | undefined
   /** Shared logs only. `others` are the brokers that are up. */
   readonly cluster?: { readonly net: Net; readonly others: () => readonly string[] } | undefined
+}
+
+export interface ReadOnlyLoglets {
+  readonly providers: readonly LogletProvider[]
+  close(): Promise<void>
 }
 
 /** The options inside the broker, whose store records its changes for checkpoints. */

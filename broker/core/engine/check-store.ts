@@ -1,7 +1,7 @@
 // Reports an incomplete object store: in `log verify`, and by rejecting a start unless the operator accepts the loss.
 
 import { lastSegment } from '../../../loglets/chain.ts'
-import type { MissingObjects } from '../../../loglets/contract.ts'
+import { lsn, type MissingObjects } from '../../../loglets/contract.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
 import { MetaStoreCorruptError } from '../../../loglets/metastore/metastore.ts'
 import { type Loss, planLoss } from '../../../loglets/virtual-log/accept-loss.ts'
@@ -44,12 +44,19 @@ export async function checkStore(options: CheckStoreOptions): Promise<Loss | und
   const timeoutMs = acceptLoss === '' ? checkTimeoutMs : undefined
   const found = await checkCompleteness({ ...options, timeoutMs })
   const { chain, missing, stateAt, trimmedTo, unchecked } = found
-  if (unchecked.length > 0 || found.absent.length > 0) options.onDeferred?.()
+  if (unchecked.length > 0 || found.absent.length > 0 || found.lostHistoryEnd > 0)
+    options.onDeferred?.()
   if (unchecked.length > 0)
     logger?.warn(
       { segments: unchecked.length, error: unchecked[0]?.error.message },
       'some segments have not been checked for missing objects yet',
     )
+  if (found.lostHistoryEnd > 0) {
+    logger?.warn(
+      { position: found.lostHistoryEnd },
+      'the history before this position lacks objects, and cannot be restored; the present does not need them',
+    )
+  }
   if (missing.length === 0 && !lacksState(found)) return undefined
   const message = `the log's storage is incomplete: ${describeProblems(found)}; nothing was changed`
   // In a cluster on its own disks, the other nodes have the state.
@@ -79,7 +86,9 @@ export async function finishStoreCheck(
   applied: number,
   onMissing: (lsn: number, detail: string) => void,
 ): Promise<typeof taskDone> {
-  const { missing = [], absent = [], unchecked = [] } = (await log.checkCompleteness(applied)) ?? {}
+  const found = await log.checkCompleteness(applied)
+  const { missing = [], absent = [], unchecked = [], lostHistoryEnd = 0 } = found ?? {}
+  log.observeTrim(lsn(lostHistoryEnd))
   for (const range of [...missing, ...absent]) {
     if (range.to > log.trimPoint) onMissing(range.from, describeMissing(range))
   }

@@ -6,6 +6,7 @@ import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { Command } from '../state/commands.ts'
+import type { Moment } from '../state/undo/undo-machine.ts'
 
 const localCommands: ReadonlySet<Command['type']> = new Set([
   'joinGroup',
@@ -33,12 +34,15 @@ const trimRemedy =
   'restart the read-only broker for a newer state, or run it on a copy of the bucket'
 
 export class ReadOnlyMode {
+  /** Present with the setting `asOf`. TTLs are compared with its time. */
+  readonly moment: Readonly<Moment> | undefined
   private readonly source: string
   private readonly position: number
   private trimError: LogloomError | undefined
 
   /** `source` names the storage of the log, which was forked at `position`. */
-  constructor(source: string, position: number) {
+  constructor(source: string, position: number, moment: Readonly<Moment> | undefined) {
+    this.moment = moment
     this.source = source
     this.position = position
   }
@@ -72,11 +76,13 @@ export class ReadOnlyMode {
 
   /** For `health`. */
   findings(): readonly Finding[] {
-    const { source, position, trimError } = this
+    const { source, moment, trimError } = this
+    const position = moment?.position ?? this.position
+    const time = moment === undefined ? '' : ` (${new Date(moment.time).toISOString()})`
     return [
       finding(
         'READ_ONLY',
-        `read-only: serves ${source} as of log position ${position}, and rejects writes`,
+        `read-only: serves ${source} as of log position ${position}${time}, and rejects writes`,
       ),
       ...(trimError === undefined
         ? []

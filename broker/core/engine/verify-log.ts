@@ -32,7 +32,8 @@ export async function verifyLog(
   damaged.push(...objects)
   let entries = 0
   let bytes = 0
-  for (let at: number = log.trimPoint; at < end; ) {
+  // A mirror may begin before its primary's trim point. Only the history needs that part.
+  for (let at = Math.max(log.trimPoint, machine.meter.trimPoint); at < end; ) {
     const from = at as Lsn
     const skipped = objects.find(({ to }) => to > from)
     if (skipped !== undefined && skipped.from <= from) {

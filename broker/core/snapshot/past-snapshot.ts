@@ -142,6 +142,12 @@ export class PastSnapshot {
     return packImage({ ...(topics ? selectTopics(all, ids) : all), position, time, rights })
   }
 
+  /** Checks all topics, without an image. @throws HISTORY_UNAVAILABLE */
+  checkAll(): Promise<void> {
+    this.select(undefined)
+    return runSliced(this.checkBatches(), yieldInBackground)
+  }
+
   private get absence(): string {
     const { position, time } = this.moment
     return `did not exist at position ${position} (${new Date(time).toISOString()})`

@@ -82,7 +82,7 @@ function describeAction({ plan, settings, directory, bucket }: PlannedStart): st
     case 'finishLeaving':
       return `finishes taking the log out of ${plan.chain.location}, and continues it in ${path}`
     case 'drill':
-      return `serves the log at ${name} as of now, read-only`
+      return `serves the log at ${name} as of ${settings.asOf || 'now'}, read-only`
     default:
       return plan satisfies never
   }

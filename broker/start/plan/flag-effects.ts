@@ -25,6 +25,10 @@ const explanations = {
   fromStorage: explainFromStorage,
   promote: explainPromote,
   readOnly: () => ['applies', 'rejects all writes'],
+  asOf: ({ settings }) => [
+    'conditional',
+    `serves the state as of ${settings.asOf}, if the log still has all of it`,
+  ],
   assumeLoss: explainAssumeLoss,
   offsetJump: explainOffsetJump,
   acceptLoss: explainAcceptLoss,

@@ -310,7 +310,7 @@ export class Watcher implements PushSource, ChangeListener {
     this.cancelReload?.()
     if (this.isEnded || this.unsent !== undefined || snapshot.expiresAt === Infinity) return
     const delayMs = Math.max(
-      snapshot.expiresAt - broker.clockGuard.expiryTime,
+      snapshot.expiresAt - broker.clockGuard.ttlTime,
       reloadIntervalMs + snapshot.rows * reloadMsPerRow,
     )
     this.cancelReload = timers.after(delayMs, () => {

@@ -10,7 +10,7 @@ import type { MirrorConfig } from '../../../../loglets/mirror-record.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
-import type { BrokerOptions, BrokerSettings, Buckets } from '../broker-options.ts'
+import type { BrokerOptions, BrokerSettings, Buckets, MirrorOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
 import type { TailCache } from '../read/tail-cache.ts'
 import type { HistoryWindow } from '../undo/history-window.ts'
@@ -20,7 +20,14 @@ import { MirrorProgress } from './mirror-progress.ts'
 export interface MirrorContext
   extends Pick<
     BrokerOptions,
-    'log' | 'clock' | 'random' | 'nodeId' | 'logger' | 'checkpointSizes' | 'directoryCopyId'
+    | 'log'
+    | 'clock'
+    | 'random'
+    | 'nodeId'
+    | 'logger'
+    | 'checkpointSizes'
+    | 'directoryCopyId'
+    | 'quotaStore'
   > {
   readonly settings: BrokerSettings
   readonly machine: StateMachine
@@ -30,6 +37,7 @@ export interface MirrorContext
   readonly schedule: CheckSchedule
   readonly cache: Pick<TailCache, 'entry'>
   readonly buckets: Buckets | undefined
+  readonly openReadOnlyLoglets: MirrorOptions['openReadOnlyLoglets']
   /** See `MirrorOptions.directoryIds`. */
   readonly directoryIds: () => readonly string[]
   /** The log is readable below this position. */
@@ -75,7 +83,7 @@ export function createMirrorContext(
     return last.metaStore
   }
   const schedule = new CheckSchedule(options.clock)
-  const { buckets, directoryIds = () => [] } = options.mirror ?? {}
+  const { buckets, directoryIds = () => [], openReadOnlyLoglets } = options.mirror ?? {}
   return {
     ...options,
     ...parts,
@@ -83,6 +91,7 @@ export function createMirrorContext(
     schedule,
     buckets,
     directoryIds,
+    openReadOnlyLoglets,
     openMetaStore,
     readMetaStore,
     metaStoreOf,

@@ -17,19 +17,24 @@ export function knownMirrorTail({ progress }: MirrorContext, config: MirrorConfi
   return Math.max(progress.report?.copied ?? 0, isDamaged(config) ? config.damage.tail : 0)
 }
 
-/** Looks for missing objects, and records a loss. @throws {MirrorPromotedError}, {MirrorMissingError} */
+/**
+ * Looks for missing objects, and records a loss. Those that only the history needs cannot be copied again, so they are
+ * left out, and the shipper trims the mirror past them. @throws {MirrorPromotedError}, {MirrorMissingError}
+ */
 export async function checkMirror(
   context: MirrorContext,
   config: MirrorConfig,
   signal: AbortSignal,
 ): Promise<readonly Damage[]> {
-  const { clock, log } = context
+  const { clock, log, progress } = context
   const metaStore = restrictToMirror(context.metaStoreOf(config), config.id)
   const readChain = async (): Promise<Chain> =>
     decodeChain((await metaStore.read()).value as Uint8Array)
   const written = knownMirrorTail(context, config)
-  const found = await findDamage({ readChain, registry: log.registry, clock, written, signal })
-  if (found[0] === undefined) context.progress.unrecordedDamage = undefined
+  const all = await findDamage({ readChain, registry: log.registry, clock, written, signal })
+  progress.lostHistoryEnd = all.findLast(({ isHistory }) => isHistory)?.to ?? 0
+  const found = all.filter(({ isHistory }) => !isHistory)
+  if (found[0] === undefined) progress.unrecordedDamage = undefined
   else await recordDamage(context, config, found[0])
   return found
 }
@@ -70,7 +75,7 @@ export async function verifyMirror(
   context: MirrorContext,
   signal: AbortSignal,
 ): Promise<VerifyResult['damaged']> {
-  const { log, machine, schedule } = context
+  const { log, machine, progress, schedule } = context
   const { mirror } = log.chain
   if (mirror === undefined || mirror.failure || mirror.isPaused) return []
   if (isForeignMirror(context, mirror.spec)) return []
@@ -79,7 +84,8 @@ export async function verifyMirror(
     const found = await checkMirror(context, mirror, signal)
     const state = canRepair(context) ? 'is being repaired' : `lacks objects (${repairUpgradeHint})`
     // The shipper has no record to learn it from.
-    if (found.length > 0 && !canRepair(context)) schedule.requestCheck()
+    if ((found.length > 0 && !canRepair(context)) || progress.lostHistoryEnd > 0)
+      schedule.requestCheck()
     return found.map(({ from, to, detail }) => ({
       from,
       to,

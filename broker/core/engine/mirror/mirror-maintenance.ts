@@ -16,6 +16,7 @@ import type { TaskReporter } from '../../host/background-tasks.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
 import type { MirrorContext } from './mirror-context.ts'
+import type { MirrorQuota } from './mirror-quota.ts'
 import {
   checkAndRepair,
   ensureComplete,
@@ -27,6 +28,7 @@ import { hasAllAcked, synchronousFrom } from './mirror-status.ts'
 export interface MirrorMaintenanceOptions extends MirrorContext {
   readonly mirror: MirrorLog
   readonly config: MirrorConfig
+  readonly quota: MirrorQuota
   readonly reporter: TaskReporter
   readonly signal: AbortSignal
 }
@@ -55,14 +57,14 @@ export class MirrorMaintenance {
   /** Errors do not stop the shipping, unless the mirror is no longer this log's, or needs a new open segment. */
   run(): Promise<never> {
     // A deletion takes seconds, and a repair may take hours.
-    const { mirror, schedule } = this.options
+    const { mirror, quota, schedule } = this.options
     const repairRetryMsMax = (error: unknown): number =>
       error instanceof MetaStoreUnavailableError
         ? retryMsMax
         : schedule.intervalMs(mirror.chain, mirror.tail)
     return Promise.race([
       this.repeat(checkIntervalMs, () => this.check()),
-      this.repeat(collectIntervalMs, () => mirror.collectGarbage()),
+      this.repeat(collectIntervalMs, () => mirror.collectGarbage().then(() => quota.resize())),
       // In an outage, its first request fails. Any other failure may come after many requests.
       this.repeat(repairIntervalMs, () => this.repair(), repairRetryMsMax),
     ])
@@ -106,6 +108,7 @@ export class MirrorMaintenance {
   private async check(): Promise<void> {
     const { mirror, machine, progress } = this.options
     const { seedingFrom } = mirror.chain.mirrorOf
+    if (mirror.extent === undefined) await mirror.readTrimPoint()
     if (!this.canCheckpoint) return
     if (seedingFrom !== undefined) return this.finishSeeding(seedingFrom)
     if (mirror.tail > (machine.history.timelines[0]?.start ?? Infinity))
@@ -115,6 +118,7 @@ export class MirrorMaintenance {
     const applied = Math.min(machine.applied, progress.needed)
     const state = { applied, logBytes: machine.meter.estimateBelow(applied) }
     if (isUploadDue(this.options, mirror.checkpoints.kept, state)) await this.storeCheckpoint()
+    await this.dropLostHistory()
     await this.trim()
   }
 
@@ -158,30 +162,56 @@ export class MirrorMaintenance {
     })
   }
 
-  /** Follows the primary's trims after the mirror's window, for which it stores checkpoints at the rate of the retention checks. */
+  private async dropLostHistory(): Promise<void> {
+    const { config, logger, mirror, progress } = this.options
+    const position = lsn(Math.min(progress.lostHistoryEnd, mirror.chain.historyEnd ?? 0))
+    if (position <= (mirror.extent?.trimPoint ?? Infinity)) return
+    await mirror.dropHistory(position)
+    progress.lostHistoryEnd = 0
+    logger?.warn(
+      { spec: config.spec, position },
+      'the mirror lacks objects of its history, which now begins at this position',
+    )
+  }
+
+  /**
+   * Follows the primary's trims once the mirror's window allows it. For that, it stores checkpoints at the rate of the
+   * retention checks.
+   */
   private async trim(): Promise<void> {
     const { checkTail, clock, machine, mirror, progress, settings, signal, window } = this.options
     const { applied, meter } = machine
-    const trimPoint = window.limitMirror(meter.trimPoint, mirror)
     const { kept } = mirror.checkpoints
     const limit = trimLimitOf(kept)
-    const before = lsn(Math.min(trimPoint, limit))
+    const dead = lsn(Math.min(meter.trimPoint, limit))
+    const before = lsn(window.limitMirror(dead))
     const { index, end = Infinity } = this.findDeletedSegment() ?? {}
     if (before > mirror.trimPoint) {
       // The entries that deleted or relocated the batches precede the command that announced the trim.
       await progress.reach(applied, signal)
       await mirror.trim(before)
       if (mirror.trimPoint < before) this.failTrim()
+    } else if (dead > Math.max(mirror.trimPoint, mirror.chain.historyEnd ?? 0)) {
+      await progress.reach(applied, signal)
+      await mirror.setHistoryEnd(dead)
     } else if (index !== undefined && end <= limit) {
       // No command announces this, and this broker may not have applied those entries yet.
       await progress.reach(await checkTail(), signal)
-      await mirror.trimSegment(index, signal)
+      await this.awaitApply()
+      if (this.findDeletedSegment()?.index === index) await mirror.trimSegment(index, signal)
     } else if (
-      (index !== undefined || (before < trimPoint && mirror.trimPoint < trimPoint)) &&
+      (index !== undefined || Math.max(dead, mirror.trimPoint) < meter.trimPoint) &&
       checkpointAgeMs(clock, kept) >= settings.retentionCheckIntervalMs
     ) {
       await this.storeCheckpoint()
     }
+  }
+
+  /** The chain may be newer than the state, which may still lack the window that keeps a deleted segment. */
+  private async awaitApply(): Promise<void> {
+    const { clock, knownTail, machine, signal } = this.options
+    for (const tail = knownTail(); machine.applied < tail; )
+      await clock.sleep(checkIntervalMs, signal)
   }
 
   /** A trim stops at a missing block. The error delays the next attempt. */
@@ -201,7 +231,7 @@ export class MirrorMaintenance {
       if (end === undefined || end === start || isTrimmed || discarded) return false
       const original = segmentAt(log.chain, start)
       const isDeleted = original?.isTrimmed === true && end <= (original.end ?? 0)
-      return isDeleted && !window.holdsRange('mirror', mirror, start, end)
+      return isDeleted && !window.holdsMirrorRange(start, end)
     })
   }
 

@@ -3,6 +3,7 @@
 //   0          tail        copied          needed         the primary's tail
 //   |--complete--|--seeding--|---the lag-----|--heartbeats--|
 
+import type { MirrorExtent } from '../../../../loglets/mirror/mirror-extent.ts'
 import type { MirrorDamage } from '../../../../loglets/mirror-record.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { abortable, sleepUnless } from '../../../../wire/async/abortable.ts'
@@ -19,6 +20,8 @@ export type ShipperReport = {
   readonly isSynchronous: boolean
   /** The time of the entry before `copied`, ms since the epoch; 0 if unknown. */
   readonly stamp: number
+  /** Absent until the shipper has read it, and from releases up to 0.23.0. */
+  readonly extent?: MirrorExtent
 }
 
 /** A slower response is an outage, and does not show how distant the bucket is. */
@@ -35,6 +38,10 @@ export class MirrorProgress {
   problem: string | undefined
   /** The loss that this broker's last check has found below `mirrorRepairLevel`. */
   unrecordedDamage: MirrorDamage | undefined
+  /** The end of the last missing object that this broker has found in the mirror's history. */
+  lostHistoryEnd = 0
+  /** Whether the bucket has rejected a write of this broker for lack of space, until history was given up. */
+  isBucketFull = false
   /** How many callers wait for the mirror, which then ships without its flush interval. */
   urgentWaits = 0
   /** The duration of the last read of the mirror's metastore. Timeouts add it for each serial request. */
@@ -70,6 +77,8 @@ export class MirrorProgress {
     this.report = undefined
     this.problem = undefined
     this.unrecordedDamage = undefined
+    this.lostHistoryEnd = 0
+    this.isBucketFull = false
     this.seedingSince = undefined
     this.needed = needed
     this.neededAtReset = needed

@@ -1,6 +1,7 @@
 // One broker's part in mirroring (docs/design/mirror.md). It ships the log or follows the broker that does, holds back
 // apply with `acks: 'both'`, limits trims, and stops the broker once the mirror was promoted.
 
+import { isStoreFull } from '../../../../loglets/block/ballast.ts'
 import { LogletSealedError } from '../../../../loglets/contract.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import {
@@ -308,6 +309,7 @@ export class Mirroring {
     if (hasCode(error, ['INTERNAL'])) return this.fail(error)
     const { spec } = config
     this.failingSince ??= clock.now()
+    progress.isBucketFull ||= isStoreFull(error)
     const isDiverged = error instanceof MirrorDivergedError
     if (
       isDiverged ||

@@ -24,10 +24,12 @@ import {
   flushMsOf,
   type MirrorContext,
   mirrorLogOptions,
+  observedConfig,
 } from './mirror-context.ts'
 import { knownMirrorTail, recordDamage } from './mirror-damage.ts'
 import { MirrorMaintenance } from './mirror-maintenance.ts'
 import { requireMirrorOwnership } from './mirror-ownership.ts'
+import { MirrorQuota } from './mirror-quota.ts'
 import { repairUpgradeHint } from './mirror-status.ts'
 
 /** The mirror has entries that the log does not have. */
@@ -87,14 +89,21 @@ export class Shipper {
     const release = onFirstAbort([signal], reason => this.failed.abort(reason))
     try {
       await abortable(this.open(), this.signal)
+      const quota = new MirrorQuota(this.context, this.mirror, this.config.spec)
+      if (this.context.progress.isBucketFull)
+        await abortable(quota.freeSpace(this.signal), this.signal)
       const maintenance = new MirrorMaintenance({
         ...this.context,
         mirror: this.mirror,
         config: this.config,
         checkTail: () => this.checkTail(),
+        quota,
         reporter,
         signal: this.signal,
       })
+      // Otherwise the maintenance reads it, so that shipping does not wait.
+      if (this.config.isPaused && !isDamaged(observedConfig(this.context) ?? this.config))
+        await abortable(this.mirror.readTrimPoint(), this.signal)
       const work = this.config.isPaused
         ? [watchForPromotion(this.context, () => this.mirror.refresh(), this.signal)]
         : [this.ship(), maintenance.run()]
@@ -302,7 +311,7 @@ export class Shipper {
   private publish(): void {
     const { mirror, stamps, context } = this
     if (!this.isVerified) return
-    const { tail: copied, completeTail: tail, chain } = mirror
+    const { tail: copied, completeTail: tail, chain, extent } = mirror
     while (stamps[0] !== undefined && stamps[0].end <= copied)
       this.stamp = stamps.shift()?.stamp ?? 0
     const { seedingFrom, isSynchronous = false } = chain.mirrorOf
@@ -311,6 +320,6 @@ export class Shipper {
     const { progress } = context
     const hasGrown = copied > (progress.report?.copied ?? copied)
     if (hasGrown || copied >= progress.needed || this.config.isPaused) this.onSuccess()
-    progress.update(tail === undefined ? report : { ...report, tail })
+    progress.update({ ...report, ...(tail !== undefined && { tail }), ...(extent && { extent }) })
   }
 }

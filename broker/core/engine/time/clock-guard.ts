@@ -41,6 +41,8 @@ export interface ClockGuardOptions extends OtherClocksOptions {
   readonly clock: Clock
   readonly store: ClockStore | undefined
   readonly jumpMaxMs: number
+  /** The time of the past moment that a read-only broker serves. */
+  readonly frozenAt?: number | undefined
   /** The feature level that the log has, or that the next `open` finalizes. */
   readonly reachableLevel: () => number
   readonly propose: (command: Command) => Promise<Decision>
@@ -135,6 +137,11 @@ export class ClockGuard {
     if (this.isLogAhead) return Math.min(time, Math.floor(this.clientTime))
     const isShared = sessions.live.size > 1 && this.epoch !== undefined
     return Math.max(logTime, isShared ? Math.min(time, logTime + clockLeadMsMax) : time)
+  }
+
+  /** The time at which rows and streams count as expired. Unlike locks and timeouts, it stands still in the past. */
+  get ttlTime(): number {
+    return this.options.frozenAt ?? this.expiryTime
   }
 
   get clientTime(): number {

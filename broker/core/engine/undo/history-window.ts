@@ -1,7 +1,8 @@
 // Keeps the log restorable for a window of time (docs/design/history.md). The maintenance leader writes restore
 // points, and each trim stops at what the oldest of them needs. The window gives way to erasure and to a lack of space.
 
-import { acceptedLossEndOf } from '../../../../loglets/chain.ts'
+import { acceptedLossEndOf, segmentAt } from '../../../../loglets/chain.ts'
+import { lsn } from '../../../../loglets/contract.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
@@ -18,12 +19,21 @@ import type { PositionRange } from '../../state/undo/commands.ts'
 import type { DatedPoint } from '../../state/undo/restore-points.ts'
 import type { BrokerSettings, EngineOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
+import type { ShipperReport } from '../mirror/mirror-progress.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
 import type { SpaceGate } from '../space/space-gate.ts'
 import type { ClockGuard } from '../time/clock-guard.ts'
 import { isExpiryPaused } from '../time/paused-expiry.ts'
+import { estimateHistoryBytes } from './history-bytes.ts'
 import { writeParts } from './point-parts.ts'
-import { isIntact, isPointDue, type LogExtent, neededPoints, usesRange } from './window-plan.ts'
+import {
+  findOldest,
+  isIntact,
+  isPointDue,
+  type LogExtent,
+  neededPoints,
+  usesRange,
+} from './window-plan.ts'
 
 export interface HistoryWindowOptions extends Pick<EngineOptions, 'log' | 'random' | 'store'> {
   readonly settings: Pick<
@@ -37,6 +47,7 @@ export interface HistoryWindowOptions extends Pick<EngineOptions, 'log' | 'rando
   readonly gate: SpaceGate
   readonly propose: (command: Command) => Promise<Decision>
   readonly isLeader: () => boolean
+  readonly mirrorReport: () => ShipperReport | undefined
   readonly signal: AbortSignal
 }
 
@@ -51,6 +62,14 @@ export function windowMsMax(logEraseIntervalMs: number): number {
   return logEraseIntervalMs < 0 ? Infinity : Math.floor(logEraseIntervalMs / 2)
 }
 
+/** The restore points, oldest first, with their corrected times. */
+export function datePoints({ undo, time }: StateMachine): readonly DatedPoint[] {
+  return undo.points.all.map(point => ({
+    ...point,
+    time: time.corrections.correct(point.time, point.addedAt),
+  }))
+}
+
 export class HistoryWindow {
   private readonly options: HistoryWindowOptions
   private readonly writes = new SerialQueue()
@@ -59,22 +78,23 @@ export class HistoryWindow {
     this.options = options
   }
 
-  /** The restore points, oldest first, with their corrected times. */
+  /** See {@link datePoints}. */
   get points(): readonly DatedPoint[] {
-    const { machine } = this.options
-    return machine.undo.points.all.map(point => ({
-      ...point,
-      time: machine.time.corrections.correct(point.time, point.addedAt),
-    }))
+    return datePoints(this.options.machine)
   }
 
   /** The window that is in effect; 0 if it is off. */
   windowMs(place: Place): number {
-    const { log, machine, settings } = this.options
+    return Math.min(this.wantedMs(place), windowMsMax(this.options.settings.logEraseIntervalMs))
+  }
+
+  /** Whether the trim point in the state is a primary's, and this log is or was a mirror that has not followed it. */
+  get keepsPrimaryTrims(): boolean {
+    const { log, machine } = this.options
+    const { mirrorOf, promotion } = log.chain
     const { windowMs, mirrorWindowMs } = machine.undo.points.settings
-    if (place === 'mirror' && log.chain.mirror === undefined) return 0
-    const wanted = place === 'log' ? windowMs : mirrorWindowMs
-    return Math.min(wanted, windowMsMax(settings.logEraseIntervalMs))
+    if (mirrorOf !== undefined) return mirrorWindowMs > 0
+    return windowMs + mirrorWindowMs > 0 && machine.meter.trimPoint <= (promotion?.position ?? -1)
   }
 
   /** Whether the log may be longer than the cleaner would leave it. */
@@ -100,9 +120,14 @@ export class HistoryWindow {
   }
 
   /** How far the mirror may follow a trim of the log at `before`. */
-  limitMirror(before: number, mirror: LogExtent): number {
+  limitMirror(before: number): number {
     if (this.windowMs('mirror') === 0) return before
-    const floor = this.isBeingRead ? 0 : (this.needed('mirror', mirror)[0]?.floor ?? 0)
+    const { mirrorExtent } = this
+    if (mirrorExtent === undefined) return 0
+    // The next point may be in progress, unless the log has no space for it.
+    const withoutPoint = this.lackingBytes(this.pointBytes) > 0 ? before : 0
+    const [oldest] = this.needed('mirror', mirrorExtent)
+    const floor = this.isBeingRead ? 0 : (oldest?.floor ?? withoutPoint)
     return Math.min(before, Math.max(floor, this.options.machine.undo.points.settings.cutAt))
   }
 
@@ -114,22 +139,36 @@ export class HistoryWindow {
     return oldest === undefined || usesRange(oldest, from, to)
   }
 
+  /** Like {@link holdsRange}, for a segment of the mirror. */
+  holdsMirrorRange(from: number, to: number): boolean {
+    const { mirrorExtent } = this
+    return mirrorExtent === undefined || this.holdsRange('mirror', mirrorExtent, from, to)
+  }
+
+  /** The bytes of all entries that were ever written below the position. */
+  bytesBelow(position: number): number {
+    const { meter, undo } = this.options.machine
+    return estimateHistoryBytes(meter, undo.points.all, position)
+  }
+
   /** The periodic task. */
   async check(): Promise<void> {
     const { machine, settings, isLeader, propose } = this.options
     if (!isLeader() || machine.level < historyLevel) return
     const { isSet, windowMs } = machine.undo.points.settings
-    if (!isSet && windowMs !== settings.historyMs)
+    if (this.wantedMs('log') > windowMs) {
+      const event = { kind: 'setWindow' } as const
+      await propose({ type: 'setWindow', windowMs: this.wantedMs('log'), event })
+    } else if (!isSet && windowMs !== settings.historyMs)
       await propose({ type: 'setWindow', windowMs: settings.historyMs, isDefault: true })
     await this.writeIf(() => this.isDue())
   }
 
   /** Resolves once a restore point needs no log below `before`, unless the window is off or space is short. */
   ensurePoint(before = 0): Promise<void> {
-    const { log } = this.options
-    return this.writeIf(
-      () => !this.points.some(each => each.floor >= before && isIntact(each, log)),
-    )
+    const lacksPoint = (extent: LogExtent): boolean =>
+      !this.points.some(each => each.floor >= before && isIntact(each, extent))
+    return this.writeIf(() => this.extentsWithWindow.some(lacksPoint))
   }
 
   /** Gives up the history that needs the log below `before`, which must have no live batches. */
@@ -141,39 +180,87 @@ export class HistoryWindow {
 
   /** `extent` is what the place still has, and `dead` where it would begin without the window. */
   describe(place: Place, extent: LogExtent, dead: number): WindowStatus {
-    const { log, machine } = this.options
-    const { meter } = machine
     const windowMs = this.windowMs(place)
-    const point = this.points.find(each => isIntact(each, extent))
-    const isWhole = extent.trimPoint === 0 && !extent.chain.segments.some(each => each.isTrimmed)
-    const start = { position: 0, time: extent.chain.segments[0]?.createdAt ?? point?.time ?? 0 }
-    const oldest = isWhole && log.lastLostSegment() === undefined ? start : point
-    const keptBytes = meter.estimateBelow(dead) - meter.estimateBelow(extent.trimPoint)
+    const oldest = findOldest(this.points, extent, this.options.log.lastLostSegment() !== undefined)
+    const keptBytes = this.bytesBelow(dead) - this.bytesBelow(extent.trimPoint)
     return {
       windowMs,
-      ...(oldest && { oldest: { position: oldest.position, time: oldest.time } }),
+      ...(oldest && { oldest }),
       bytes: windowMs === 0 ? 0 : Math.max(0, keptBytes),
     }
   }
 
+  /** Undefined without a mirror. It is based on the shipper's last report. */
+  describeMirror(): WindowStatus | undefined {
+    const { log, machine, mirrorReport } = this.options
+    const { mirrorExtent } = this
+    if (log.chain.mirror === undefined) return undefined
+    if (mirrorExtent === undefined) return { windowMs: this.windowMs('mirror'), bytes: 0 }
+    const { oldest, ...status } = this.describe('mirror', mirrorExtent, machine.meter.trimPoint)
+    const [, end = 0] = this.points.find(each => each.position === oldest?.position)?.stored ?? []
+    const isShipped = end <= (mirrorReport()?.tail ?? -1)
+    return { ...status, ...(oldest && isShipped && { oldest }) }
+  }
+
   findings(): readonly Finding[] {
-    const { log, machine } = this.options
-    const [windowMs, wanted] = [this.windowMs('log'), machine.undo.points.settings.windowMs]
-    if (windowMs === 0) return []
-    const shortened = (text: string): readonly Finding[] => [finding('HISTORY_SHORTENED', text)]
-    const points = neededPoints(this.points, this.start('log'))
-    const oldest = points.find(point => isIntact(point, log))
-    const remedy = 'add space, or shorten the history window'
+    const problems = [
+      this.findShortening('log', this.options.log),
+      this.findShortening('mirror', this.mirrorExtent),
+    ]
+    return problems.flatMap(text => (text === undefined ? [] : finding('HISTORY_SHORTENED', text)))
+  }
+
+  private findShortening(place: Place, extent: LogExtent | undefined): string | undefined {
+    const windowMs = this.windowMs(place)
+    if (windowMs === 0 || extent === undefined) return undefined
+    const name = place === 'log' ? 'the history window' : "the mirror's history window"
+    const points = neededPoints(this.points, this.start(place))
+    const oldest = points.find(point => isIntact(point, extent))
     if (oldest === undefined && this.lackingBytes(this.pointBytes) > 0)
-      return shortened(`${remedy}: the log has no space for its ${formatDuration(windowMs)}`)
-    if (oldest !== points[0]) {
+      return `add space, or shorten ${name}: the log has no space for its ${formatDuration(windowMs)}`
+    // Points from before this window was set may have been kept only for the other one.
+    const { setAt = 0 } = this.options.machine.undo.points.settings
+    const keptFrom = this.extentsWithWindow.length > 1 ? setAt : 0
+    const expected = points.find(point => point.addedAt >= keptFrom || point === oldest)
+    if (oldest !== expected) {
       const since = oldest === undefined ? 'now' : formatIsoSeconds(oldest.time)
-      return shortened(`${remedy}: the history before ${since} was given up for lack of space`)
+      return place === 'log'
+        ? `add space, or shorten ${name}: the history before ${since} was given up for lack of space`
+        : `check the mirror's bucket: the mirror lacks the history before ${since}, because it was ` +
+            'seeded again, has lost objects, or has reached its quota'
     }
-    if (windowMs === wanted) return []
-    return shortened(
-      `raise logEraseIntervalMs, or shorten the history window: erasure limits it to ${formatDuration(windowMs)}`,
-    )
+    if (windowMs === this.wantedMs(place)) return undefined
+    return `raise logEraseIntervalMs, or shorten ${name}: erasure limits it to ${formatDuration(windowMs)}`
+  }
+
+  /** A promoted mirror keeps its window, until an operator sets another. */
+  private wantedMs(place: Place): number {
+    const { log, machine } = this.options
+    const { mirror, mirrorOf, promotion } = log.chain
+    const { windowMs, mirrorWindowMs, setAt = 0 } = machine.undo.points.settings
+    if (place === 'mirror') return mirror === undefined ? 0 : mirrorWindowMs
+    if (mirrorOf !== undefined) return mirrorWindowMs
+    return setAt < (promotion?.position ?? 0) ? Math.max(windowMs, mirrorWindowMs) : windowMs
+  }
+
+  /** Undefined while it is unknown, and for a mirror that has another history. */
+  private get mirrorExtent(): LogExtent | undefined {
+    const { log, mirrorReport } = this.options
+    const { mirror } = log.chain
+    const { extent } = mirrorReport() ?? {}
+    if (extent === undefined || mirror === undefined || mirror.failure) return undefined
+    const { trimPoint, createdAt, deleted } = extent
+    const trimmed = deleted.map(([start, end]) => ({ start, end, isTrimmed: true as const }))
+    return { trimPoint, chain: { segments: [{ start: trimPoint, createdAt }, ...trimmed] } }
+  }
+
+  /** A new mirror begins where the log does, so the log stands in for one whose extent is unknown. */
+  private get extentsWithWindow(): readonly LogExtent[] {
+    const { log } = this.options
+    return [
+      ...(this.windowMs('log') > 0 ? [log] : []),
+      ...(this.windowMs('mirror') > 0 ? [this.mirrorExtent ?? log] : []),
+    ]
   }
 
   /** Whether a snapshot of the past is running on any broker. */
@@ -221,7 +308,10 @@ export class HistoryWindow {
     // No replay can cross a loss.
     const lossEnd = Math.max(log.lastLostSegment()?.end ?? 0, acceptedLossEndOf(log.chain))
     if (last.position < lossEnd || (this.windowMs('log') > 0 && !isIntact(last, log))) return true
-    const bytes = machine.meter.total - machine.meter.estimateBelow(last.addedAt + 1)
+    // The mirror was started or seeded again after that point.
+    const { mirrorExtent } = this
+    if (this.windowMs('mirror') > 0 && mirrorExtent && !isIntact(last, mirrorExtent)) return true
+    const bytes = machine.meter.total - this.bytesBelow(last.addedAt + 1)
     const ms = Math.abs(clockGuard.now - last.time)
     const isIdle = machine.visiblePosition <= last.addedAt + 1
     return !isIdle && isPointDue({ bytes, ms, pointBytes: last.bytes, windowMs: this.shortestMs })
@@ -236,9 +326,12 @@ export class HistoryWindow {
   }
 
   private async write(): Promise<void> {
-    const { checkpointer, liveBatches, random, settings, propose, signal } = this.options
+    const { checkpointer, liveBatches, log, machine, random, settings, propose, signal } =
+      this.options
     // Batches only die or move to the tail, so what is unused now is unused in the later checkpoint.
     const floor = await liveBatches.lowest(signal)
+    const floorBytes = this.bytesBelow(floor)
+    const floorCreatedAt = segmentAt(log.chain, lsn(floor))?.createdAt ?? 0
     const unused = await this.findUnused(floor)
     const partBytes = Math.min(partBytesMax, settings.entryBytesMax >> 1)
     const writer = { id: random.hex(8), partBytes, propose }
@@ -247,7 +340,8 @@ export class HistoryWindow {
     const stored = await checkpointer.writeAndUse(each => writeParts(each, writer), isFull)
     const start = Math.min(this.start('log'), this.start('mirror'))
     const expiredBelow = neededPoints(this.points, start)[0]?.position ?? 0
-    const point = { ...stored, floor, unused }
+    const measures = { floorBytes, endBytes: this.bytesBelow(stored.stored[1]), floorCreatedAt }
+    const point = { ...stored, floor, unused, measures }
     const decision = await propose({ type: 'addRestorePoint', point, expiredBelow })
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
   }

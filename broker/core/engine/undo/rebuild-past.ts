@@ -28,7 +28,7 @@ export interface RebuildOptions {
   /** Corrects a time that was taken at a position, with what is known about the clocks today. */
   readonly correctTime: (time: number, position: number) => number
   /** Called between entries. It may throw. */
-  readonly onProgress?: (machine: StateMachine, start: number) => void
+  readonly onProgress?: (machine: StateMachine) => void
   readonly signal: AbortSignal
 }
 
@@ -102,7 +102,7 @@ async function replay(
   for await (const item of readPast(log, machine.applied, end, signal)) {
     applyItem(log, machine, item)
     if (stop !== undefined) break
-    onProgress?.(machine, start.position)
+    onProgress?.(machine)
     const [bytes, entries] = [machine.meter.total, machine.entryCount]
     if (bytes - committed.bytes < commitBytes && entries - committed.entries < commitEntries)
       continue

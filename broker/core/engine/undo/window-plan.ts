@@ -6,14 +6,20 @@
 //
 // The window needs the newest point that is older than itself, here A, and the log from that point's floor on.
 
-import type { Chain } from '../../../../loglets/chain.ts'
 import type { RestorePoint } from '../../state/undo/commands.ts'
 import type { DatedPoint } from '../../state/undo/restore-points.ts'
 
 /** What remains of a log. */
 export interface LogExtent {
   readonly trimPoint: number
-  readonly chain: Pick<Chain, 'segments'>
+  readonly chain: { readonly segments: readonly SegmentRange[] }
+}
+
+interface SegmentRange {
+  readonly start: number
+  readonly end?: number
+  readonly isTrimmed?: true
+  readonly createdAt?: number
 }
 
 /** What has happened since the newest restore point. */
@@ -44,7 +50,7 @@ export function neededPoints(points: readonly DatedPoint[], start: number): read
 
 /** Whether the point or a moment after it may refer to the positions in `[from, to)`. */
 export function usesRange({ floor, unused }: RestorePoint, from: number, to: number): boolean {
-  return to > floor && !unused.some(range => range[0] <= from && to <= range[1])
+  return to > floor && !unused.some(range => range[0] <= Math.max(from, floor) && to <= range[1])
 }
 
 /** Whether the log still has all that the point needs. */
@@ -56,6 +62,21 @@ export function isIntact(point: RestorePoint, { trimPoint, chain }: LogExtent): 
         isTrimmed && end > start && usesRange(point, start, end),
     )
   )
+}
+
+/** The first moment from which on everything can be restored. `hasLoss` is true if a replay cannot start at 0. */
+export function findOldest(
+  points: readonly DatedPoint[],
+  extent: LogExtent,
+  hasLoss: boolean,
+): Pick<DatedPoint, 'position' | 'time'> | undefined {
+  const { trimPoint, chain } = extent
+  const point = points.find(each => isIntact(each, extent))
+  if (trimPoint > 0 || hasLoss || chain.segments.some(each => each.isTrimmed))
+    return point && { position: point.position, time: point.time }
+  // A mirror's first segment is younger than its entries.
+  const time = Math.min(chain.segments[0]?.createdAt ?? Infinity, point?.time ?? Infinity)
+  return { position: 0, time: time === Infinity ? 0 : time }
 }
 
 /**

@@ -14,7 +14,7 @@ import type { Relocation } from './relocation.ts'
 export interface ErasureOptions extends Pick<MoverOptions, 'clock' | 'log' | 'now'> {
   /** The age at which a segment is deleted; -1 for never. */
   readonly eraseIntervalMs: number
-  readonly window: Pick<HistoryWindow, 'cut' | 'ensurePoint' | 'windowMs'>
+  readonly window: Pick<HistoryWindow, 'cut' | 'ensurePoint' | 'points' | 'windowMs'>
   /** Trims the log below the position, whatever the checkpoints cost. @throws TRIM_BLOCKED */
   readonly trim: (before: number) => Promise<unknown>
 }
@@ -29,7 +29,10 @@ export async function eraseOldSegments(
   const findLastAged = (ms: number): Segment | undefined =>
     log.chain.segments.findLast(({ createdAt = 0 }) => segmentAgeMs(createdAt, now(), clock) >= ms)
   const windowMs = Math.max(window.windowMs('log'), window.windowMs('mirror'))
-  const last = findLastAged(eraseIntervalMs - Math.min(eraseIntervalMs / 2, 2 * windowMs))
+  const emptyAfterMs = eraseIntervalMs - Math.min(eraseIntervalMs / 2, 2 * windowMs)
+  if (window.windowMs('mirror') > 0)
+    await eraseMirrorHistory({ clock, eraseIntervalMs, log, now, window }, emptyAfterMs)
+  const last = findLastAged(emptyAfterMs)
   if (last === undefined) return
   if (last.end === undefined) {
     await log.reconfigure(last.index, last.spec, 'erasure', { isRecovery: true })
@@ -44,4 +47,23 @@ export async function eraseOldSegments(
     await trim(before)
   }
   await window.ensurePoint(end)
+}
+
+/** The log may have trimmed a segment long before it is due, while a restore point keeps it in the mirror. */
+async function eraseMirrorHistory(
+  { clock, eraseIntervalMs, log, now, window }: Omit<ErasureOptions, 'trim'>,
+  emptyAfterMs: number,
+): Promise<void> {
+  const { points } = window
+  const findLastAged = (ms: number): number | undefined =>
+    points.findLast(
+      ({ floor, measures }) =>
+        floor < log.trimPoint && segmentAgeMs(measures?.floorCreatedAt ?? 0, now(), clock) >= ms,
+    )?.floor
+  const [aging, due] = [findLastAged(emptyAfterMs), findLastAged(eraseIntervalMs)]
+  if (due !== undefined) {
+    const next = points.find(({ floor }) => floor > due)
+    await window.cut(Math.min(log.trimPoint, next?.floor ?? Infinity))
+  }
+  if (aging !== undefined) await window.ensurePoint(aging + 1)
 }

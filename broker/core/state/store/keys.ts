@@ -136,6 +136,9 @@ export const scramCredentialKey = (name: string): Uint8Array => textKey(27, name
 export const revocationKey = (minter: string, subject: string): Uint8Array =>
   textKey(28, `${minter}\0${subject}`)
 
+/** All rows of the security registry. */
+export const securityRanges: readonly KeyRange[] = [14, 15, 16, 26, 27, 28].map(prefixRange)
+
 /** Sorts in log order. */
 export function locationKey(lsn: number, start: number): Uint8Array {
   const bytes = new Uint8Array(13)

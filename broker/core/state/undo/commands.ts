@@ -27,6 +27,17 @@ export interface RestorePoint {
   readonly floor: number
   /** Nor does it refer to one in these ranges, which are whole segments. */
   readonly unused: readonly PositionRange[]
+  readonly measures?: PointMeasures
+}
+
+/** What the log forgets when it is trimmed past a restore point that its mirror keeps. */
+export interface PointMeasures {
+  /** The bytes of all entries that were ever written below `floor`. */
+  readonly floorBytes: number
+  /** The same, below the end of `stored`. */
+  readonly endBytes: number
+  /** When the segment that contains `floor` was created, ms since the epoch. */
+  readonly floorCreatedAt: number
 }
 
 export type UndoCommand =

@@ -18,6 +18,8 @@ export interface WindowSettings {
   readonly mirrorWindowMs: number
   /** Whether an operator has set `windowMs`. */
   readonly isSet: boolean
+  /** The position at which an operator last set either window. */
+  readonly setAt?: number
   /** No history needs the log below this position. */
   readonly cutAt: number
 }
@@ -38,12 +40,13 @@ export class RestorePoints {
       .map(([, value]) => unpackTrusted(value) as unknown as DatedPoint)
   }
 
-  setWindow(command: UndoCommand & { readonly type: 'setWindow' }): void {
+  setWindow(command: UndoCommand & { readonly type: 'setWindow' }, position: number): void {
     const { settings } = this
     if (command.isDefault === true && settings.isSet) return
     const { windowMs = settings.windowMs, mirrorWindowMs = settings.mirrorWindowMs } = command
     const isSet = settings.isSet || (command.windowMs !== undefined && command.isDefault !== true)
-    this.store({ ...settings, windowMs, mirrorWindowMs, isSet })
+    const setAt = command.isDefault !== true && { setAt: position }
+    this.store({ ...settings, windowMs, mirrorWindowMs, isSet, ...setAt })
     if (windowMs + mirrorWindowMs === 0) this.drop(() => true)
   }
 

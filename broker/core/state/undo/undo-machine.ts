@@ -63,7 +63,7 @@ export class UndoMachine {
 
   apply(command: UndoCommand, { position, time }: Moment): void {
     const { points } = this
-    if (command.type === 'setWindow') points.setWindow(command)
+    if (command.type === 'setWindow') points.setWindow(command, position)
     else if (command.type === 'cutHistory') points.cut(command.before)
     else if (command.type === 'addRestorePoint')
       points.add({ ...command.point, time, addedAt: position }, command.expiredBelow)

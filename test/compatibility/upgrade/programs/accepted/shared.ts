@@ -6,8 +6,10 @@ export const newSettings: AcceptedDifference = {
   reason:
     'The release lacks these, so no program reads them. Its `Settings` takes its keys from the new `settingsTable`.',
   checks: [
+    'asOf',
     'assumeLoss',
     'fromStorage',
+    'historyMs',
     'kafkaAdvertisedAddress',
     'kafkaRackRedirects',
     'label',

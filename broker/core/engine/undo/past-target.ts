@@ -1,0 +1,40 @@
+// Turns the moment that an operator has named into the target of a replay, and explains one that is out of reach.
+
+import { LogloomError } from '../../../../wire/errors.ts'
+import type { HistoryWindow } from '../../../../wire/responses/history.ts'
+import type { AsOf } from '../../config/as-of.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
+import { unavailable } from './past-log.ts'
+import { describeTarget, type PastTarget } from './rebuild-past.ts'
+
+/** A client's clock may be ahead by this much. */
+const clockLeadMsMax = 5000
+
+/** `machine` is today's state. @throws INVALID_REQUEST, HISTORY_UNAVAILABLE */
+export function resolveTarget(
+  { time, position = 0, event }: AsOf,
+  machine: StateMachine,
+  now: number,
+): PastTarget {
+  if (event !== undefined) {
+    const found = machine.undo.events.all.find(({ id }) => id === event)
+    if (found !== undefined) return { position: found.position, index: found.index }
+    throw unavailable(`the history has no event ${event}`, '`logloom history` lists the events')
+  }
+  const target = time === undefined ? { position, index: 0 } : { time }
+  if (time === undefined ? position <= machine.applied : time <= now + clockLeadMsMax) return target
+  throw new LogloomError(
+    'INVALID_REQUEST',
+    `${describeTarget(target)} is in the future: the log is at position ${machine.applied}, ` +
+      `and the time is ${new Date(now).toISOString()}`,
+    { field: 'asOf' },
+    { hint: 'choose an earlier moment, and check the time zone' },
+  )
+}
+
+/** A clause for an error's message. */
+export function describeOldest(oldest: HistoryWindow['oldest']): string {
+  if (oldest === undefined) return 'it has no restore point'
+  const time = new Date(oldest.time).toISOString()
+  return `the oldest restorable time is ${time} (position ${oldest.position})`
+}
