@@ -295,7 +295,8 @@ export class UndoAdmin {
       { ...source, store, applications, correctTime, onProgress, signal },
       target,
     )
-    if (!isBehind || state.moment.position < tail) return state
+    const isAtTail = 'position' in target && target.position === tail && target.index === 0
+    if (!isBehind || state.moment.position < tail || isAtTail) return state
     throw unavailable(
       `it ends at position ${tail}, which may be before ${describeTarget(target)}`,
       'try again once the mirror has caught up',

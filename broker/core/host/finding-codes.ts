@@ -189,8 +189,9 @@ export const findingCodes = {
   HISTORY_SHORTENED: {
     level: 'note',
     runbook:
-      'Less of the past can be restored than the [history window](history.md) asks for, because space was short or ' +
-      'because of erasure. Add space, or set a shorter window. The finding ends once the window is whole again.',
+      'Less of the past can be restored than the [history window](history.md) asks for, because space was short, ' +
+      'because of erasure, or because [the mirror has lost history](mirroring.md#history). Add space, or set a ' +
+      'shorter window. The finding ends once the window is whole again.',
   },
   TIERING_DELAYED: {
     level: 'note',
