@@ -77,7 +77,9 @@ export async function openScratchStore(directory: LogDir, like: StateStore): Pro
   const { path, space, watermark } = directory
   const [needed, free] = [like.file?.size().usedBytes ?? 0, (space?.free ?? Infinity) - watermark]
   if (needed > free) {
-    const message = `a copy of the state needs ${needed} bytes, and ${path} has ${Math.max(0, free)} above its watermark`
+    const message =
+      `a copy of the state needs ${needed} bytes, ` +
+      `and ${path} has ${Math.max(0, free)} above its watermark`
     throw new LogloomError(
       'STORAGE_FULL',
       message,

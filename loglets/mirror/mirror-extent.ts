@@ -1,5 +1,5 @@
-// Summarizes which positions a mirror still has. The shipper sends this to the other brokers, so it is small even if the
-// chain has thousands of segments.
+// Summarizes which positions a mirror still has. The shipper sends this to the other brokers, so it is small even if
+// the chain has thousands of segments.
 
 import { type Chain, startOf } from '../chain.ts'
 

@@ -1,10 +1,10 @@
 // Formats the status of the log's mirror.
 
 import type { MirrorStatus } from '../../../client/index.ts'
+import { formatWindow } from '../../../wire/text/history.ts'
 import { formatMirrorDamage, formatMirrorLag, mirrorGuarantee } from '../../../wire/text/mirror.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields } from '../base/table.ts'
-import { formatWindow } from '../undo/window-text.ts'
 
 /** One field per line. */
 export function formatMirror(mirror: MirrorStatus): string {

@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander'
 import type { HistoryDescription } from '../../../wire/responses/history.ts'
+import { formatWindow } from '../../../wire/text/history.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
@@ -16,7 +17,6 @@ import {
 import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields, formatTable } from '../base/table.ts'
-import { formatWindow } from './window-text.ts'
 
 interface ListFlags extends GlobalOptions {
   readonly topic?: string

@@ -4,6 +4,7 @@
 import { lsn } from '../../../loglets/contract.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { Command } from '../state/commands.ts'
 import type { Moment } from '../state/undo/undo-machine.ts'
@@ -78,7 +79,7 @@ export class ReadOnlyMode {
   findings(): readonly Finding[] {
     const { source, moment, trimError } = this
     const position = moment?.position ?? this.position
-    const time = moment === undefined ? '' : ` (${new Date(moment.time).toISOString()})`
+    const time = moment === undefined ? '' : ` (${formatIsoSeconds(moment.time)})`
     return [
       finding(
         'READ_ONLY',

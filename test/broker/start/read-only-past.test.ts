@@ -5,6 +5,7 @@ import { expect, it } from 'vitest'
 import { withConnection } from '../../../broker/cli/base/broker-client.ts'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
+import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import {
   readAll,
   send,
@@ -43,7 +44,7 @@ it('serves a mirror without its primary, with the rows that had not expired then
   expect([await readAll(past), await readRow(past)]).toEqual([['a'], 'open'])
   const { time = 0 } = past.broker.undo.servedMoment ?? {}
   expect(past.broker.health().findings).toMatchObject([
-    { text: expect.stringContaining(`position ${position} (${new Date(time).toISOString()})`) },
+    { text: expect.stringContaining(`position ${position} (${formatIsoSeconds(time)})`) },
   ])
   const path = join(root, 'past.snapshot')
   expect(await withConnection(past.url, each => createSnapshot(each, path, {}))).toMatchObject({
@@ -106,7 +107,7 @@ it("has today's API keys and ACLs", async () => {
       const [revoked, demoted] = [await create('User:new'), await create('User:demoted')]
       await client.admin().createAcls([reader('User:demoted')])
       const { applied } = production.broker
-      await client.admin().revokeToken(revoked.key.id)
+      await client.admin().revokeToken(revoked.tokenId)
       await client.admin().deleteAcls({ principal: 'User:demoted' })
       await client.admin().createAcls([reader('User:new')])
       const all = [revoked, demoted, await create('User:new')]

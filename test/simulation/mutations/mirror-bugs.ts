@@ -58,7 +58,7 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
   {
     name: 'mirror trim: it is trimmed up to its checkpoint, with live records',
     file: 'broker/core/engine/mirror/mirror-maintenance.ts',
-    find: 'Math.min(trimPoint, limit)',
+    find: 'lsn(Math.min(meter.trimPoint, limit))',
     replace: 'limit',
   },
   {

@@ -2,6 +2,8 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { HistoryWindow } from '../../../../wire/responses/history.ts'
+import { formatOldest } from '../../../../wire/text/history.ts'
+import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import type { AsOf } from '../../config/as-of.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { unavailable } from './past-log.ts'
@@ -26,7 +28,7 @@ export function resolveTarget(
   throw new LogloomError(
     'INVALID_REQUEST',
     `${describeTarget(target)} is in the future: the log is at position ${machine.applied}, ` +
-      `and the time is ${new Date(now).toISOString()}`,
+      `and the time is ${formatIsoSeconds(now)}`,
     { field: 'asOf' },
     { hint: 'choose an earlier moment, and check the time zone' },
   )
@@ -35,6 +37,5 @@ export function resolveTarget(
 /** A clause for an error's message. */
 export function describeOldest(oldest: HistoryWindow['oldest']): string {
   if (oldest === undefined) return 'it has no restore point'
-  const time = new Date(oldest.time).toISOString()
-  return `the oldest restorable time is ${time} (position ${oldest.position})`
+  return `the oldest restorable time is ${formatOldest(oldest)}`
 }

@@ -91,10 +91,12 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
   onTestFinished(() => client.close())
   const admin = client.admin()
   await logloom(url, 'log', 'mirror', spec)
-  expect(await logloom(url, 'history', 'set', '1h', '--mirror')).toMatch(/MIRROR +1h.*restorable/)
+  expect(await logloom(url, 'history', 'set', '1h', '--mirror')).toMatch(
+    /MIRROR +60 min.*restorable/,
+  )
   const stopTraffic = await startTraffic(client)
   for (const topic of ['orders', 'logs']) {
-    await admin.createTopic(topic, { partitions: 1 })
+    await admin.createTopic(topic, { partitions: 1, config: { 'retention.ms': '86400000' } })
     await Promise.all(values.map(value => client.producer().send(topic, { value })))
   }
   const stored = { orders: await readAll(client, 'orders'), logs: await readAll(client, 'logs') }
@@ -111,7 +113,7 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
   await logloom(url, 'topic', 'delete', 'orders')
   await logloom(url, 'topic', 'alter', 'logs', '--config', 'retention.ms=7')
   await logloom(url, 'sql', 'update users set n = 0')
-  await logloom(url, 'job', 'clear', 'emails')
+  await logloom(url, 'job', 'clear', 'emails', '--yes')
   await until(async () => (await readAll(client, 'logs')).length === 0)
   await trimPast(client, (await admin.describeLog()).applied)
 
@@ -123,7 +125,7 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
   const history = await describeHistory(url)
   expect(history).toMatchObject({ windowMs: 0, mirror: { windowMs: 3_600_000 } })
   expect(history.mirror?.bytes).toBeGreaterThan(1 << 20)
-  expect(await logloom(url, 'log', 'mirror')).toMatch(/HISTORY +1h/)
+  expect(await logloom(url, 'log', 'mirror')).toMatch(/HISTORY +60 min/)
   const mistakes = history.events.filter(({ kind }) => kind !== 'setWindow').toReversed()
   expect(mistakes.map(({ kind }) => kind)).toEqual([
     'deleteTopic',
