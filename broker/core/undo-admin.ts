@@ -13,7 +13,7 @@ import { asUnavailable } from './engine/unavailable.ts'
 import { windowMsMax } from './engine/undo/history-window.ts'
 import { findBases } from './engine/undo/past-bases.ts'
 import { unavailable } from './engine/undo/past-log.ts'
-import { describeOldest, resolveTarget } from './engine/undo/past-target.ts'
+import { checkWithinFork, describeOldest, resolveTarget } from './engine/undo/past-target.ts'
 import {
   describeTarget,
   type PastState,
@@ -136,8 +136,9 @@ export class UndoAdmin {
   /** Starts to rebuild the past, after the caller has caught up. @throws LIMIT_EXCEEDED, INVALID_REQUEST, … */
   open(id: string, request: PastRequest): void {
     const { clock, openScratchStore = async () => new MemoryStore() } = this.engine.options
-    const { clockGuard, machine } = this.engine
+    const { clockGuard, machine, options } = this.engine
     const target = resolveTarget(request.asOf, machine, Math.max(clockGuard.now, clockGuard.time))
+    if (options.readOnly !== undefined) checkWithinFork(target, options.readOnly)
     if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
       throw new LogloomError(
         'LIMIT_EXCEEDED',

@@ -71,10 +71,12 @@ export async function openReadOnlyLog(
       const metaStore = await forkLog({ readChain, end, registry, ports, spec: privateSpec })
       return VirtualLog.open({ ...ports, metaStore, registry, initialSpec: privateSpec })
     }
+    const time = nodeClock.wall()
     const latest = await openFork(loss?.discarded?.to)
-    const past = asOf && (await storePast(options, latest, asOf).finally(() => latest.close()))
+    const past = asOf && (await storePast(options, latest, asOf))
     const log = past ? await openFork(lsn(past.machine.applied)) : latest
-    const readOnly = new ReadOnlyMode(storage, lastSegment(log.chain).start, past?.moment)
+    const end = { position: lastSegment(log.chain).start, time }
+    const readOnly = new ReadOnlyMode(storage, end, past?.moment)
     return { log, probe: () => Promise.reject(readOnly.writeError()), readOnly }
   }
   return awaitBackend(open, { ...ports, logger }).catch((error: Error) => {
@@ -82,7 +84,7 @@ export async function openReadOnlyLog(
   })
 }
 
-/** Leaves the state of that moment in the data directory, where the broker finds it. */
+/** Leaves the state of that moment in the data directory, where the broker finds it. Closes the log. */
 async function storePast(
   { applications, logDirs, logger }: OpenLogOptions,
   log: VirtualLog,
@@ -100,7 +102,7 @@ async function storePast(
     )
     return past
   } finally {
-    await store.close()
+    await Promise.all([store.close(), log.close()])
   }
 }
 

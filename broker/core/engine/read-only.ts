@@ -34,18 +34,21 @@ const localCommands: ReadonlySet<Command['type']> = new Set([
 const trimRemedy =
   'restart the read-only broker for a newer state, or run it on a copy of the bucket'
 
+/** Where and when the fork left the source. */
+type ForkEnd = Readonly<Pick<Moment, 'position' | 'time'>>
+
 export class ReadOnlyMode {
   /** Present with the setting `asOf`. TTLs are compared with its time. */
   readonly moment: Readonly<Moment> | undefined
+  readonly end: ForkEnd
   private readonly source: string
-  private readonly position: number
   private trimError: LogloomError | undefined
 
-  /** `source` names the storage of the log, which was forked at `position`. */
-  constructor(source: string, position: number, moment: Readonly<Moment> | undefined) {
+  /** `source` names the storage of the log, which was forked at `end`. */
+  constructor(source: string, end: ForkEnd, moment: Readonly<Moment> | undefined) {
     this.moment = moment
     this.source = source
-    this.position = position
+    this.end = end
   }
 
   allows({ type }: Command): boolean {
@@ -70,7 +73,7 @@ export class ReadOnlyMode {
 
   /** `oldest` is the position of the first live batch. @throws LOG_LOST */
   async checkNotTrimmed(log: VirtualLog, oldest: number): Promise<void> {
-    if (oldest >= this.position) return
+    if (oldest >= this.end.position) return
     const [item] = await log.readHeads(lsn(oldest), lsn(oldest + 1), 1)
     if (item?.kind === 'gap' && item.gap === 'trimmed') this.onTrimmed(oldest)
   }
@@ -78,7 +81,7 @@ export class ReadOnlyMode {
   /** For `health`. */
   findings(): readonly Finding[] {
     const { source, moment, trimError } = this
-    const position = moment?.position ?? this.position
+    const position = moment?.position ?? this.end.position
     const time = moment === undefined ? '' : ` (${formatIsoSeconds(moment.time)})`
     return [
       finding(

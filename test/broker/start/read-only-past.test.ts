@@ -50,6 +50,10 @@ it('serves a mirror without its primary, with the rows that had not expired then
   expect(await withConnection(past.url, each => createSnapshot(each, path, {}))).toMatchObject({
     time,
   })
+  const later = withConnection(past.url, each =>
+    createSnapshot(each, join(root, 'later.snapshot'), { past: { asOf: { time: time + 1 } } }),
+  )
+  await expect(later).rejects.toThrow("is after the end of this read-only broker's log")
   expect(await readAll(await start({ readOnly, asOf: `before:${asOf.event}` }))).toEqual(['a', 'b'])
 
   const latest = await start({ readOnly })

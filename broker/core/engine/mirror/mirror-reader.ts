@@ -48,7 +48,7 @@ export async function openMirrorReader(context: MirrorContext): Promise<MirrorRe
       registry,
       initialSpec: privateSpec,
     })
-    return { log, tail, close: () => log.close().finally(() => loglets.close()) }
+    return { log, tail, close: () => log.close().then(() => loglets.close()) }
   } catch (error) {
     await loglets.close()
     if (error instanceof ChainInvalidError) throw unavailable(error.message)

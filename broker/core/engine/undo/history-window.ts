@@ -326,8 +326,7 @@ export class HistoryWindow {
   }
 
   private async write(): Promise<void> {
-    const { checkpointer, liveBatches, log, machine, random, settings, propose, signal } =
-      this.options
+    const { checkpointer, liveBatches, log, random, settings, propose, signal } = this.options
     // Batches only die or move to the tail, so what is unused now is unused in the later checkpoint.
     const floor = await liveBatches.lowest(signal)
     const floorBytes = this.bytesBelow(floor)

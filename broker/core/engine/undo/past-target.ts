@@ -6,6 +6,7 @@ import { formatOldest } from '../../../../wire/text/history.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import type { AsOf } from '../../config/as-of.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
+import type { ReadOnlyMode } from '../read-only.ts'
 import { unavailable } from './past-log.ts'
 import { describeTarget, type PastTarget } from './rebuild-past.ts'
 
@@ -31,6 +32,17 @@ export function resolveTarget(
       `and the time is ${formatIsoSeconds(now)}`,
     { field: 'asOf' },
     { hint: 'choose an earlier moment, and check the time zone' },
+  )
+}
+
+/** A read-only broker lacks what was written after its fork. @throws HISTORY_UNAVAILABLE */
+export function checkWithinFork(target: PastTarget, { moment, end }: ReadOnlyMode): void {
+  const { position, time } = moment ?? end
+  if ('time' in target ? target.time <= time : target.position <= position) return
+  throw unavailable(
+    `${describeTarget(target)} is after the end of this read-only broker's log, ` +
+      `at position ${position} (${formatIsoSeconds(time)})`,
+    'choose an earlier moment, or start the broker again for a later one',
   )
 }
 

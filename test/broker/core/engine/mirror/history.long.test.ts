@@ -105,7 +105,9 @@ it('follows a cut of the history', async () => {
 })
 
 describe('a missing object that only the history needs', () => {
-  async function loseOldBlock(isSealed: boolean): Promise<Mirrored & { lose(): void }> {
+  async function loseOldBlock(
+    isSealed: boolean,
+  ): Promise<Mirrored & { readonly lose: () => void }> {
     lowerKnobs({ 'block.pageBlocks': 2 })
     const setup = await withMirrorWindow()
     const { primary, s3, spec } = setup

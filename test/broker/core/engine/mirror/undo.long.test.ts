@@ -57,14 +57,15 @@ async function startTraffic(client: Client): Promise<() => Promise<void>> {
   const consumer = client.consumer({ groupId: 'g', topics: 'traffic', autoOffsetReset: 'earliest' })
   const consuming = consumer.run(({ value }) => void consumed.add(value))
   const producer = client.producer()
-  let [sent, isStopped] = [0, false]
+  const stop = new AbortController()
+  let sent = 0
   const produce = async (): Promise<void> => {
-    for (; !isStopped; sent++)
+    for (; !stop.signal.aborted; sent++)
       await Promise.all([producer.send('traffic', { value: String(sent) }), sleep(20)])
   }
   const producing = produce()
   return async () => {
-    isStopped = true
+    stop.abort()
     await producing
     await until(() => consumed.size === sent)
     await consumer.close()
