@@ -2,9 +2,9 @@
 // (docs/reference/history.md).
 
 import type { Command } from 'commander'
-import type { HistoryDescription, HistoryWindow } from '../../../wire/responses/history.ts'
+import type { HistoryDescription } from '../../../wire/responses/history.ts'
+import { formatWindow } from '../../../wire/text/history.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
-import { formatBytes, formatExactDuration } from '../../../wire/text/units.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
 import {
@@ -83,13 +83,10 @@ function set(windowMs: number, o: SetFlags): Promise<void> {
 }
 
 function formatWindows({ mirror, ...own }: Omit<HistoryDescription, 'events'>): string {
-  const describe = ({ windowMs, oldest, bytes }: HistoryWindow): string => {
-    const window =
-      windowMs === 0 ? 'off' : `${formatExactDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
-    if (oldest === undefined) return `${window}; only what the log happens to have can be restored`
-    return `${window}; restorable since ${formatIsoSeconds(oldest.time)} (position ${oldest.position})`
-  }
-  return formatFields({ WINDOW: describe(own), ...(mirror && { MIRROR: describe(mirror) }) })
+  return formatFields({
+    WINDOW: formatWindow(own),
+    ...(mirror && { MIRROR: formatWindow(mirror) }),
+  })
 }
 
 /** Each event's commands follow on lines of their own, so that they can be copied. */

@@ -4,8 +4,10 @@
 import { lsn } from '../../../loglets/contract.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { Command } from '../state/commands.ts'
+import type { Moment } from '../state/undo/undo-machine.ts'
 
 const localCommands: ReadonlySet<Command['type']> = new Set([
   'joinGroup',
@@ -32,15 +34,21 @@ const localCommands: ReadonlySet<Command['type']> = new Set([
 const trimRemedy =
   'restart the read-only broker for a newer state, or run it on a copy of the bucket'
 
+/** Where and when the fork left the source. */
+type ForkEnd = Readonly<Pick<Moment, 'position' | 'time'>>
+
 export class ReadOnlyMode {
+  /** Present with the setting `asOf`. TTLs are compared with its time. */
+  readonly moment: Readonly<Moment> | undefined
+  readonly end: ForkEnd
   private readonly source: string
-  private readonly position: number
   private trimError: LogloomError | undefined
 
-  /** `source` names the storage of the log, which was forked at `position`. */
-  constructor(source: string, position: number) {
+  /** `source` names the storage of the log, which was forked at `end`. */
+  constructor(source: string, end: ForkEnd, moment: Readonly<Moment> | undefined) {
+    this.moment = moment
     this.source = source
-    this.position = position
+    this.end = end
   }
 
   allows({ type }: Command): boolean {
@@ -65,18 +73,20 @@ export class ReadOnlyMode {
 
   /** `oldest` is the position of the first live batch. @throws LOG_LOST */
   async checkNotTrimmed(log: VirtualLog, oldest: number): Promise<void> {
-    if (oldest >= this.position) return
+    if (oldest >= this.end.position) return
     const [item] = await log.readHeads(lsn(oldest), lsn(oldest + 1), 1)
     if (item?.kind === 'gap' && item.gap === 'trimmed') this.onTrimmed(oldest)
   }
 
   /** For `health`. */
   findings(): readonly Finding[] {
-    const { source, position, trimError } = this
+    const { source, moment, trimError } = this
+    const position = moment?.position ?? this.end.position
+    const time = moment === undefined ? '' : ` (${formatIsoSeconds(moment.time)})`
     return [
       finding(
         'READ_ONLY',
-        `read-only: serves ${source} as of log position ${position}, and rejects writes`,
+        `read-only: serves ${source} as of log position ${position}${time}, and rejects writes`,
       ),
       ...(trimError === undefined
         ? []

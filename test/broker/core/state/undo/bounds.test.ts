@@ -46,7 +46,7 @@ it("the trims of a topic's partitions are one event, at the first of them", () =
 
 it('too many restore points are thinned out, except for the oldest and the newest', async () => {
   const points = new RestorePoints()
-  points.setWindow({ type: 'setWindow', windowMs: 1 })
+  points.setWindow({ type: 'setWindow', windowMs: 1 }, 0)
   const last = restorePointsMax + 200
   for (let position = 1; position <= last; position++) {
     const fields = { id: 'a', stored: [0, 0], parts: 1, bytes: 1, floor: 0, unused: [] } as const
@@ -62,9 +62,9 @@ it('too many restore points are thinned out, except for the oldest and the newes
 
 it("a broker's setting does not replace the window that an operator has set", () => {
   const points = new RestorePoints()
-  points.setWindow({ type: 'setWindow', windowMs: 5, isDefault: true })
+  points.setWindow({ type: 'setWindow', windowMs: 5, isDefault: true }, 0)
   expect(points.settings.windowMs).toBe(5)
-  points.setWindow({ type: 'setWindow', windowMs: 0 })
-  points.setWindow({ type: 'setWindow', windowMs: 5, isDefault: true })
+  points.setWindow({ type: 'setWindow', windowMs: 0 }, 0)
+  points.setWindow({ type: 'setWindow', windowMs: 5, isDefault: true }, 0)
   expect(points.settings.windowMs).toBe(0)
 })
