@@ -325,6 +325,8 @@ export interface Requests {
     readonly group: string
     readonly isShare?: boolean | undefined
     readonly offsets: readonly PastOffset[]
+    /** That of the moment. The group loses its other offsets in the topics that existed then. */
+    readonly position?: number | undefined
     readonly replace?: boolean | undefined
     readonly dryRun?: boolean | undefined
   }

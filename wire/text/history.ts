@@ -1,6 +1,6 @@
-// The texts about a history window that the broker and the CLI share.
+// The texts about a history window that the broker, the CLI and the console share.
 
-import type { HistoryWindow } from '../responses/history.ts'
+import type { HistoryDescription, HistoryWindow, ListedEvent } from '../responses/history.ts'
 import { formatIsoSeconds } from './iso-time.ts'
 import { formatBytes, formatExactDuration } from './units.ts'
 
@@ -14,4 +14,14 @@ export function formatWindow({ windowMs, oldest, bytes }: HistoryWindow): string
 /** The time is rounded up, so that it can be passed to `--as-of`. */
 export function formatOldest({ time, position }: NonNullable<HistoryWindow['oldest']>): string {
   return `${formatIsoSeconds(Math.ceil(time / 1000) * 1000)} (position ${position})`
+}
+
+/** The event's summary, with a remark if it is too old to be restored. */
+export function formatChange(
+  { kind, summary, position }: ListedEvent,
+  { oldest, mirror }: HistoryDescription,
+): string {
+  const starts = [oldest, mirror?.oldest].flatMap(each => each?.position ?? [])
+  const isTooOld = kind !== 'setWindow' && starts.length > 0 && position < Math.min(...starts)
+  return isTooOld ? `${summary} (before the oldest restorable time)` : summary
 }

@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander'
 import type { HistoryDescription } from '../../../wire/responses/history.ts'
-import { formatWindow } from '../../../wire/text/history.ts'
+import { formatChange, formatWindow } from '../../../wire/text/history.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
@@ -39,8 +39,11 @@ export function addHistoryCommand(program: Command): void {
     .description('list deletions and other changes, with the commands that undo them')
     .option('--topic <name>', 'only the events of this topic, table or queue')
     .option('--group <name>', 'only the events of this group')
-    .option('--limit <n>', 'how many of the latest events to list', integer(0, 1000), 20)
-    .addHelpText('after', examples('history', 'history --topic orders', 'history set 24h'))
+    .option('--limit <n>', 'how many of the latest events to list', integer(1, 1000), 20)
+    .addHelpText(
+      'after',
+      examples('logloom history', 'logloom history --topic orders', 'logloom history set 24h'),
+    )
     .action((_, command: Command) => list(command.optsWithGlobals()))
   withGuardFlags(
     subcommandFactory(history)(
@@ -90,14 +93,15 @@ function formatWindows({ mirror, ...own }: Omit<HistoryDescription, 'events'>): 
 }
 
 /** Each event's commands follow on lines of their own, so that they can be copied. */
-function formatEvents({ events }: HistoryDescription): string {
+function formatEvents(history: HistoryDescription): string {
+  const { events } = history
   if (events.length === 0) return 'no events\n'
-  const rows = events.map(({ id, time, position, principal, summary }) => [
-    id,
-    formatIsoSeconds(time),
-    position,
-    principal ?? null,
-    printableLine(summary),
+  const rows = events.map(event => [
+    event.id,
+    formatIsoSeconds(event.time),
+    event.position,
+    event.principal ?? null,
+    printableLine(formatChange(event, history)),
   ])
   const [header, ...lines] = formatTable(
     ['EVENT', 'TIME', 'POSITION', 'PRINCIPAL', 'CHANGE'],

@@ -7,14 +7,15 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withConnection } from '../base/broker-client.ts'
-import { UsageError } from '../base/exit-codes.ts'
+import { exitCodes, UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import { collect, examples, type GlobalOptions, keyValue } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
+import { onInterrupt } from '../base/stop-signal.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import { type AsOfFlags, addAsOfOptions, asOfFrom } from './as-of.ts'
-import type { PastRestoreResult } from './restore-past.ts'
+import type { PastRestoreResult, RestoredPastGroup } from './restore-past.ts'
 
 interface RestoreFlags extends GlobalOptions, AsOfFlags {
   readonly topic?: readonly string[]
@@ -50,9 +51,9 @@ export function addRestoreCommand(program: Command): void {
     .addHelpText(
       'after',
       examples(
-        'restore --topic orders --before 17',
-        'restore --table users --as-of -10m --rename users=users_old',
-        'restore --group billing --as-of 2026-01-31T08:00:00Z --replace-offsets',
+        'logloom restore --topic orders --before 17',
+        'logloom restore --table users --as-of -10m --rename users=users_old',
+        'logloom restore --group billing --as-of 2026-01-31T08:00:00Z --replace-offsets',
       ),
     )
     .action((_, self: Command) => restore(self.optsWithGlobals()))
@@ -74,6 +75,8 @@ async function restore(o: RestoreFlags): Promise<void> {
     )
   const { restorePast } = await import('./restore-past.ts')
   const bar = progressLine(o)
+  // An exit removes the temporary file, unlike a signal's default action.
+  const release = onInterrupt(signal => process.exit(exitCodes.stoppedBy[signal]))
   await withConnection(o.url, async connection => {
     const result = await restorePast(connection, {
       asOf,
@@ -86,14 +89,20 @@ async function restore(o: RestoreFlags): Promise<void> {
       onProgress: (stage, progress) => bar.show(stage, progress),
     }).finally(() => bar.end())
     for (const topic of result.kept) warn(`${topic} already exists and is kept`, o.format)
-    for (const { group, deleted } of result.groups.filter(each => each.deleted > 0))
-      warn(
-        `group ${group} cannot read ${pluralize(deleted, 'offset')} again: the records are deleted`,
-        o.format,
-      )
+    for (const warning of result.groups.flatMap(groupWarnings)) warn(warning, o.format)
     const time = new Date(result.time).toISOString()
     return writeResult(o.format, { ...result, time }, formatResult(result, time))
-  })
+  }).finally(release)
+}
+
+function groupWarnings({ group, deleted, skipped }: RestoredPastGroup): readonly string[] {
+  const missed = `group ${group} will miss up to ${pluralize(deleted, 'record')}, which have been deleted since`
+  return [
+    ...(deleted > 0 ? [missed] : []),
+    ...skipped.map(
+      topic => `group ${group} gets no offsets in ${topic}, which has been deleted since`,
+    ),
+  ]
 }
 
 function formatResult(
@@ -116,6 +125,8 @@ function formatResult(
     ])
     parts.push(formatTable(['GROUP', 'FROM', 'PARTITIONS'], rows))
   }
+  if (outcome === 'already restored' && topics.length > 0)
+    parts.push('Nothing was written. For another copy, add --rename OLD=NEW.\n')
   const paused = outcome === 'restored' ? topics.filter(each => each.paused) : []
   for (const { topic, kind } of paused) {
     const words =

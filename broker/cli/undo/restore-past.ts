@@ -50,6 +50,8 @@ export interface RestoredPastGroup {
   readonly partitions: number
   /** The offsets that the group had not read, and whose records are gone. */
   readonly deleted: number
+  /** The topics whose offsets were left out, because they have been deleted since. */
+  readonly skipped: readonly string[]
 }
 
 export interface PastRestoreResult {
@@ -91,7 +93,7 @@ export function restorePast(
     }
     const groups: RestoredPastGroup[] = []
     for (const past of pastGroups) {
-      const { changed, ...group } = await restoreGroup(connection, past, plan.topics, o)
+      const { changed, ...group } = await restoreGroup(connection, past, plan, o)
       hasChanged ||= changed > 0
       groups.push(group)
     }
@@ -115,7 +117,7 @@ async function readPast(
   try {
     const plan = await makePlan(connection, opened, o)
     for (const group of plan.groups)
-      await restoreGroup(connection, group, plan.topics, { ...o, dryRun: true })
+      await restoreGroup(connection, group, plan, { ...o, dryRun: true })
     if (o.dryRun || plan.isDone) return plan
     await writeSnapshot(connection, opened, path, {
       past: { asOf },
@@ -207,25 +209,33 @@ function topicExists({ topic, from, kind }: RestoredPastTopic): LogloomError {
   )
 }
 
-/** A restored topic brings the offsets of its groups, under their own names. */
+/** A restored topic brings the offsets of its groups, under their own names. @throws UNKNOWN_TOPIC, CONFLICT */
 async function restoreGroup(
   connection: Connection,
   { group: from, type, offsets: all }: PastGroup,
-  topics: readonly RestoredPastTopic[],
+  { topics, position }: Plan,
   { rename, replaceOffsets: replace, dryRun }: PastRestoreOptions,
 ): Promise<RestoredPastGroup & { readonly changed: number }> {
   const group = targetOf(rename, from)
   const targets = new Map(topics.map(each => [each.from, each.topic]))
-  const offsets = all
-    .filter(({ topic }) => !targets.has(topic) || (group !== from && !dryRun))
-    .map(each => ({ ...each, topic: targets.get(each.topic) ?? each.topic }))
-  const fields = { group, isShare: type === 'share', offsets, replace, dryRun }
+  const offsets =
+    group === from
+      ? all.filter(({ topic }) => targets.get(topic) !== topic)
+      : all.map(each => ({ ...each, topic: targets.get(each.topic) ?? each.topic }))
+  const fields = { group, isShare: type === 'share', offsets, position, replace, dryRun }
   const response = await connection.call('restoreOffsets', fields, { timeoutMs: requestTimeoutMs })
-  return {
-    group,
-    from,
-    partitions: all.length,
-    deleted: uint(response, 'deleted'),
-    changed: uint(response, 'changed'),
+  const restored = new Set([...targets].flat())
+  const skipped = (array(response, 'skipped') as string[]).filter(name => !restored.has(name))
+  const partitions = all.filter(({ topic }) => !skipped.includes(topic)).length
+  const [topic] = skipped
+  if (topic !== undefined && partitions === 0) {
+    throw new LogloomError(
+      'UNKNOWN_TOPIC',
+      `topic ${topic} no longer has the records that the offsets of group ${from} refer to`,
+      { topic },
+      { hint: `restore it together with the group: add ${shellCommand(['--topic', topic])}` },
+    )
   }
+  const [deleted, changed] = [uint(response, 'deleted'), uint(response, 'changed')]
+  return { group, from, partitions, deleted, skipped, changed }
 }

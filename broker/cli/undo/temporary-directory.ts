@@ -1,5 +1,6 @@
 // A private directory for the snapshot of a restore. The next run removes what a killed one has left.
 
+import { rmSync } from 'node:fs'
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -19,10 +20,13 @@ export async function withTemporaryDirectory<T>(
       throw invalidRequest(`cannot write to directory ${parent}: ${cause.message}`, { cause, hint })
     },
   )
+  const removeNow = (): void => rmSync(directory, { recursive: true, force: true })
+  process.once('exit', removeNow)
   try {
     await removeAbandoned(parent)
     return await use(directory)
   } finally {
+    process.off('exit', removeNow)
     await rm(directory, { recursive: true, force: true })
   }
 }

@@ -6,6 +6,7 @@ import type {
   HistoryWindow,
   ListedEvent,
 } from '../../../wire/responses/history.ts'
+import { formatChange } from '../../../wire/text/history.ts'
 import { query } from '../../../wire/text/previews/preview.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
 import { copyText } from '../clipboard.ts'
@@ -41,7 +42,7 @@ export const historyView: View = context => {
       windowCard('Log', history, 'logloom history set 24h'),
       mirror && windowCard('Mirror', mirror, 'logloom history set 7d --mirror'),
     )
-    list.show(events)
+    list.show(events.map(event => ({ ...event, summary: formatChange(event, history) })))
   }
   fill(
     context.main,

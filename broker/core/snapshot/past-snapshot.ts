@@ -39,6 +39,8 @@ export interface PastTopic {
 export interface PastOffset {
   readonly topic: string
   readonly topicId: number
+  /** That of the topic, which keeps it through a restore. */
+  readonly createdAt: number
   readonly partition: number
   readonly offset: number
 }
@@ -121,10 +123,10 @@ export class PastSnapshot {
           [...offsets].map(([partition, { offset }]) => ({ topicId, partition, offset })),
         )
     const offsets = rows.flatMap(row => {
-      const topic = topics.byId.get(row.topicId)?.name
-      return topic === undefined || isInternalTopicName(topic) || row.offset < 0
+      const topic = topics.byId.get(row.topicId)
+      return topic === undefined || isInternalTopicName(topic.name) || row.offset < 0
         ? []
-        : { topic, ...row }
+        : { topic: topic.name, createdAt: topic.createdAt, ...row }
     })
     return { group, type: share ? 'share' : 'consumer', offsets }
   }

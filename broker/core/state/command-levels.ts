@@ -93,7 +93,7 @@ const levels: LevelTable = {
   leaveGroup: groupLevel,
   releasePartitions: groupLevel,
   commitOffsets: groupLevel,
-  resetOffsets: groupLevel,
+  resetOffsets: c => max(groupLevel(c), ifSet(c.unset, historyLevel)),
   deleteGroup: groupLevel,
   sweepGroups: () => firstFeatureLevel,
   arrangeClassicGroup: c => max(kafkaLevel, groupLevel(c)),

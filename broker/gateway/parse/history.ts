@@ -37,8 +37,10 @@ export const historyParsers = {
     offsets: rows(frame, 'offsets', row => ({
       ...topicPartitionOf(row),
       topicId: uint(row, 'topicId'),
+      createdAt: uint(row, 'createdAt'),
       offset: uint(row, 'offset'),
     })),
+    position: optUint(frame, 'position'),
     replace: optBool(frame, 'replace'),
     dryRun: optBool(frame, 'dryRun'),
   }),

@@ -93,6 +93,7 @@ export class GroupCoordinator {
   find(name: string): ClassicGroup | undefined {
     if (this.findConsumerGroup(name) !== undefined) return undefined
     const stored = this.context.broker.group(name)
+    if (this.isFenced(name, stored)) this.unload(name, kafkaError.notCoordinator)
     const isDowngraded = stored?.classic?.leader === '' && stored.classic.members.size > 0
     return this.loaded.get(name) ?? (isDowngraded ? this.load(name, stored) : undefined)
   }
@@ -146,6 +147,13 @@ export class GroupCoordinator {
       if (member.isClassic === true && !classic.has(member.id)) this.sessions.evict(name, member)
     this.unload(name, kafkaError.rebalanceInProgress)
     return group
+  }
+
+  /** Whether the log has removed the members that this broker stored, as it does at a restore of their topic. */
+  private isFenced(name: string, stored: Group | undefined): boolean {
+    if (stored?.classic?.members.size !== 0 || this.loaded.get(name)?.isStoring !== false)
+      return false
+    return (this.lastStored.get(name)?.members.size ?? 0) > 0
   }
 
   private poll(): void {

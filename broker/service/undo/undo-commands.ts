@@ -6,19 +6,35 @@ import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatExactDuration } from '../../../wire/text/units.ts'
 import { describeKind } from '../../../wire/topic-kind.ts'
 import type { StateView } from '../../core/api.ts'
+import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
 
 type View = Pick<StateView, 'topicByName' | 'managedTopic' | 'group' | 'shareGroup'>
 type Words = readonly string[]
 
+/** It leaves room for the suffixes of the topics that belong to a table or a queue. */
+const renamedLengthMax = 200
 /** Changing these may delete records. */
 const deletingSettings =
   /^(retention\.|cleanup\.policy$|delete\.retention\.ms$|(min|max)\.compaction\.lag\.ms$)/
 
 export function listEvent(view: View, stored: StoredEvent): ListedEvent {
   const { index: _index, topicIds: _topicIds, lastTime: _lastTime, ...event } = stored
+  if (isUndone(view, stored))
+    return { ...event, summary: `${summarize(event)} (restored)`, undo: [] }
   const undo = undoOf(view, stored).map(words => shellCommand(['logloom', ...words]))
   return { ...event, summary: summarize(event), undo }
+}
+
+/** Whether deleted topics are back under their names, as of the moment of their deletion. */
+function isUndone(view: View, { kind, topics = [], position }: StoredEvent): boolean {
+  return (
+    kind === 'deleteTopic' &&
+    topics.every(({ name }) => {
+      const restore = (view.topicByName(name) ?? view.managedTopic(name))?.restore
+      return restore?.past !== undefined && parseRestoreSource(restore.id)?.position === position
+    })
+  )
 }
 
 function summarize({ kind, topics = [], group = '', changes, count = 0 }: HistoryEvent): string {
@@ -81,7 +97,7 @@ function restoreTopics(view: View, { id, topics = [] }: StoredEvent, before: Wor
     if ((view.topicByName(name) ?? view.managedTopic(name)) === undefined) return []
     // SQL needs no quotes for a name with underscores.
     const suffix = kind === 'table' ? `_before_${id}` : `-before-${id}`
-    return ['--rename', `${name}=${name}${suffix}`]
+    return ['--rename', `${name}=${name.slice(0, renamedLengthMax - suffix.length)}${suffix}`]
   })
   return ['restore', ...selected, ...before, ...renamed]
 }

@@ -375,7 +375,7 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   openSnapshot: ['holdMs', 'security'],
   openPastSnapshot: ['topics', 'groups', 'snapshot', 'holdMs', 'security'],
   readPastBatches: ['maxBytes'],
-  restoreOffsets: ['isShare', 'replace', 'dryRun'],
+  restoreOffsets: ['isShare', 'position', 'replace', 'dryRun'],
   describeHistory: ['limit', 'topic', 'group'],
   setHistory: ['mirrorWindowMs'],
   renewSnapshot: ['holdMs'],

@@ -49,10 +49,10 @@ export class ClassicMachine {
   apply(command: ClassicCommand, context: ApplyContext): Outcome {
     if (command.type === 'arrangeClassicGroup') return this.storeAssignment(command, context)
     if (command.type === 'commitClassicOffsets') return this.commit(command, context)
-    return this.deleteOffsets(command)
+    return this.deleteOffsets(command.group, command.partitions)
   }
 
-  /** Empties a classic group. Its coordinator sees that in its next term. */
+  /** Empties a classic group. Its coordinator unloads it at the next request. */
   removeMembers(group: BalancedGroup, { time }: ApplyContext): void {
     const { classic } = group
     if (classic === undefined || classic.members.size === 0) return
@@ -166,7 +166,7 @@ export class ClassicMachine {
     else write()
   }
 
-  private deleteOffsets({ group: name, partitions }: Of<'deleteOffsets'>): Outcome {
+  deleteOffsets(name: string, partitions: Of<'deleteOffsets'>['partitions']): Outcome {
     const { registry, hash, changed, servesBothProtocols } = this.deps
     const group = registry.byName.get(name)
     if (group === undefined)

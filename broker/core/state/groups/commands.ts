@@ -86,6 +86,8 @@ export type GroupCommand =
       readonly producer?: ProducerIdentity
       readonly group: string
       readonly offsets: readonly (readonly [topicId: number, partition: number, offset: number])[]
+      /** The offsets that a consumer group loses. Requires `historyLevel`. */
+      readonly unset?: readonly (readonly [topicId: number, partition: number])[]
     }
   | { readonly type: 'deleteGroup'; readonly producer?: ProducerIdentity; readonly group: string }
   /** Expires timed-out members and revocations, and groups that have been empty for `retentionMs`. */

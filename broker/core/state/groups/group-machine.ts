@@ -13,16 +13,17 @@ import {
   type Rejection,
   rejected,
 } from '../decisions.ts'
-import { integrityLevel, kafka4Level } from '../feature-level.ts'
+import { historyLevel, integrityLevel, kafka4Level } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
 import type { BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
-import { memberCount } from './classic.ts'
+import { type ClassicMember, memberCount } from './classic.ts'
 import { ClassicMachine } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
+import { readSubscription } from './consumer-protocol.ts'
 import { committed, isConsumerGroup, isExpired, type Member, membersOf } from './group.ts'
 import { groupEpochOf } from './member-epoch.ts'
 import { canUpgrade, upgrade } from './migration.ts'
@@ -233,6 +234,21 @@ export class GroupMachine {
       this.changed(group)
       const members = membersOf(group).filter(member => this.isKafkaMember(member))
       if (members.length > 0) this.leave(group, members, context)
+    }
+  }
+
+  /**
+   * Fences the classic groups that subscribe to restored topics. Their members may hold positions in deleted topics of
+   * the same names, beyond the restored ends, and would skip new records. All other members know topics by their ids.
+   */
+  topicsRestored(names: ReadonlySet<string>, context: ApplyContext): void {
+    if (this.level() < historyLevel || names.size === 0) return
+    const isSubscriber = ({ subscription }: ClassicMember): boolean =>
+      readSubscription(subscription).some(name => names.has(name))
+    for (const group of this.registry.inOrder()) {
+      const { classic } = group
+      if (classic?.protocolType === 'consumer' && [...classic.members.values()].some(isSubscriber))
+        this.classic.removeMembers(group, context)
     }
   }
 
@@ -601,12 +617,13 @@ export class GroupMachine {
 
   /** Resets the offsets of a group without members; creates the group if it does not exist. */
   private reset(command: GroupCommand & { type: 'resetOffsets' }, context: ApplyContext): Outcome {
-    const { group, offsets } = command
+    const { group, offsets, unset } = command
     const commit: GroupCommit = {
       group,
       offsets: offsets.map(([topicId, partition, offset]) => [topicId, partition, offset, -1, '']),
     }
-    return this.checkCommit(commit) ?? this.commit(commit, context)
+    const outcome = this.checkCommit(commit) ?? this.commit(commit, context)
+    return outcome.ok && unset ? this.classic.deleteOffsets(group, unset) : outcome
   }
 
   private sweepAll(

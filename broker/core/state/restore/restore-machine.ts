@@ -364,6 +364,8 @@ export class RestoreMachine {
       hash.number(topic.id)
       if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
     }
+    const restored = hidden.filter(each => !isImport(each))
+    groups.topicsRestored(new Set(restored.map(({ name }) => name)), context)
     if (offsetJump !== undefined && hidden.length > 0) this.jump(hidden, offsetJump, context)
     this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }

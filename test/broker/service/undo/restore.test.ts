@@ -1,6 +1,7 @@
 // Restores of the past into a running broker: what comes back, and what a restore refuses to do.
 
 import { join } from 'node:path'
+import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
@@ -60,7 +61,7 @@ async function setUp(options: StartBrokerOptions = {}) {
 
 describe('a deleted topic', () => {
   it('comes back with its records, settings and offsets, once', async () => {
-    const { running, admin, connection, fill, lastEvent, restore } = await setUp({
+    const { running, admin, connection, fill, history, lastEvent, restore } = await setUp({
       historyMs: 3_600_000,
     })
     await fill('orders', 12_000, { 'retention.ms': '-1' })
@@ -77,6 +78,10 @@ describe('a deleted topic', () => {
     expect((await restore(request)).outcome).toBe('restored')
     expect((await restore(request)).outcome).toBe('already restored')
     expect(await dump(connection)).toEqual(before)
+    expect((await history()).events[0]).toMatchObject({
+      summary: 'deleted topic orders (restored)',
+      undo: [],
+    })
   })
 
   it('has the writes that took effect before it in the same entry', async () => {
@@ -207,22 +212,102 @@ it('a cleared queue comes back paused, with its waiting and scheduled jobs', asy
   })
 })
 
-it('a group gets its offsets back only if it may replace the others, or under another name', async () => {
-  const { admin, connection, fill, lastEvent, restore } = await setUp()
-  await fill('orders', 40)
-  await admin.resetOffsets('billing', { topics: ['orders'], to: 2 })
-  await admin.resetOffsets('billing', { to: 'end' })
-  const request = { groups: ['billing'], asOf: await lastEvent() }
-  const offsetsOf = async (group: string) =>
-    ((await connection.call('fetchOffsets', { group }))['offsets'] as Frame[]).map(
-      row => row['offset'],
-    )
-  await expect(restore(request)).rejects.toMatchObject({ code: 'CONFLICT' })
-  await restore({ ...request, rename: { billing: 'audit' } })
-  expect(await offsetsOf('audit')).toEqual([2, 2, 2, 2])
-  expect(await offsetsOf('billing')).not.toContain(2)
-  await restore({ ...request, replaceOffsets: true })
-  expect(await offsetsOf('billing')).toEqual([2, 2, 2, 2])
+describe('a group', () => {
+  async function setUpGroup() {
+    const scope = await setUp({ historyMs: 3_600_000 })
+    const { admin, connection, fill, running } = scope
+    await fill('orders', 80)
+    await admin.resetOffsets('billing', { topics: ['orders'], to: 2 })
+    const offsetsOf = async (group: string) =>
+      ((await connection.call('fetchOffsets', { group }))['offsets'] as Frame[])
+        .map(row => `${row['topic']}@${row['offset']}`)
+        .sort()
+    const now = () => ({ position: running.broker.applied })
+    return { ...scope, offsetsOf, now }
+  }
+  const times = (count: number, text: string) => Array<string>(count).fill(text)
+
+  it('gets its offsets back only if it may replace the others, or under another name', async () => {
+    const { admin, history, lastEvent, offsetsOf, restore } = await setUpGroup()
+    await admin.resetOffsets('billing', { to: 'end' })
+    const request = { groups: ['billing'], asOf: await lastEvent() }
+    await expect(restore(request)).rejects.toMatchObject({ code: 'CONFLICT' })
+    await restore({ ...request, rename: { billing: 'audit' } })
+    expect(await offsetsOf('audit')).toEqual(times(4, 'orders@2'))
+    expect((await history()).events[0]?.group).toBe('billing')
+    expect(await offsetsOf('billing')).not.toContain('orders@2')
+    await restore({ ...request, replaceOffsets: true })
+    expect(await offsetsOf('billing')).toEqual(times(4, 'orders@2'))
+  })
+
+  it('loses the offsets that it did not have, and reads added partitions from the start', async () => {
+    const { admin, fill, now, offsetsOf, restore } = await setUpGroup()
+    await fill('refunds', 8)
+    const asOf = now()
+    await admin.createPartitions('orders', 5)
+    await fill('orders', 80)
+    await fill('later', 80)
+    await admin.resetOffsets('billing', { topics: ['orders', 'refunds'], to: 'end' })
+    await admin.resetOffsets('billing', { topics: ['later'], to: 1 })
+    await restore({ groups: ['billing'], asOf, replaceOffsets: true })
+    expect(await offsetsOf('billing')).toEqual([
+      ...times(4, 'later@1'),
+      'orders@0',
+      ...times(4, 'orders@2'),
+    ])
+  })
+
+  it('gets no offsets in another topic of the same name, or beyond a restored one', async () => {
+    const { admin, fill, now, offsetsOf, restore } = await setUpGroup()
+    await fill('refunds', 0)
+    const beforeRefunds = now()
+    await fill('refunds', 80)
+    await admin.resetOffsets('billing', { topics: ['refunds'], to: 3 })
+    const request = { groups: ['billing'], asOf: now(), rename: { billing: 'audit' } }
+    await admin.deleteTopic('refunds')
+    await restore({ topics: ['refunds'], asOf: beforeRefunds })
+    await fill('refunds', 80)
+    expect((await restore(request)).groups).toMatchObject([{ partitions: 4, skipped: ['refunds'] }])
+    expect(await offsetsOf('audit')).toEqual(times(4, 'orders@2'))
+    await admin.deleteTopic('orders')
+    await restore({ topics: ['refunds'], asOf: request.asOf, rename: { refunds: 'orders' } })
+    await expect(restore(request)).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
+  })
+
+  it('of kafkajs skips nothing when its topic comes back shorter', async () => {
+    const { running, client, admin, restore } = await setUp({
+      historyMs: 3_600_000,
+      groupInitialRebalanceDelayMs: 0,
+    })
+    const send = (...values: string[]) =>
+      client.producer().sendBatch(values.map(value => ({ topic: 'orders', value })))
+    await send('a')
+    const asOf = { position: running.broker.applied }
+    await send('b', 'c')
+    const kafka = new Kafka({ brokers: [new URL(running.url).host], logLevel: logLevel.NOTHING })
+    const consumer = kafka.consumer({
+      groupId: 'billing',
+      allowAutoTopicCreation: false,
+      heartbeatInterval: 50,
+      maxWaitTimeInMs: 50,
+    })
+    scene.open.push({ close: () => consumer.disconnect() })
+    await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+    const values = new Set<string>()
+    await consumer.run({
+      eachMessage: async ({ message }) => {
+        values.add(String(message.value))
+        if (String(message.value) === 'c') consumer.pause([{ topic: 'orders' }])
+      },
+    })
+    await until(() => values.size === 3)
+    await admin.deleteTopic('orders')
+    await restore({ topics: ['orders'], asOf })
+    await send('d', 'e', 'f')
+    consumer.resume([{ topic: 'orders' }])
+    await until(() => values.has('f'))
+    expect([...values].sort().join('')).toBe('abcdef')
+  })
 })
 
 it('a snapshot of the past has the state of then, and the credentials of today', async () => {

@@ -92,9 +92,7 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
   onTestFinished(() => client.close())
   const admin = client.admin()
   await logloom(url, 'log', 'mirror', spec)
-  expect(await logloom(url, 'history', 'set', '1h', '--mirror')).toMatch(
-    /MIRROR +60 min.*restorable/,
-  )
+  expect(await logloom(url, 'history', 'set', '1h', '--mirror')).toMatch(/MIRROR +1h.*restorable/)
   const stopTraffic = await startTraffic(client)
   for (const topic of ['orders', 'logs']) {
     await admin.createTopic(topic, { partitions: 1, config: { 'retention.ms': '86400000' } })
@@ -126,7 +124,7 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
   const history = await describeHistory(url)
   expect(history).toMatchObject({ windowMs: 0, mirror: { windowMs: 3_600_000 } })
   expect(history.mirror?.bytes).toBeGreaterThan(1 << 20)
-  expect(await logloom(url, 'log', 'mirror')).toMatch(/HISTORY +60 min/)
+  expect(await logloom(url, 'log', 'mirror')).toMatch(/HISTORY +1h/)
   const mistakes = history.events.filter(({ kind }) => kind !== 'setWindow').toReversed()
   expect(mistakes.map(({ kind }) => kind)).toEqual([
     'deleteTopic',
