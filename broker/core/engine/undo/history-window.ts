@@ -45,6 +45,8 @@ export type Place = 'log' | 'mirror'
 
 export const windowCheckMs = 1000
 const partBytesMax = 256 << 10
+/** An idle log needs no new point to free this little. */
+const idleBytesMax = 16 << 10
 
 /** The longest window that leaves a rewrite for erasure its time. */
 export function windowMsMax(logEraseIntervalMs: number): number {
@@ -215,7 +217,7 @@ export class HistoryWindow {
   }
 
   private isDue(): boolean {
-    const { log, machine, clockGuard } = this.options
+    const { log, machine, clockGuard, liveBatches } = this.options
     const last = this.points.at(-1)
     if (last === undefined) return true
     // No replay can cross a loss.
@@ -223,7 +225,11 @@ export class HistoryWindow {
     if (last.position < lossEnd || (this.windowMs('log') > 0 && !isIntact(last, log))) return true
     const bytes = machine.meter.total - machine.meter.estimateBelow(last.addedAt + 1)
     const ms = Math.abs(clockGuard.now - last.time)
-    const isIdle = machine.visiblePosition <= last.addedAt + 1
+    // Batches may have died while that point was written, and only a later one lets their space go.
+    const deadBytes =
+      machine.meter.estimateBelow(liveBatches.lowestSeen) - machine.meter.estimateBelow(last.floor)
+    const isIdle =
+      machine.visiblePosition <= last.addedAt + 1 && deadBytes <= 2 * last.bytes + idleBytesMax
     return !isIdle && isPointDue({ bytes, ms, pointBytes: last.bytes, windowMs: this.shortestMs })
   }
 
