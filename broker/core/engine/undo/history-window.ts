@@ -4,7 +4,7 @@
 import { acceptedLossEndOf } from '../../../../loglets/chain.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
-import { LogloomError } from '../../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../../wire/errors.ts'
 import type { HistoryWindow as WindowStatus } from '../../../../wire/responses/history.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import { formatDuration } from '../../../../wire/text/units.ts'
@@ -18,6 +18,7 @@ import type { PositionRange } from '../../state/undo/commands.ts'
 import type { DatedPoint } from '../../state/undo/restore-points.ts'
 import type { BrokerSettings, EngineOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
+import { operatorError } from '../log-operations.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
 import type { SpaceGate } from '../space/space-gate.ts'
 import type { ClockGuard } from '../time/clock-guard.ts'
@@ -123,7 +124,10 @@ export class HistoryWindow {
     const { isSet, windowMs } = machine.undo.points.settings
     if (!isSet && windowMs !== settings.historyMs)
       await propose({ type: 'setWindow', windowMs: settings.historyMs, isDefault: true })
-    await this.writeIf(() => this.isDue())
+    await this.writeIf(() => this.isDue()).catch((error: unknown) => {
+      // The window gives way to a log that has filled up meanwhile, and `findings` reports that.
+      if (!hasCode(error, ['STORAGE_FULL']) || this.lackingBytes(this.pointBytes) <= 0) throw error
+    })
   }
 
   /** Resolves once a restore point needs no log below `before`, unless the window is off or space is short. */
@@ -236,7 +240,7 @@ export class HistoryWindow {
   private writeIf(isNeeded: () => boolean): Promise<void> {
     const write = async (): Promise<void> => {
       if (this.shortestMs > 0 && this.lackingBytes(this.pointBytes) <= 0 && isNeeded())
-        await this.write()
+        await this.write().catch((error: unknown) => Promise.reject(operatorError(error)))
     }
     return abortable(this.writes.run(write), this.options.signal)
   }
