@@ -194,10 +194,11 @@ export class HistoryWindow {
     return Math.min(own || mirror, mirror || own)
   }
 
-  /** An estimate of the next point's size. */
+  /** An estimate of the next point's size. The state may have grown much since the last one. */
   private get pointBytes(): number {
     const { machine, store } = this.options
-    return machine.undo.points.all.at(-1)?.bytes ?? store.file?.size().usedBytes ?? 0
+    const lastBytes = machine.undo.points.all.at(-1)?.bytes ?? 0
+    return Math.max(lastBytes, store.file?.size().usedBytes ?? 0)
   }
 
   /** The time at which the window starts. A clock that has jumped must not shorten it. */
