@@ -38,6 +38,12 @@ export interface PastState {
   readonly moment: Readonly<Moment>
 }
 
+/** The last loss that a replay has passed, and the first entry after it. */
+interface SkippedLoss {
+  readonly from: number
+  resumed?: { readonly position: number; readonly time: number }
+}
+
 /** The changes of this much log are committed together. */
 const commitBytes = 16 << 20
 const commitEntries = 2000
@@ -98,9 +104,13 @@ async function replay(
     if (stop === undefined) time = moment.time
     return stop !== undefined
   }
+  let loss: SkippedLoss | undefined = findLoss(machine)
   let committed = { bytes: machine.meter.total, entries: machine.entryCount }
   for await (const item of readPast(log, machine.applied, end, signal)) {
     applyItem(log, machine, item)
+    loss = findLoss(machine) ?? loss
+    if (loss !== undefined && item.kind === 'entry')
+      loss.resumed ??= { position: item.lsn, time: correctTime(latestTime(machine), item.lsn) }
     if (stop !== undefined) break
     onProgress?.(machine, start.position)
     const [bytes, entries] = [machine.meter.total, machine.entryCount]
@@ -109,9 +119,29 @@ async function replay(
     await commit(machine, store)
     committed = { bytes, entries }
   }
+  if (loss !== undefined) checkOutsideLoss(target, loss, machine)
   await commit(machine, store)
   const { position = machine.applied, index = 0 } = stop ?? {}
   return { machine, moment: { position, index, time: 'time' in target ? target.time : time } }
+}
+
+function findLoss({ history }: StateMachine): SkippedLoss | undefined {
+  const [first] = history.pendingLosses
+  return first && { from: first.from }
+}
+
+/** The state after a loss lacks what the lost entries had written by the target. */
+function checkOutsideLoss(
+  target: PastTarget,
+  { from, resumed }: SkippedLoss,
+  machine: StateMachine,
+): void {
+  const { position = machine.applied, time = Infinity } = resumed ?? {}
+  if ('time' in target ? target.time >= time : target.position >= position) return
+  throw unavailable(
+    `the log has lost the entries of ${describeTarget(target)}, from position ${from} on`,
+    `choose a later moment, or position ${from}, which is the last one before the loss`,
+  )
 }
 
 /** Only the losses that each broker has applied as such can be replayed. Any other entry may have had an effect. */
