@@ -118,7 +118,8 @@ export class Maintenance {
       isLeader: canClean,
       isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
-      firstLive: signal => liveBatches.lowest(signal),
+      // What only the history window keeps is tiered too.
+      firstLive: async signal => deps.window.limit(await liveBatches.lowest(signal)),
       sparse: new SparseSegments({
         ...common,
         relocateRange: (from, to, signal) => this.cleaner.relocateRange(from, to, signal),
