@@ -74,7 +74,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   'brokers-interval': {
-    seeds: 25,
+    seeds: 33,
     states: [
       'same state everywhere',
       'crash: torn',
@@ -213,6 +213,7 @@ export const otherSeeds: SeedTable = {
       'trimLog TRIM_BLOCKED',
     ],
   },
+  'history-disk': { seeds: 3, states: ['the window gave way', 'produce STORAGE_FULL'] },
   watermark: {
     seeds: 5,
     states: [
@@ -378,6 +379,17 @@ export const commandSeeds: SeedTable = {
       'import of overlapping batches',
       'import starts inside a batch',
       'restored an imported topic',
+    ],
+  },
+  history: {
+    seeds: 4,
+    states: [
+      'standalone',
+      'cluster',
+      'compared the past by position after a trim',
+      'a transaction was open in the past',
+      'restored a deleted topic',
+      'applied relocate',
     ],
   },
   jobs: {

@@ -35,6 +35,7 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'file.openFiles': { values: [1, 3], reachedIn: 'log' },
   'groups.movedClaims': { values: [0, 1], reachedIn: 'groups' },
   'hashCheck.interval': { values: [4, 32], reachedIn: 'brokers' },
+  'history.events': { values: [1, 2], reachedIn: 'admin', only: ['admin'] },
   'history.timelines': { values: [2, 5], reachedIn: 'brokers' },
   'index.blockBytes': { values: [20, 60], reachedIn: 'broker' },
   'index.windowBatches': { values: [1, 5], reachedIn: 'broker' },

@@ -35,7 +35,8 @@ import { snapshotsScenario } from './service/snapshots-scenario.ts'
 import { verifiableScenario } from './service/verifiable-scenario.ts'
 import { streamsScenario } from './streams/streams-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
-import { watermarkScenario } from './watermark-scenario.ts'
+import { historyScenario } from './undo/history-scenario.ts'
+import { historyDiskScenario, watermarkScenario } from './watermark-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
 import { zookeeperServerScenario } from './zookeeper-server/scenario.ts'
 
@@ -60,6 +61,8 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   replays: replaysScenario,
   admin: adminScenario,
   snapshots: snapshotsScenario,
+  history: historyScenario,
+  'history-disk': historyDiskScenario,
   verifiable: verifiableScenario,
   jobs: jobsScenario,
   'job-controls': jobControlsScenario,

@@ -41,9 +41,18 @@ const rowBytes = 4000
 const checkpointSizes = { fileBytes: 64 << 10, sweepBytesMin: 16 << 10 }
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
-export async function watermarkScenario(seed: number): Promise<RunResult> {
+export function watermarkScenario(seed: number): Promise<RunResult> {
+  return runWatermark(seed, 0)
+}
+
+/** The same with a history window that is longer than the run. It must give way, and report that. */
+export function historyDiskScenario(seed: number): Promise<RunResult> {
+  return runWatermark(seed, 86_400_000)
+}
+
+async function runWatermark(seed: number, historyMs: number): Promise<RunResult> {
   const world = new World(seed)
-  const run = new WatermarkRun(world)
+  const run = new WatermarkRun(world, historyMs)
   await world.run(() => run.main(), 1_200_000)
   for (const [state, count] of run.states) world.trace(`${state} ${count}`)
   return { digest: world.digest(), events: world.events, states: run.states }
@@ -52,6 +61,7 @@ export async function watermarkScenario(seed: number): Promise<RunResult> {
 class WatermarkRun {
   readonly states = new Map<string, number>()
   private readonly world: World
+  private readonly historyMs: number
   private readonly strict: Strict
   /** The first one has the data directory. */
   private readonly disks: readonly SimDisk[]
@@ -75,12 +85,13 @@ class WatermarkRun {
   private broker!: Broker
   private log!: VirtualLog
 
-  constructor(world: World) {
+  constructor(world: World, historyMs: number) {
     this.world = world
+    this.historyMs = historyMs
     this.strict = new Strict(world, state => this.reached(state))
     this.disks = Array.from({ length: world.rng.pick([1, 1, 2, 4]) }, () => new SimDisk(diskBytes))
     this.isDataListed = this.disks.length === 1 || world.rng.chance(0.5)
-    this.reservesSpace = this.disks.length > 1 || world.rng.chance(0.7)
+    this.reservesSpace = historyMs > 0 || this.disks.length > 1 || world.rng.chance(0.7)
     if (!this.reservesSpace) {
       this.logLines['cannot store the state: the disk is full'] = []
       this.logLines['a maintenance task failed'] = ['STORAGE_FULL']
@@ -96,11 +107,14 @@ class WatermarkRun {
     const { rng } = this.world
     this.reached(this.disks.length === 1 ? 'one directory' : 'several directories')
     await this.start()
+    if (this.historyMs > 0) await this.outgrowWindow()
     this.keptId = await admin.createTopic('kept', 1)
     const stateShare = rng.pick([0, 0.03, 0.08, 0.12])
     // The table is in the store, in the checkpoints, and twice in the log.
     this.keptBytesLeft = (0.7 * this.disks.length - 4.5 * stateShare) * diskBytes
     for (let n = rng.pick([0, 60]); n > 0; n--) await this.write(this.keptId)
+    // The window gives way to that burst only at the cleaner's next checks.
+    if (this.historyMs > 0) await this.driver.sleep(recoveryMs)
     if (stateShare > 1 / 16) this.reached('state above the watermark')
     if (this.reservesSpace && rng.chance(0.4)) await this.fillWithState()
     await this.createTable()
@@ -149,6 +163,24 @@ class WatermarkRun {
     if (!(await hasCheckpoint(this.dataDisk.fork(), checkpointsDir, this.log.trimPoint))) {
       throw new InvariantError('health is ok, but no checkpoint reaches the trim point')
     }
+  }
+
+  /** Writes and deletes more than the disks hold, slowly enough for the cleaner. No write may be rejected. */
+  private async outgrowWindow(): Promise<void> {
+    const { admin, broker, disks, driver } = this
+    const topicId = await admin.createTopic('deleted', 1)
+    const value = 'x'.repeat(diskBytes / 128)
+    // Otherwise the cleaner's first check would come after these disks are full.
+    broker.enforceRetention()
+    for (let before = 1; before * value.length < 1.2 * disks.length * diskBytes; before++) {
+      await admin.accepted(produce(topicId, value))
+      await admin.accepted({ type: 'deleteRecords', topicId, partition: 0, before })
+      await driver.sleep(500)
+    }
+    await admin.accepted({ type: 'deleteTopic', topicId })
+    if (!broker.health().findings.some(({ code }) => code === 'HISTORY_SHORTENED'))
+      throw new InvariantError('the window has given way without a finding')
+    this.reached('the window gave way')
   }
 
   private async createTable(): Promise<void> {
@@ -267,7 +299,7 @@ class WatermarkRun {
       nodeId: 'n1',
       space: standaloneSpace(dirs),
       logger: this.logger(),
-      settings: { durableSpec: 'file', entryBytesMax: 16_000 },
+      settings: { durableSpec: 'file', entryBytesMax: 16_000, historyMs: this.historyMs },
     })
   }
 

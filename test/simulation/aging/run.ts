@@ -38,8 +38,8 @@ const agingSamples = { nodes: [] as Counts[][], heap: [] as Counts[][] }
 installProcessClock()
 const nodes = await ThreeNodes.prepare()
 process.on('exit', () => removeDirectorySync(nodes.root))
-// Each restart adds a timeline, and the test has too few to reach the default limit.
-const { states } = await withLoweredLimits({ 'history.timelines': 12 }, () =>
+// Each restart adds a timeline and each deletion an event, and the test has too few to reach the default limits.
+const { states } = await withLoweredLimits({ 'history.timelines': 12, 'history.events': 12 }, () =>
   withAppliedCommands(age),
 )
 const leaks = growing()

@@ -34,7 +34,7 @@ import {
 import { ShareGroup } from './share-group.ts'
 import { TransactionalProducer } from './transactional-producer.ts'
 
-const settings = {
+export const kafkaSettings = {
   groupMinSessionTimeoutMs: sessionTimeoutMs,
   groupConsumerSessionTimeoutMs: sessionTimeoutMs,
   groupConsumerHeartbeatIntervalMs: sessionTimeoutMs / 4,
@@ -57,7 +57,7 @@ const seedsPerAbortedRemoval = 8
 export function kafkaScenario(seed: number): Promise<RunResult> {
   const removesAborted = seed % seedsPerAbortedRemoval === 1
   return simulateServices(seed, {
-    settings,
+    settings: kafkaSettings,
     // A fenced producer no longer has the current id once the epochs of its own are used up.
     logLines: { 'rejected a Kafka transaction': [] },
     workload: cluster => recordsWorkload(cluster, removesAborted),
@@ -69,7 +69,7 @@ export function kafkaGroupsScenario(seed: number): Promise<RunResult> {
   // If the brokers' sessions expire on a full disk, the groups are loaded again, which hides a lost proposal.
   const longSessions = seed % 2 === 1 ? { sessionTimeoutMs: 3 * sessionTimeoutMs } : {}
   return simulateServices(seed, {
-    settings: { ...settings, ...longSessions },
+    settings: { ...kafkaSettings, ...longSessions },
     workload: groupsWorkload,
   })
 }
@@ -117,7 +117,9 @@ function groupsWorkload(cluster: ServiceCluster): Workload {
   }
 }
 
-function commonWorkload(cluster: ServiceCluster): Pick<Workload, 'onStart' | 'setUp' | 'faults'> {
+export function commonWorkload(
+  cluster: ServiceCluster,
+): Pick<Workload, 'onStart' | 'setUp' | 'faults'> {
   const replicas = { replicationFactor: -1, assignments: [] }
   // A broker's wall clock may be far behind the clients'.
   const configs = [

@@ -60,6 +60,14 @@ export class RecordModel {
     check(outcome.state === 'committed', `read ${record.value} of an ${outcome.state} transaction`)
   }
 
+  /** In ascending order. */
+  committedOffsets(partition: TopicPartition): readonly number[] {
+    return [...this.written.values()]
+      .filter(each => each.partition === partition && each.outcome.state === 'committed')
+      .flatMap(({ offset }) => offset ?? [])
+      .sort((a, b) => a - b)
+  }
+
   /** The committed values that a client has not got, apart from those that compaction may remove. */
   missing(partitions: readonly TopicPartition[], got: ReadonlySet<string>): readonly string[] {
     const committed = [...this.written.values()].filter(

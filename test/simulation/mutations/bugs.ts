@@ -4,6 +4,7 @@
 import { assertionBugs } from './assertion-bugs.ts'
 import { diskBugs } from './disk-bugs.ts'
 import { engineBugs } from './engine-bugs.ts'
+import { historyBugs } from './history-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
 import { mirrorBugs } from './mirror-bugs.ts'
@@ -32,6 +33,7 @@ export interface PlantedBug {
 
 export const plantedBugs: readonly PlantedBug[] = [
   ...assertionBugs,
+  ...historyBugs,
   ...kafkaBugs,
   ...limitBugs,
   ...mirrorBugs,

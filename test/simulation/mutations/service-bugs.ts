@@ -44,8 +44,8 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'snapshot: a hold does not pause cleaning',
     file: 'broker/core/state/restore/holds.ts',
-    find: `if (until > time) return true`,
-    replace: `if (until < time) return true`,
+    find: `if (until > time && id.startsWith(prefix))`,
+    replace: `if (until < time && id.startsWith(prefix))`,
     scenario: 'snapshots',
   },
   {

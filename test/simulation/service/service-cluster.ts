@@ -8,6 +8,7 @@ import { applications } from '../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../broker/applications/settings.ts'
 import type { Settings } from '../../../broker/core/config/settings.ts'
 import type { BrokerSettings } from '../../../broker/core/engine/broker-options.ts'
+import type { SpaceSource } from '../../../broker/core/host/log-space.ts'
 import { MemoryStore } from '../../../broker/core/state/store/memory-store.ts'
 import type { Application } from '../../../broker/gateway/application.ts'
 import type { ServiceContext } from '../../../broker/service/context.ts'
@@ -17,7 +18,7 @@ import { chainChangeErrors, expectEvent } from '../expected-errors.ts'
 import { InvariantError } from '../log-model.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { exchangeCheckpoints, openBroker } from '../sim-broker.ts'
-import { SimCluster, type SimNode, type Started } from '../sim-cluster.ts'
+import { SimCluster, type SimClusterOptions, type SimNode, type Started } from '../sim-cluster.ts'
 import { SimStore } from '../sim-store.ts'
 import { withStoppedSlices } from '../stopped-slices.ts'
 import { type LogLines, Strict } from '../strict.ts'
@@ -51,6 +52,9 @@ export interface ServiceOptions {
   /** Warnings that the workload causes. */
   readonly logLines?: LogLines
   readonly directory?: ServiceContext['directory']
+  /** Replaces what the seed chooses for the nodes and their log. */
+  readonly machines?: (world: World) => Pick<SimClusterOptions, 'size' | 'specs' | 'providers'>
+  readonly space?: SpaceSource
   /** Makes one broker read the log slowly, so that its state is often stale. */
   readonly hasLaggingBroker?: boolean
   readonly workload: (cluster: ServiceCluster) => Workload
@@ -100,6 +104,7 @@ export class ServiceCluster {
     this.clock = new Process(world)
     this.strict = new Strict(world, this.count)
     this.machines = new SimCluster({
+      ...options.machines?.(world),
       world,
       driver: this.clock,
       reached: this.count,
@@ -211,6 +216,7 @@ export class ServiceCluster {
       store: new SimStore(store, process),
       checkpoints: exchangeCheckpoints(this.machines, started),
       settings: options.settings ?? {},
+      space: options.space,
       logger,
     })
     if (!process.alive) return

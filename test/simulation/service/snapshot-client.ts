@@ -27,6 +27,8 @@ export interface ArchivedPartition extends TopicPartition {
 export interface Archive {
   readonly position: number
   readonly nextProducerId: number
+  /** Only for a snapshot of the past. */
+  readonly asOfTime?: number
   readonly topics: readonly TopicRow[]
   readonly partitions: readonly ArchivedPartition[]
   readonly pages: readonly Response<'readSnapshot'>[]
@@ -55,18 +57,7 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
     pages.push(page)
   }
   const topics = pages.flatMap(({ kind, page }) => (kind === 'topics' ? parseTopics(page) : []))
-  const partitions = topics.flatMap(({ topic, ranges }, index) =>
-    ranges.map(
-      ([start, end], partition): ArchivedPartition => ({
-        topic,
-        index,
-        partition,
-        start,
-        end,
-        items: [],
-      }),
-    ),
-  )
+  const partitions = emptyPartitions(topics)
   // Time for the retention and compaction that the hold must prevent.
   await cluster.clock.latency(400)
   const reader = new ServiceClient(cluster)
@@ -87,6 +78,21 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
   await client.write('closeSnapshot', { snapshot })
   await reader.expectRejection('renewSnapshot', { snapshot }, 'SNAPSHOT_EXPIRED')
   return { position: asOf, nextProducerId, topics, partitions, pages }
+}
+
+export function emptyPartitions(topics: readonly TopicRow[]): readonly ArchivedPartition[] {
+  return topics.flatMap(({ topic, ranges }, index) =>
+    ranges.map(
+      ([start, end], partition): ArchivedPartition => ({
+        topic,
+        index,
+        partition,
+        start,
+        end,
+        items: [],
+      }),
+    ),
+  )
 }
 
 /** Restores the topics with `prefix` before their names. It is interrupted at random, and then resumed or dropped. */
@@ -123,7 +129,8 @@ export async function restoreSnapshot(
   for (const { kind, page } of archive.pages) {
     if (kind !== 'topics') await client.write('restoreState', { restore, kind, page })
   }
-  await client.write('finishRestore', finish)
+  const { asOfTime } = archive
+  await client.write('finishRestore', { ...finish, ...(asOfTime !== undefined && { asOfTime }) })
   checkFields('dropRestore after the end', await client.write('dropRestore', { restore }), {
     topics: 0,
   })

@@ -3,6 +3,7 @@
 // The list is bounded. The most frequent kind loses its oldest event first, so that a job which trims a topic every
 // minute cannot displace a deletion.
 
+import { Knob } from '../../../../loglets/knob.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import type { HistoryEvent } from '../../../../wire/responses/history.ts'
 import { eventKey, eventRange } from '../store/keys.ts'
@@ -19,6 +20,7 @@ export interface StoredEvent extends HistoryEvent {
 }
 
 export const eventsMax = 1000
+const eventLimit = new Knob('history.events', eventsMax)
 /** A client trims a topic with one request for each partition. */
 const mergeMs = 2000
 
@@ -42,7 +44,7 @@ export class EventList {
     if (event.id === last?.id) this.all.pop()
     this.all.push(event)
     this.dirty.set(event.id, event)
-    if (this.all.length > eventsMax) this.evict()
+    if (eventLimit.isExceededBy(this.all.length)) this.evict()
     return event.id
   }
 

@@ -7,6 +7,7 @@ import { type AgingCluster, adminToken } from '../cluster.ts'
 import { dayMs } from '../process-clock.ts'
 import * as applications from './applications.ts'
 import * as core from './core.ts'
+import { history } from './history.ts'
 import * as kafka from './kafka.ts'
 import { type Activity, connectRaw, permanent } from './round.ts'
 import { snapshots } from './snapshots.ts'
@@ -17,6 +18,7 @@ export const daysPerRound = 4
 const activities: Readonly<Record<string, Activity>> = {
   ...core,
   snapshots,
+  history,
   ...applications,
   ...kafka,
 }

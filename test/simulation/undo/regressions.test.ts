@@ -1,0 +1,92 @@
+// Bugs in the history window, as dedicated tests: a seed's run changes with the scenario, but these do not.
+
+import { expect, it } from 'vitest'
+import type { Broker } from '../../../broker/broker.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { ServiceClient } from '../service/service-client.ts'
+import type { ServiceCluster } from '../service/service-cluster.ts'
+import { DiskError } from '../sim-disk.ts'
+import { simulateHistory, tierTo, type Variant } from './history-cluster.ts'
+import { Mistakes } from './mistakes.ts'
+
+interface Context {
+  readonly cluster: ServiceCluster
+  readonly client: ServiceClient
+  readonly broker: Broker
+  readonly variant: Variant
+}
+
+/** Runs the test on a standalone broker without faults. */
+async function simulate(
+  test: (context: Context) => Promise<void>,
+  isTiered = false,
+): Promise<void> {
+  const variant = {
+    isStandalone: true,
+    isTiered,
+    erases: false,
+    forcesTrims: false,
+    appendsInFlightMax: 4,
+  }
+  await simulateHistory(1, variant, cluster => ({
+    clients: [],
+    faults: async () => {},
+    async verify() {
+      const { broker } = await cluster.pick()
+      await test({ cluster, client: new ServiceClient(cluster), broker, variant })
+    },
+  }))
+}
+
+/** Runs `work` once a restore point has its floor, and before its checkpoint. */
+function beforeNextPoint(broker: Broker, work: () => Promise<unknown>): void {
+  const { checkpointer } = broker['engine']
+  const writeAndUse = checkpointer.writeAndUse.bind(checkpointer)
+  checkpointer.writeAndUse = (use, isFull) => {
+    checkpointer.writeAndUse = writeAndUse
+    return work().then(() => writeAndUse(use, isFull))
+  }
+}
+
+it('frees a topic that was deleted while the last restore point of an idle log was written', () =>
+  simulate(async ({ broker, client, cluster }) => {
+    const topic = await new Mistakes(cluster).fill(client, 60, 1000)
+    const position = broker.applied
+    beforeNextPoint(broker, () => new ServiceClient(cluster).command('deleteTopic', { topic }))
+    await client.write('setHistory', { windowMs: 1000 })
+    await cluster.clock.sleep(10_000)
+    expect(broker.describeLog().trim).toBeGreaterThanOrEqual(position)
+  }))
+
+it('reports a full disk as STORAGE_FULL when the window is set', () =>
+  simulate(async ({ broker, client }) => {
+    const { checkpointer } = broker['engine']
+    checkpointer.writeAndUse = () => Promise.reject(new DiskError('ENOSPC', 'a checkpoint'))
+    const request = client.send(await client.connect(), 'setHistory', { windowMs: 1000 })
+    await expect(request).rejects.toMatchObject({ code: 'STORAGE_FULL' })
+  }))
+
+it('does not count it as a failure if the log fills up while a restore point is written', () =>
+  simulate(async ({ broker, client, cluster, variant }) => {
+    await client.write('setHistory', { windowMs: 1000 })
+    beforeNextPoint(broker, async () => {
+      variant.space = { name: 'the disk', watermark: 50_000, available: 1000 }
+      await cluster.clock.sleep(200)
+      throw new LogloomError('STORAGE_FULL', 'the log is full')
+    })
+    await new Mistakes(cluster).fill(client, 1, 10)
+    await cluster.clock.sleep(5000)
+    expect(variant.space).toBeDefined()
+    expect(broker['engine'].tasks.failures.get('history')).toBe(0)
+  }))
+
+it('tiers a segment that only the window keeps', () =>
+  simulate(async ({ broker, client, cluster }) => {
+    await client.write('setHistory', { windowMs: 3_600_000 })
+    await client.command('deleteTopic', {
+      topic: await new Mistakes(cluster).fill(client, 5, 1000),
+    })
+    await client.write('sealLog')
+    await cluster.clock.sleep(10_000)
+    expect(broker['engine'].options.log.chain.segments[0]).toMatchObject({ index: 0, spec: tierTo })
+  }, true))
