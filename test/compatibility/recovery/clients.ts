@@ -9,6 +9,7 @@ import { positionClients } from './clients/positions.ts'
 import { readers } from './clients/readers.ts'
 import { sqlClient } from './clients/sql.ts'
 import { tableClients } from './clients/tables.ts'
+import { undoClient } from './clients/undo.ts'
 import { auditor } from './clients/verifiable.ts'
 import { writers } from './clients/writers.ts'
 import { zookeeperClients } from './clients/zookeeper.ts'
@@ -41,5 +42,6 @@ export const clients: readonly RecoveryClient[] = [
   ...zookeeperClients,
   sqlClient,
   auditor,
+  undoClient,
   ...kafkaClients,
 ]

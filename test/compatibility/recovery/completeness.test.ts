@@ -52,6 +52,7 @@ const lossPaths: Readonly<Record<string, string>> = {
   'broker/cluster/restore/node-recovery.ts': 'copy-assume-loss',
   'broker/core/engine/applier.ts': 'memory-segment',
   'broker/core/engine/timeline-starter.ts': 'copy',
+  'broker/core/engine/undo/rebuild-past.ts': 'power-cut',
   'broker/core/state/history/commands.ts': 'copy-assume-loss',
   'broker/core/state/history/recover.ts': 'power-cut',
   'broker/core/state/restore/restore-machine.ts': 'snapshot',
