@@ -67,7 +67,7 @@ export const replays: Activity = async ({ client, name }) => {
   const admin = client.admin()
   await admin.createTopic(name)
   const origin = { topic: name, partition: '0', offset: '0' }
-  for (const group of [permanent.group, `${name}.deleted`, `${name}.abandoned`]) {
+  for (const group of [permanent.idleGroup, `${name}.deleted`, `${name}.abandoned`]) {
     await admin.resetOffsets(group, { to: 'end', topics: [name] })
     const headers = Object.entries({ ...origin, group }).map(
       ([field, text]) => [`__dlq.errors.${field}`, text] as const,

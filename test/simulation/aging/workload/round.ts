@@ -24,6 +24,8 @@ export const permanent = {
   table: 'sessions',
   jobs: 'mail',
   group: 'billing',
+  /** It never has members, so its offsets can be reset at any time. */
+  idleGroup: 'reports',
   queue: 'workers',
 } as const
 
