@@ -89,7 +89,9 @@ class WatermarkRun {
     this.world = world
     this.historyMs = historyMs
     this.strict = new Strict(world, state => this.reached(state))
-    this.disks = Array.from({ length: world.rng.pick([1, 1, 2, 4]) }, () => new SimDisk(diskBytes))
+    // A window first fills all the disks, which takes long on four.
+    const diskCount = world.rng.pick(historyMs > 0 ? [1, 1, 1, 2] : [1, 1, 2, 4])
+    this.disks = Array.from({ length: diskCount }, () => new SimDisk(diskBytes))
     this.isDataListed = this.disks.length === 1 || world.rng.chance(0.5)
     this.reservesSpace = historyMs > 0 || this.disks.length > 1 || world.rng.chance(0.7)
     if (!this.reservesSpace) {

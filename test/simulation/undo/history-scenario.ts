@@ -112,7 +112,7 @@ class History implements Workload {
     await model.verify()
     await window.set(finalWindowMs)
     while (!cluster.states.has('restored a deleted topic')) {
-      await client.command('deleteTopic', { topic: await mistakes.fill(client, 2, 10) })
+      await client.command('deleteTopic', { topic: await mistakes.createTopic(client, 2, 10) })
       await restorer.undoEvent()
     }
     if (this.variant.isTiered && !this.variant.erases) await this.verifyTiering()
@@ -194,7 +194,7 @@ class History implements Workload {
     await clock.sleep(finalWindowMs + 2000)
     restorer.mayBeCut = !variant.isStandalone
     while (!isErased()) {
-      await mistakes.fill(client, 1, 10)
+      await mistakes.createTopic(client, 1, 10)
       await clock.latency(1500)
       await restorer.openPosition()
     }
@@ -204,9 +204,9 @@ class History implements Workload {
   /** Live records keep the start of the log, so tiering deletes later segments once the window no longer needs them. */
   private async verifyTiering(): Promise<void> {
     const { client, cluster, mistakes, restorer } = this
-    await mistakes.fill(client, 60, 1000)
+    await mistakes.createTopic(client, 60, 1000)
     for (const end = cluster.clock.now() + 20_000; cluster.clock.now() < end; ) {
-      const topic = await mistakes.fill(client, 2, 10)
+      const topic = await mistakes.createTopic(client, 2, 10)
       await cluster.clock.latency(2000)
       await client.command('deleteTopic', { topic })
       await restorer.openPosition()
@@ -217,7 +217,7 @@ class History implements Workload {
     const { client, cluster, mistakes } = this
     const { topics: all } = await client.read('listTopics')
     const { position } = await client.read('snapshot')
-    const names = [...all.map(({ topic }) => topic), await mistakes.fill(client, 20, 1000)]
+    const names = [...all.map(({ topic }) => topic), await mistakes.createTopic(client, 20, 1000)]
     for (const topic of names) await client.command('deleteTopic', { topic })
     // The next restore point is due within the window's length, and must then become older than the window.
     const boundMs = 2 * (finalWindowMs + slackMs)

@@ -37,7 +37,7 @@ export class Mistakes {
   }
 
   /** Creates a topic with records of this size. @returns its name */
-  async fill(client: ServiceClient, count: number, bytes: number): Promise<string> {
+  async createTopic(client: ServiceClient, count: number, bytes: number): Promise<string> {
     const { rng } = this.cluster
     const topic = `temporary-${this.records.size}`
     const written: TextRecord[] = []
@@ -56,7 +56,7 @@ export class Mistakes {
     const client = new ServiceClient(this.cluster, { waitsForOutcome: true })
     return repeat(this.cluster, 500, async () => {
       const count = 1 + rng.int(5)
-      const topic = await this.fill(client, count, rng.pick([10, 1000]))
+      const topic = await this.createTopic(client, count, rng.pick([10, 1000]))
       await clock.latency(500)
       if (rng.chance(0.4))
         await client.write('deleteRecords', { topic, partition: 0, before: 1 + rng.int(count) })

@@ -104,7 +104,9 @@ export function summarize({ applications, groups, shares, topics }: StateMachine
     shares: [...shares.registry.byName.values()]
       .flatMap(({ name, partitions }) =>
         [...partitions.values()].map(({ topicId, partition, start, end, records }) =>
-          [name, topicId, partition, start, end, ...[...records.keys()].sort()].join(' '),
+          [name, topicId, partition, start, end, ...[...records.keys()].sort((a, b) => a - b)].join(
+            ' ',
+          ),
         ),
       )
       .sort(),

@@ -50,7 +50,7 @@ function beforeNextPoint(broker: Broker, work: () => Promise<unknown>): void {
 
 it('frees a topic that was deleted while the last restore point of an idle log was written', () =>
   simulate(async ({ broker, client, cluster }) => {
-    const topic = await new Mistakes(cluster).fill(client, 60, 1000)
+    const topic = await new Mistakes(cluster).createTopic(client, 60, 1000)
     const position = broker.applied
     beforeNextPoint(broker, () => new ServiceClient(cluster).command('deleteTopic', { topic }))
     await client.write('setHistory', { windowMs: 1000 })
@@ -74,7 +74,7 @@ it('does not count it as a failure if the log fills up while a restore point is 
       await cluster.clock.sleep(200)
       throw new LogloomError('STORAGE_FULL', 'the log is full')
     })
-    await new Mistakes(cluster).fill(client, 1, 10)
+    await new Mistakes(cluster).createTopic(client, 1, 10)
     await cluster.clock.sleep(5000)
     expect(variant.space).toBeDefined()
     expect(broker['engine'].tasks.failures.get('history')).toBe(0)
@@ -84,7 +84,7 @@ it('tiers a segment that only the window keeps', () =>
   simulate(async ({ broker, client, cluster }) => {
     await client.write('setHistory', { windowMs: 3_600_000 })
     await client.command('deleteTopic', {
-      topic: await new Mistakes(cluster).fill(client, 5, 1000),
+      topic: await new Mistakes(cluster).createTopic(client, 5, 1000),
     })
     await client.write('sealLog')
     await cluster.clock.sleep(10_000)
