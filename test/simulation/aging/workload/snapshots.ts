@@ -11,6 +11,7 @@ import {
   topicRow,
 } from '../../../../broker/core/snapshot/rows.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
+import { isInternalTopicName } from '../../../../wire/topic-name.ts'
 import type { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { adminToken } from '../cluster.ts'
 import { type Activity, permanent } from './round.ts'
@@ -36,12 +37,9 @@ export const snapshots: Activity = async ({ client, cluster, name, raw }) => {
   const page = packPage([topicRow({ ...(row as TopicRow), topic: name })])
   await raw.call('restoreTopic', { restore: name, index: 0, page })
   await raw.call('dropRestore', { restore: name })
-  return () =>
-    Promise.all(
-      [letters, ...topics.map(({ topic }) => topic)].map(topic =>
-        client.admin().deleteTopic(topic),
-      ),
-    )
+  // An internal topic is deleted with its source.
+  const restored = topics.map(({ topic }) => topic).filter(topic => !isInternalTopicName(topic))
+  return () => Promise.all([letters, ...restored].map(topic => client.admin().deleteTopic(topic)))
 }
 
 /** The pages of one kind from a new snapshot, which is then abandoned. */
