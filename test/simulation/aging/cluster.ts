@@ -114,7 +114,10 @@ export class AgingCluster {
     return content
   }
 
+  /** The workload's groups read nothing, so their records expire. */
   private problems(): readonly string[] {
-    return nodeNames.flatMap(node => this.node(node).broker.health().problems)
+    return nodeNames
+      .flatMap(node => this.node(node).broker.health().findings)
+      .flatMap(({ code, text }) => (code === 'GROUP_RECORDS_EXPIRED' ? [] : text))
   }
 }
