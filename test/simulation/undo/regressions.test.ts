@@ -16,17 +16,18 @@ interface Context {
   readonly variant: Variant
 }
 
-/** Runs the test on a standalone broker without faults. */
+/** Runs the test without faults, by default on a standalone broker. */
 async function simulate(
   test: (context: Context) => Promise<void>,
-  isTiered = false,
+  overrides: Partial<Variant> = {},
 ): Promise<void> {
   const variant = {
     isStandalone: true,
-    isTiered,
+    isTiered: false,
     erases: false,
     forcesTrims: false,
     appendsInFlightMax: 4,
+    ...overrides,
   }
   await simulateHistory(1, variant, cluster => ({
     clients: [],
@@ -81,12 +82,33 @@ it('does not count it as a failure if the log fills up while a restore point is 
   }))
 
 it('tiers a segment that only the window keeps', () =>
-  simulate(async ({ broker, client, cluster }) => {
-    await client.write('setHistory', { windowMs: 3_600_000 })
-    await client.command('deleteTopic', {
-      topic: await new Mistakes(cluster).createTopic(client, 5, 1000),
-    })
-    await client.write('sealLog')
-    await cluster.clock.sleep(10_000)
-    expect(broker['engine'].options.log.chain.segments[0]).toMatchObject({ index: 0, spec: tierTo })
-  }, true))
+  simulate(
+    async ({ broker, client, cluster }) => {
+      await client.write('setHistory', { windowMs: 3_600_000 })
+      await client.command('deleteTopic', {
+        topic: await new Mistakes(cluster).createTopic(client, 5, 1000),
+      })
+      await client.write('sealLog')
+      await cluster.clock.sleep(10_000)
+      expect(broker['engine'].options.log.chain.segments[0]).toMatchObject({
+        index: 0,
+        spec: tierTo,
+      })
+    },
+    { isTiered: true },
+  ))
+
+it('keeps the window if only the clock of the maintenance leader is ahead', () =>
+  simulate(
+    async ({ client, cluster }) => {
+      await client.write('setHistory', { windowMs: 60_000 })
+      const topic = await new Mistakes(cluster).createTopic(client, 5, 1000)
+      const { position } = await client.read('snapshot')
+      await client.command('deleteTopic', { topic })
+      const leader = cluster.nodes.find(({ broker }) => broker['engine'].isLeader)
+      for (const node of cluster.machines.nodes) if (node.id === leader?.name) node.wallMs = 300_000
+      await cluster.clock.sleep(15_000)
+      expect((await client.read('describeHistory')).oldest?.position).toBeLessThan(position)
+    },
+    { isStandalone: false },
+  ))

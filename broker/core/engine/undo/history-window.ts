@@ -185,7 +185,7 @@ export class HistoryWindow {
   /** Whether a snapshot of the past is running on any broker. */
   private get isBeingRead(): boolean {
     const { machine, clockGuard } = this.options
-    return machine.restores.holds.isActive(clockGuard.now, pastHoldPrefix)
+    return machine.restores.holds.isActive(clockGuard.expiryTime, pastHoldPrefix)
   }
 
   /** The shorter of the windows that are on; 0 if both are off. */
@@ -201,11 +201,11 @@ export class HistoryWindow {
     return Math.max(lastBytes, store.file?.size().usedBytes ?? 0)
   }
 
-  /** The time at which the window starts. A clock that has jumped must not shorten it. */
+  /** The time at which the window starts. A clock that has jumped or is ahead must not shorten it. */
   private start(place: Place): number {
     const { clockGuard } = this.options
     if (isExpiryPaused({ clockGuard, doubtMs: clockGuard.doubtMs })) return -Infinity
-    return clockGuard.now - unverifiedMs(clockGuard.wait) - this.windowMs(place)
+    return clockGuard.expiryTime - unverifiedMs(clockGuard.wait) - this.windowMs(place)
   }
 
   private needed(place: Place, extent: LogExtent): readonly DatedPoint[] {
@@ -229,7 +229,7 @@ export class HistoryWindow {
     const lossEnd = Math.max(log.lastLostSegment()?.end ?? 0, acceptedLossEndOf(log.chain))
     if (last.position < lossEnd || (this.windowMs('log') > 0 && !isIntact(last, log))) return true
     const bytes = machine.meter.total - machine.meter.estimateBelow(last.addedAt + 1)
-    const ms = Math.abs(clockGuard.now - last.time)
+    const ms = Math.abs(clockGuard.expiryTime - last.time)
     // Batches may have died while that point was written, and only a later one lets their space go.
     const deadBytes =
       machine.meter.estimateBelow(liveBatches.lowestSeen) - machine.meter.estimateBelow(last.floor)
