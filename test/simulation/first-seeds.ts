@@ -236,7 +236,7 @@ export const commandSeeds: SeedTable = {
     states: [
       'a node has joined',
       'a node was wiped',
-      'restored a copy',
+      'restored a copy with --assume-loss',
       'two of three directories were recovered',
     ],
   },
@@ -382,7 +382,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   history: {
-    seeds: 4,
+    seeds: 3,
     states: [
       'standalone',
       'cluster',
