@@ -1,6 +1,7 @@
 // An operator who sets, changes and turns off the history window, and the model of what that window guarantees.
 
 import { skewMsMax } from '../../../broker/core/engine/time/clock-guard.ts'
+import { clockLeadMsMax } from '../../../broker/core/state/time/corrections.ts'
 import { machineOf } from '../keyed-client.ts'
 import { check } from '../service/checks.ts'
 import { ServiceClient } from '../service/service-client.ts'
@@ -18,6 +19,8 @@ export class WindowOperator {
   /** The simulated time before which a shorter window may have given up the history. */
   private since = 0
   private requestedTrim = 0
+  /** How far a broker's time may have been ahead of log time. */
+  private leadMs = 0
   /** Each offset that a wall clock has had. */
   private readonly clockOffsets = new Set([0])
 
@@ -42,7 +45,10 @@ export class WindowOperator {
 
   /** Call it after each fault. */
   observeClocks(): void {
-    for (const { wallMs } of this.cluster.machines.nodes) this.clockOffsets.add(wallMs)
+    const offsets = this.cluster.machines.nodes.map(({ wallMs }) => wallMs)
+    for (const offset of offsets) this.clockOffsets.add(offset)
+    const spreadMs = Math.max(...offsets) - Math.min(...offsets)
+    this.leadMs = Math.max(this.leadMs, Math.min(spreadMs, clockLeadMsMax))
   }
 
   async set(windowMs: number): Promise<void> {
@@ -58,7 +64,7 @@ export class WindowOperator {
     const offsets = [...this.clockOffsets]
     const jumps = offsets.flatMap(a => offsets.map(b => a - b)).filter(ms => ms <= skewMsMax)
     const start = Math.max(this.since, this.cluster.clock.now() - this.windowMs)
-    return appliedAt > start + Math.max(...jumps)
+    return appliedAt > start + Math.max(...jumps) + this.leadMs
   }
 
   /** `node` has just reported the moment as unavailable. Only a cut that is `mayBeCut` needs no finding. */
