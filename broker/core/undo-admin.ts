@@ -66,7 +66,7 @@ interface Session {
   usedAt: number
 }
 
-/** A client that has sent no request for this long gives way to the next one. It has probably been killed. */
+/** A client that has sent no request for this long loses its turn to the next one. It has probably been killed. */
 const replaceAfterMs = 5000
 const closeAfterMs = 60_000
 const heapCheckEntries = 1000

@@ -68,7 +68,7 @@ const renewalsPerHold = 4
 const attemptsMax = 3
 /** A partial file that has not been modified for this long counts as abandoned. */
 const abandonedMs = 600_000
-/** A broker serves one snapshot of the past. That of a killed command gives way within this time. */
+/** A broker serves one snapshot of the past. That of a killed command is closed within this time. */
 const busyWaitMs = 10_000
 const busyRetryMs = 500
 

@@ -1,4 +1,4 @@
-// Makes the mirror's history give way to the quota of its bucket. The S3 API does not report free space, and a trim
+// Drops the mirror's history when its bucket reaches its quota. The S3 API does not report free space, and a trim
 // begins with a write. So a mirror with a window keeps ballast (loglets/block/ballast.ts), which it deletes when the
 // bucket rejects a write.
 

@@ -1,5 +1,5 @@
 // Keeps the log restorable for a window of time (docs/design/history.md). The maintenance leader writes restore
-// points, and each trim stops at what the oldest of them needs. The window gives way to erasure and to a lack of space.
+// points, and each trim stops at what the oldest of them needs. Erasure and a lack of space shorten the window.
 
 import { acceptedLossEndOf, segmentAt } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
@@ -19,6 +19,7 @@ import type { PositionRange } from '../../state/undo/commands.ts'
 import type { DatedPoint } from '../../state/undo/restore-points.ts'
 import type { BrokerSettings, EngineOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
+import { operatorError } from '../log-operations.ts'
 import type { ShipperReport } from '../mirror/mirror-progress.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
 import type { SpaceGate } from '../space/space-gate.ts'
@@ -59,6 +60,8 @@ export const windowCheckMs = 1000
 const partBytesMax = 256 << 10
 const throttledRetryMs = 100
 const throttledMsMax = 30_000
+/** An idle log needs no new point to free this little. */
+const idleBytesMax = 16 << 10
 
 /** The longest window that leaves a rewrite for erasure its time. */
 export function windowMsMax(logEraseIntervalMs: number): number {
@@ -164,7 +167,10 @@ export class HistoryWindow {
       await propose({ type: 'setWindow', windowMs: this.wantedMs('log'), event })
     } else if (!isSet && windowMs !== settings.historyMs)
       await propose({ type: 'setWindow', windowMs: settings.historyMs, isDefault: true })
-    await this.writeIf(() => this.isDue())
+    await this.writeIf(() => this.isDue()).catch((error: unknown) => {
+      // If the log has filled up meanwhile, the window is shortened, and `findings` reports that.
+      if (!hasCode(error, ['STORAGE_FULL']) || this.lackingBytes(this.pointBytes) <= 0) throw error
+    })
   }
 
   /** Resolves once a restore point needs no log below `before`, unless the window is off or space is short. */
@@ -221,10 +227,9 @@ export class HistoryWindow {
     const oldest = points.find(point => isIntact(point, extent))
     if (oldest === undefined && this.lackingBytes(this.pointBytes) > 0)
       return `add space, or shorten ${name}: the log has no space for its ${formatDuration(windowMs)}`
-    // Points from before this window was set may have been kept only for the other one.
+    // Points from before this window was set may have been kept only for a shorter one, or for the other place.
     const { setAt = 0 } = this.options.machine.undo.points.settings
-    const keptFrom = this.extentsWithWindow.length > 1 ? setAt : 0
-    const expected = points.find(point => point.addedAt >= keptFrom || point === oldest)
+    const expected = points.find(point => point.addedAt >= setAt || point === oldest)
     if (oldest !== expected) {
       const since = oldest === undefined ? 'now' : formatIsoSeconds(oldest.time)
       return place === 'log'
@@ -269,7 +274,7 @@ export class HistoryWindow {
   /** Whether a snapshot of the past is running on any broker. */
   private get isBeingRead(): boolean {
     const { machine, clockGuard } = this.options
-    return machine.restores.holds.isActive(clockGuard.now, pastHoldPrefix)
+    return machine.restores.holds.isActive(clockGuard.expiryTime, pastHoldPrefix)
   }
 
   /** The shorter of the windows that are on; 0 if both are off. */
@@ -278,24 +283,25 @@ export class HistoryWindow {
     return Math.min(own || mirror, mirror || own)
   }
 
-  /** An estimate of the next point's size. */
+  /** An estimate of the next point's size. The state may have grown much since the last one. */
   private get pointBytes(): number {
     const { machine, store } = this.options
-    return machine.undo.points.all.at(-1)?.bytes ?? store.file?.size().usedBytes ?? 0
+    const lastBytes = machine.undo.points.all.at(-1)?.bytes ?? 0
+    return Math.max(lastBytes, store.file?.size().usedBytes ?? 0)
   }
 
-  /** The time at which the window starts. A clock that has jumped must not shorten it. */
+  /** The time at which the window starts. A clock that has jumped or is ahead must not shorten it. */
   private start(place: Place): number {
     const { clockGuard } = this.options
     if (isExpiryPaused({ clockGuard, doubtMs: clockGuard.doubtMs })) return -Infinity
-    return clockGuard.now - unverifiedMs(clockGuard.wait) - this.windowMs(place)
+    return clockGuard.expiryTime - unverifiedMs(clockGuard.wait) - this.windowMs(place)
   }
 
   private needed(place: Place, extent: LogExtent): readonly DatedPoint[] {
     return neededPoints(this.points, this.start(place)).filter(point => isIntact(point, extent))
   }
 
-  /** What must be freed to keep this many more bytes. The window gives way before the cleaner runs short of space. */
+  /** What must be freed to keep this many more bytes. It leaves the cleaner the space that it needs. */
   private lackingBytes(bytes: number): number {
     const { isFull, space } = this.options.gate
     if (isFull) return Infinity
@@ -305,7 +311,7 @@ export class HistoryWindow {
   }
 
   private isDue(): boolean {
-    const { log, machine, clockGuard } = this.options
+    const { log, machine, clockGuard, liveBatches } = this.options
     const last = this.points.at(-1)
     if (last === undefined) return true
     // No replay can cross a loss.
@@ -315,15 +321,19 @@ export class HistoryWindow {
     const { mirrorExtent } = this
     if (this.windowMs('mirror') > 0 && mirrorExtent && !isIntact(last, mirrorExtent)) return true
     const bytes = machine.meter.total - this.bytesBelow(last.addedAt + 1)
-    const ms = Math.abs(clockGuard.now - last.time)
-    const isIdle = machine.visiblePosition <= last.addedAt + 1
+    const ms = Math.abs(clockGuard.expiryTime - last.time)
+    // Batches may have died while that point was written, and only a later one lets their space go.
+    const deadBytes =
+      machine.meter.estimateBelow(liveBatches.lowestSeen) - machine.meter.estimateBelow(last.floor)
+    const isIdle =
+      machine.visiblePosition <= last.addedAt + 1 && deadBytes <= 2 * last.bytes + idleBytesMax
     return !isIdle && isPointDue({ bytes, ms, pointBytes: last.bytes, windowMs: this.shortestMs })
   }
 
   private writeIf(isNeeded: () => boolean): Promise<void> {
     const write = async (): Promise<void> => {
       if (this.shortestMs > 0 && this.lackingBytes(this.pointBytes) <= 0 && isNeeded())
-        await this.write()
+        await this.write().catch((error: unknown) => Promise.reject(operatorError(error)))
     }
     return abortable(this.writes.run(write), this.options.signal)
   }
