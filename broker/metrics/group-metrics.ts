@@ -60,6 +60,9 @@ export function groupMetrics(families: Families, options: MetricSources): void {
     'Failures of consumer groups and share groups that this broker has counted',
     ['group', 'type', 'kind'],
     function* () {
+      gateway.groupFailures.keep(
+        name => (broker.group(name) ?? broker.shareGroup(name)) !== undefined,
+      )
       for (const [name, { type, byKind }] of Array.from(gateway.groupFailures.groups))
         for (const { kind, count } of byKind.values())
           yield [{ group: groupLabel(name), type, kind }, count]

@@ -37,4 +37,9 @@ export class GroupFailures {
     group.byKind.set(kind, { kind, count: total, topic, partition, offset, at })
     setRecent(groups, name, group, this.groupsMax)
   }
+
+  /** Forgets deleted and expired groups. */
+  keep(exists: (name: string) => boolean): void {
+    for (const name of this.groups.keys()) if (!exists(name)) this.groups.delete(name)
+  }
 }

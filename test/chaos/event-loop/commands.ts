@@ -358,7 +358,8 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeLog: plain,
   snapshot: plain,
   openSnapshot: [{ fields: () => ({ security: true }), after: close }],
-  openPastSnapshot: [{ fields: () => ({ asOf: { time: Date.now() } }), after: close }],
+  // Loading the past state is one step, whose pause docs/reference/history.md gives as a limit.
+  openPastSnapshot: [{ fields: () => ({ asOf: { event: 1e9 } }), refused: 'HISTORY_UNAVAILABLE' }],
   readPastBatches: [
     {
       fields: () => ({ snapshot: 'none', topic: 'none', partitions: [] }),

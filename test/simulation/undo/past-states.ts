@@ -3,7 +3,7 @@
 import { tableState } from '../../../broker/applications/tables/state/table-machine.ts'
 import type { StateMachine } from '../../../broker/core/state/state-machine.ts'
 import { isHidden, lastStableOffset } from '../../../broker/core/state/topics/topics.ts'
-import { topicKind } from '../../../broker/core/state/undo/undo-machine.ts'
+import { topicKind } from '../../../wire/topic-kind.ts'
 import { textOf } from '../table-fold.ts'
 import type { World } from '../world.ts'
 

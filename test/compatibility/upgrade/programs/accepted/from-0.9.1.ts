@@ -25,7 +25,8 @@ export const from091: readonly AcceptedDifference[] = [
     ],
   },
   {
-    reason: 'Dead letters have two more headers, `__dlq.errors.stack` and `__dlq.errors.timestamp`.',
+    reason:
+      'Dead letters have two more headers, `__dlq.errors.stack` and `__dlq.errors.timestamp`.',
     checks: [
       [
         `${consumer} copies a failed record unchanged with its origin, and commits it`,
