@@ -108,5 +108,5 @@ export default defineConfig(({ mode }) =>
   mode === 'quick'
     ? { ...short, test: { ...short.test, include: [...quickFiles()] } }
     : // The cache saves each process from transforming the sources again. `npm ci` deletes it.
-      { test: { projects, experimental: { fsModuleCache: true } } },
+      { test: { projects, fsModuleCache: true } },
 )

@@ -49,7 +49,7 @@ await build({
   plugins: [nodeWs],
   define: { 'import.meta.url': '__filename' },
   banner: { js: banner },
-  target: 'node20',
+  target: 'node26',
   logLevel: 'warning',
 })
 

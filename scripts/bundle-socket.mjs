@@ -41,6 +41,6 @@ await build({
   define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
   minifySyntax: true,
   banner: { js: `/*! Contains ws:\n\n${license}*/` },
-  target: 'node20',
+  target: 'node26',
   logLevel: 'warning',
 })

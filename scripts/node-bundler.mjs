@@ -9,7 +9,7 @@ import { build } from 'rolldown'
 
 /**
  * Node loads these faster with `require`. An `import` scans CommonJS text for the names of exports, and reads each
- * property of a built-in module, which for `node:http` loads all of `fetch` on Node 22 and later.
+ * property of a built-in module, which for `node:http` loads all of `fetch`.
  */
 const requiredPackages = ['commander', 'lmdb', 'node:http', 'prom-client', 'ws']
 /** Modules import only functions from these. The bundle loads the package at the first call. */

@@ -61,9 +61,7 @@ export type FieldType = readonly [type: string | null, nested?: NestedTypes]
 
 /** The inside of a record, an array or a map. `members` is not empty. A value may lack members, or have others. */
 export type NestedTypes =
-  | { readonly members: FieldTypes }
-  | { readonly items: FieldType }
-  | { readonly values: FieldType }
+  { readonly members: FieldTypes } | { readonly items: FieldType } | { readonly values: FieldType }
 
 export const recordFields = ['key', 'value'] as const
 export type RecordField = (typeof recordFields)[number]

@@ -136,7 +136,7 @@ function section({ rows }: Result, p: Params): Section {
     body: blocks(
       "The table shows the broker's CPU time in µs for each delivered record of about 200 B. The same batches were " +
         'written by the kind of client that reads them, and by the other kind. Live consumers each fetch all ' +
-        'records, like separate groups, and their rows include the writes. The zstd row needs Node 22.15.',
+        'records, like separate groups, and their rows include the writes.',
       table(
         [
           'reader',

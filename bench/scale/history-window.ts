@@ -136,7 +136,12 @@ export const historyWindow = scenario<Params, Result>({
     ),
 })
 
-const keyed = (topic: string, shape: Shape): Load => ({ topic, records: { value: 'event' }, shape })
+const keyed = (topic: string, shape: Shape): Load => ({
+  topic,
+  records: { value: 'event' },
+  shape,
+  producer: { maxInflightBytes: 8 << 20 },
+})
 const extraSpace = ({ onBytes, offBytes, writtenBytes }: Space): number =>
   (onBytes - offBytes) / writtenBytes
 

@@ -211,7 +211,6 @@ export class ClusterNode {
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
         incarnation,
-        // In Node 20, adding fields after a leading spread is many times slower.
         ...config.topology,
         version,
         level: featureLevel,

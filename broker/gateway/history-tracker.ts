@@ -102,7 +102,7 @@ export class HistoryTracker {
     const seen = this.broker.visiblePosition
     if (seen <= this.seen) return frame
     this.seen = seen
-    // On Node 20, a spread with a further field takes twice as long as encoding the frame.
+    // A spread with a further field can take twice as long as encoding the frame.
     return Object.assign({}, frame, { seen })
   }
 }

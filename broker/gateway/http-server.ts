@@ -5,7 +5,6 @@ import { createServer as createTlsServer } from 'node:https'
 import type { Certificate } from '../core/security/certificate.ts'
 import { withTls } from './listen-on.ts'
 import type { SocketProtocol } from './protocol-detection.ts'
-import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
 
 /** Timeout from accept to the last header. It also applies to sockets that never send anything. */
 export const headersTimeoutMsMax = 4000
@@ -25,7 +24,9 @@ export function createHttpServer(
   handle: (request: IncomingMessage, response: ServerResponse) => void,
 ): Server {
   const options = {
-    IncomingMessage: WebSocketOnlyRequest as typeof IncomingMessage,
+    // Other offers, such as the `h2c` of Java's HttpClient, are served over HTTP/1.1 (RFC 9110, 7.8).
+    shouldUpgradeCallback: ({ headers }: IncomingMessage) =>
+      /\bwebsocket\b/i.test(headers.upgrade ?? ''),
     headersTimeout: headersTimeoutMsMax,
     // http/request.ts applies its own timeout to the bodies that it reads. Other requests never wait for a body.
     requestTimeout: 0,

@@ -27,12 +27,7 @@ import {
 const stalledAfterMs = 300_000
 
 type ShareCounter =
-  | 'delivered'
-  | 'redelivered'
-  | 'acknowledged'
-  | 'archived'
-  | 'deadLettered'
-  | 'expired'
+  'delivered' | 'redelivered' | 'acknowledged' | 'archived' | 'deadLettered' | 'expired'
 
 export function groupMetrics(families: Families, options: MetricSources): void {
   const { broker, gateway, perPartition } = options

@@ -45,8 +45,7 @@ interface MemberRef extends GroupRef {
 
 /** A topic, or some of its partitions. */
 export type TopicPartitions =
-  | string
-  | { readonly topic: string; readonly partitions?: readonly number[] | undefined }
+  string | { readonly topic: string; readonly partitions?: readonly number[] | undefined }
 
 export interface ProduceRequest extends PartitionRef {
   readonly batch: Uint8Array

@@ -1,5 +1,5 @@
-// The resources of a broker, which are closed in reverse order, both after a failed start and at shutdown. It follows
-// `AsyncDisposableStack`, which Node 20 lacks.
+// The resources of a broker, which are closed in reverse order, both after a failed start and at shutdown. Unlike
+// `AsyncDisposableStack`, it can hand single resources to a new owner, and it reports the first error.
 
 import type { BrokerLogger } from '../core/host/logger.ts'
 

@@ -87,7 +87,7 @@ export function startBrokerWith(
   // Bun replaces the package ws with its own, which lacks the socket that the gateway needs.
   const { bun } = process.versions
   if (bun !== undefined) {
-    const hint = 'run the broker with Node 20.19 or newer; the SDK, logloom/client, works in Bun'
+    const hint = 'run the broker with Node 26 or newer; the SDK, logloom/client, works in Bun'
     return Promise.reject(
       invalidConfig(`the broker cannot run in Bun ${bun}: it needs Node`, 'runtime', hint),
     )

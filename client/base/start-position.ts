@@ -18,11 +18,7 @@ export const partitionEnds = ['earliest', 'latest', 'beginning', 'end']
  * - `{ last }`: that many records before the end
  */
 export type OffsetSpec =
-  | PartitionEnd
-  | number
-  | Date
-  | { readonly timestamp: number | Date }
-  | { readonly last: number }
+  PartitionEnd | number | Date | { readonly timestamp: number | Date } | { readonly last: number }
 
 /** The wire form of a start position. @throws INVALID_REQUEST for an invalid date */
 export function toWirePosition(field: string, given: unknown): unknown {

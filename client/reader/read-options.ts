@@ -136,9 +136,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
 
 /** What to do with a record that cannot be decoded. */
 export type OnInvalid =
-  | 'error'
-  | 'skip'
-  | ((record: ReadRecord<Uint8Array, Uint8Array>, error: LogloomError) => unknown)
+  'error' | 'skip' | ((record: ReadRecord<Uint8Array, Uint8Array>, error: LogloomError) => unknown)
 
 /** A partition that is temporarily unreadable, and the reason. */
 export interface ReadRetry extends TopicPartition {

@@ -113,7 +113,7 @@ async function requestSlices(
     } catch (error) {
       throwIfAborted(context, signal)
       if (error instanceof RemoteError && error.code === nativeErrors.outOfRange)
-        throw new RangeError(error.message)
+        throw new RangeError(error.message, { cause: error })
       context.readOrder.onFailure(server, error)
       if (!isUnknownLoglet(error)) failures.push(`${server.node}: ${(error as Error).message}`)
     }

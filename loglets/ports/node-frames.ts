@@ -79,7 +79,7 @@ export function openFrames(
   socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
     if (!hasEnded) events.opened()
   })
-  socket.on('data', chunk => {
+  socket.on('data', (chunk: Buffer) => {
     if (!hasEnded) receive(chunk)
   })
   // If all addresses of a host name fail, the aggregate error has no message.

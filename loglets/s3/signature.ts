@@ -123,7 +123,7 @@ export function encodeQuery(query: Readonly<Record<string, string>>): string {
 
 /** Web Crypto needs contiguous bytes and copies them, so it gets one body at a time, from a reused buffer. */
 const largeHashes = new SerialQueue()
-let joinBuffer: WeakRef<Buffer> | undefined
+let joinBuffer: WeakRef<Buffer<ArrayBuffer>> | undefined
 
 /** SHA-256 in hex. Large bodies are hashed in the thread pool: the slices of concurrent uploads would add up. */
 export async function hashOf(body: readonly Uint8Array[]): Promise<string> {

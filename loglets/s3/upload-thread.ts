@@ -147,7 +147,7 @@ export class UploadThread {
       if (reply === 'ready') this.isReady = !this.isClosed
       else this.pending.get(reply.id)?.(reply)
     })
-    worker.on('error', error => {
+    worker.on('error', (error: Error) => {
       this.failure = error
     })
     worker.on('exit', code =>
@@ -173,10 +173,8 @@ export class UploadThread {
 /** Flags and applications can restrict these, but only for their own thread. */
 function tlsSettings(ca: string | undefined): Omit<UploadSettings, 'isSecure'> {
   const { DEFAULT_MIN_VERSION, DEFAULT_MAX_VERSION, DEFAULT_CIPHERS, DEFAULT_ECDH_CURVE } = tls
-  // Since Node 22.15.
-  const { getCACertificates } = tls as { getCACertificates?: () => readonly string[] }
   return {
-    ca: ca ?? getCACertificates?.().join('\n'),
+    ca: ca ?? tls.getCACertificates().join('\n'),
     tlsDefaults: { DEFAULT_MIN_VERSION, DEFAULT_MAX_VERSION, DEFAULT_CIPHERS, DEFAULT_ECDH_CURVE },
   }
 }

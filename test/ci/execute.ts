@@ -1,9 +1,8 @@
 // Runs a batch of targets in a process, and reads the outcome of each.
 
 import { existsSync, readFileSync } from 'node:fs'
-import { delimiter, join, relative } from 'node:path'
+import { join, relative } from 'node:path'
 import { withDirectory } from '../support/temp-directory.ts'
-import { toolsDirectory } from '../support/tools-directory.ts'
 import { type Counts, countTests, isGreen, type Report, sumCounts } from './counts.ts'
 import { type Exit, type ProcessOptions, runProcess } from './process.ts'
 import type { Batch } from './schedule.ts'
@@ -71,17 +70,10 @@ export function splitReport(
 }
 
 async function runVitestAction(
-  { paths, node }: VitestAction,
+  { paths }: VitestAction,
   options: ProcessOptions,
 ): Promise<{ exit: Exit; counts: Counts }> {
-  const bin = join(toolsDirectory, `node${node}/node_modules/.bin`)
-  const [, ...args] = shortTests
-  const { exit, report } = await (node === undefined
-    ? runVitest([...vitest, ...paths], options)
-    : runVitest([join(bin, 'node'), ...args, ...paths], {
-        ...options,
-        env: { ...oneWorker, PATH: `${bin}${delimiter}${process.env['PATH']}` },
-      }))
+  const { exit, report } = await runVitest([...vitest, ...paths], options)
   return { exit, counts: countTests(report, paths, exit.code) }
 }
 

@@ -34,8 +34,6 @@ export interface VitestAction {
   readonly kind: 'vitest'
   /** Test files, or the start of their paths. */
   readonly paths: readonly string[]
-  /** Leaves out the long tests, and runs the others on this major version of Node. */
-  readonly node?: number
   readonly env?: Readonly<Record<string, string>>
 }
 

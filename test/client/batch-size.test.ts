@@ -26,10 +26,7 @@ it('a reader resumes after each part of a batch', async () => {
     [4, 8],
     [2, 10],
   ])
-  const resumed = await client
-    .read('t', { from: batches[0]?.resumeToken as string })
-    .batches()
-    .next()
+  const resumed = await client.read('t', { from: batches[0]?.resumeToken }).batches().next()
   expect(resumed.value.records[0].offset).toBe(4)
 })
 

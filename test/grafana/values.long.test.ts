@@ -51,7 +51,7 @@ describe.skipIf(!hasPrometheus)(
     beforeAll(async () => {
       directory = await realpath(temporary)
       ;[broker, neighbor] = await Promise.all([
-        start(await freePort()),
+        freePort().then(start),
         startBrokerProcess({ data: join(directory, 'neighbor') }),
       ])
       instance = new URL(broker.url).host

@@ -6,7 +6,6 @@ import { expect, it } from 'vitest'
 import { rootDirectory } from './sources.ts'
 
 interface Package {
-  readonly dev?: boolean
   readonly engines?: { readonly node?: string }
 }
 
@@ -15,15 +14,13 @@ const readJson = (path: string): unknown =>
 const lockfile = readJson('package-lock.json') as { packages: Record<string, Package> }
 const locked = Object.entries(lockfile.packages)
 
-it('requires a Node newer than 20 only for two development packages', () => {
-  const lowestMajor = (range: string): number => Number(/\d+/.exec(range)?.[0] ?? 0)
+it('requires no newer Node than Logloom does', () => {
+  const lowestMajor = (range = '*'): number => Number(/\d+/.exec(range)?.[0] ?? 0)
+  const supported = lowestMajor(lockfile.packages['']?.engines?.node)
   const tooNew = locked.filter(([, { engines }]) =>
-    (engines?.node ?? '*').split('||').every(range => lowestMajor(range) > 20),
+    (engines?.node ?? '*').split('||').every(range => lowestMajor(range) > supported),
   )
-  expect(tooNew).toMatchObject([
-    ['node_modules/@platformatic/dynamic-buffer', { dev: true }],
-    ['node_modules/@platformatic/wasm-utils', { dev: true }],
-  ])
+  expect(tooNew).toEqual([])
 })
 
 it('has the `engines` that the installed packages declare', () => {

@@ -28,7 +28,7 @@ export class RawSocket {
 
   private constructor(socket: Socket) {
     this.socket = socket
-    socket.on('data', chunk => {
+    socket.on('data', (chunk: Buffer) => {
       this.receivedBytes += chunk.length
       if (this.received.length < 1 << 20) this.received = Buffer.concat([this.received, chunk])
       this.wake()

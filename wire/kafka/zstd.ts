@@ -1,4 +1,4 @@
-// Decompresses Zstandard with zlib, or else with fzstd: in browsers, before Node 22.15, and for multi-frame bodies.
+// Decompresses Zstandard with zlib, or else with fzstd: in runtimes that lack it, and for multi-frame bodies.
 //
 //   frame  28 b5 2f fd · descriptor · [window] · [dictionary] · [content size] ·
 //          { u24 (size · type · last), block } … · [u32 checksum]

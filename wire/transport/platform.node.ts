@@ -18,7 +18,7 @@ const chunkBytesMax = 256 << 10
 
 type Decompressor = (options: { readonly chunkSize: number }) => Transform
 
-/** Only in Node 22.15 and later. */
+/** Other runtimes that load this module may lack them. */
 const { zstdCompress, zstdDecompress } = zlib as unknown as Record<string, unknown>
 const hasZstd = typeof zstdCompress === 'function' && typeof zstdDecompress === 'function'
 
@@ -119,7 +119,7 @@ export const hasAsyncContext: boolean = true
 
 /**
  * Runs a record handler so that {@link isInHandler} can detect calls made from it. The callbacks are like those of
- * `then`, and save promises, each of which runs async hooks before Node 24.
+ * `then`, and save promises.
  */
 export function callHandler<R>(
   handler: (record: R) => unknown,

@@ -8,11 +8,7 @@ import { InvalidArgumentError } from 'commander'
 import { parseTime, timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 
 export type StartOffset =
-  | 'beginning'
-  | 'end'
-  | number
-  | { readonly last: number }
-  | { readonly timestamp: number }
+  'beginning' | 'end' | number | { readonly last: number } | { readonly timestamp: number }
 
 /** The accepted forms of `-o`, `--to` and `--before`, for messages. Callers append the remaining forms. */
 export const offsetFormats = 'beginning, end, an offset N, -N for the last N'

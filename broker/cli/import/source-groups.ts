@@ -28,8 +28,7 @@ export interface SourceGroup {
 
 /** null for all. */
 type Partitions =
-  | readonly { readonly name: string; readonly partitions: readonly number[] }[]
-  | null
+  readonly { readonly name: string; readonly partitions: readonly number[] }[] | null
 
 /** Later versions have another layout, and add nothing that is needed. */
 const offsetFetch7 = { ...offsetFetch, versions: [2, 7] } as const

@@ -112,8 +112,12 @@ function formatResult(
   const parts = [formatFields({ OUTCOME: outcome, POSITION: position, TIME: time })]
   if (topics.length > 0) {
     const rows = topics.map(({ topic, from, kind, partitions, records, bytes }) => [
-      ...[topic, from === topic ? null : from, kind],
-      ...[partitions, records, formatBytes(bytes)],
+      topic,
+      from === topic ? null : from,
+      kind,
+      partitions,
+      records,
+      formatBytes(bytes),
     ])
     parts.push(formatTable(['NAME', 'FROM', 'KIND', 'PARTITIONS', 'RECORDS', 'SIZE'], rows))
   }

@@ -242,7 +242,7 @@ function serverFor(
     handle,
   )
   // Reading the address caches it, and after a failed handshake only this TCP socket still has it.
-  server.on('connection', socket => void (socket as Socket).remoteAddress)
+  server.on('connection', socket => void socket.remoteAddress)
   server.on('tlsClientError', (error, socket) => {
     const { remoteAddress = '' } = (socket as { _parent?: Socket })._parent ?? {}
     onRejection(explainTlsError(error, socket, certificate), remoteAddress)

@@ -51,10 +51,9 @@ export class AwsEnvironment {
     const { AWS_CA_BUNDLE: bundle, NODE_EXTRA_CA_CERTS: extra } = process.env
     if (!bundle) return undefined
     try {
-      // Since Node 22.15. It includes the system's CAs if Node uses them.
-      const { getCACertificates } = tls as { getCACertificates?: () => readonly string[] }
       const added = [bundle, extra].flatMap(path => (path ? readFileSync(path, 'utf8') : []))
-      return [...(getCACertificates?.() ?? tls.rootCertificates), ...added].join('\n')
+      // The default includes the system's CAs if Node uses them.
+      return [...tls.getCACertificates(), ...added].join('\n')
     } catch (error) {
       this.warnOnce(`AWS_CA_BUNDLE is ignored: ${(error as Error).message}`)
       return undefined

@@ -36,16 +36,13 @@ export function decompressStored(
   return withDecompressed(codec, recordsOf(stored), rebuild, limit)
 }
 
-/** Only in Node 22.15 and later. */
-const { zstdDecompressSync } = zlib as unknown as { zstdDecompressSync: typeof zlib.gunzipSync }
-
 /** {@link decompressStored} for a native batch. Without a limit, the caller MUST have checked its `rawLength`. */
 export function decompressNative(batch: Uint8Array, limit?: OutputLimit): Uint8Array {
   const { codec, rawLength } = readBatchHeader(batch)
   if (codec === 'none') return batch
   requireCodec(codec)
   if (limit !== undefined && rawLength > limit.bytesMax) limit.exceeded()
-  const decompress = codec === 'gzip' ? zlib.gunzipSync : zstdDecompressSync
+  const decompress = codec === 'gzip' ? zlib.gunzipSync : zlib.zstdDecompressSync
   try {
     // One output buffer is enough, if it has a byte to spare.
     const options = { maxOutputLength: rawLength, chunkSize: Math.max(64, rawLength + 1) }

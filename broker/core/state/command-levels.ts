@@ -212,7 +212,7 @@ export function atLevel(command: Command, peers: Iterable<NodeLevel>): Command {
 export function withoutEvent(command: Command): Command {
   if (command.event === undefined) return command
   const { event: _event, ...plain } = command
-  return plain as Command
+  return plain
 }
 
 function hasLeaderEpochs(command: Command): boolean {

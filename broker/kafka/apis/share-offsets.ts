@@ -11,7 +11,6 @@ import {
 import { offsetsPerCommitMax } from '../../core/state/group-limits.ts'
 import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { requireNoShareConsumers } from '../../service/share/share-members.ts'
 import { eventBy } from '../../service/undo/event-note.ts'

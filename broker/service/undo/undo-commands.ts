@@ -70,7 +70,9 @@ function undoOf(view: View, event: StoredEvent): readonly Words[] {
   const before = ['--before', String(id)]
   if (kind === 'setWindow') {
     return (changes ?? []).map(([name, ms]) => [
-      ...['history', 'set', ms === '0' ? 'off' : formatExactDuration(Number(ms))],
+      'history',
+      'set',
+      ms === '0' ? 'off' : formatExactDuration(Number(ms)),
       ...(name === 'windowMs' ? [] : ['--mirror']),
     ])
   }

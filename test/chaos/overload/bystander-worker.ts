@@ -87,7 +87,7 @@ setInterval(() => {
 }, 20)
 
 const url = `ws://127.0.0.1:${target.port}`
-const client = await connect(url, { token: target.token as string })
+const client = await connect(url, { token: target.token })
 const producer = client.producer()
 const consumer = client.consumer({ groupId: bystanderTopic, topics: [bystanderTopic] })
 const records = consumer[Symbol.asyncIterator]()

@@ -57,7 +57,9 @@ export class Bystander {
       workerData: options,
     })
     this.worker.on('message', (event: BystanderEvent) => this.record(event))
-    this.worker.on('error', error => this.observations.errors.push(`bystander: ${error.message}`))
+    this.worker.on('error', (error: Error) =>
+      this.observations.errors.push(`bystander: ${error.message}`),
+    )
   }
 
   /** Whether a request has failed since the last {@link take}. */

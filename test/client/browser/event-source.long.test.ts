@@ -64,8 +64,7 @@ it('misses no records across a restart', async ({ skip }) => {
     const source = new EventSource(${JSON.stringify(url)})
     source.onmessage = ({ data }) => window.seen.push(JSON.parse(data))
   }`)
-  const seen = (): Promise<{ key: string; value: string }[]> =>
-    browser.page.evaluate('window.seen') as Promise<{ key: string; value: string }[]>
+  const seen = (): Promise<{ key: string; value: string }[]> => browser.page.evaluate('window.seen')
   while ((await seen()).length < perLife);
   await broker.close()
   broker = await start()

@@ -56,7 +56,7 @@ const webpack =
     return [...errors, ...warnings]
   }
 
-/** Makes Node 20 look like the edge runtime of Next.js. */
+/** Makes Node look like the edge runtime of Next.js. */
 const edgeStubs = `for (const name of ['MessageChannel', 'CompressionStream', 'DecompressionStream', 'setImmediate'])
   globalThis[name] = function () { throw new Error(name + ' is not supported') };`
 

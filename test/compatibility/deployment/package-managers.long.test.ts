@@ -1,11 +1,10 @@
-// The tarball with current package managers and their defaults, installed with the commands of README.md. They run on
-// Node 24, which npm 12 supports.
+// The tarball with current package managers and their defaults, installed with the commands of README.md.
 //
 // Areas: scripts, package.json, broker/cli/logloom.cjs
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -13,7 +12,6 @@ import { connect } from '../../../client/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { packLogloom } from '../../support/packages.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
-import { toolsDirectory } from '../../support/tools-directory.ts'
 
 const pins = 'npm@12.2.3 pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0 bun@1.5.0'
 const managers = [
@@ -27,9 +25,8 @@ const managers = [
   { name: 'yarn', add: 'yarn add', node: 'yarn node', cli: 'yarn logloom' },
   { name: 'bun', add: 'bun add', node: 'node', cli: 'bun run logloom' },
 ]
-const nodeBin = join(toolsDirectory, 'node24/node_modules/.bin')
 
-describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarball', () => {
+describe('the tarball', () => {
   const directory = suiteDirectory()
   let tarball: string
   let env: NodeJS.ProcessEnv
@@ -46,7 +43,7 @@ describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarba
   beforeAll(async () => {
     env = {
       ...process.env,
-      PATH: `${directory}/tools/node_modules/.bin:${nodeBin}:${process.env['PATH']}`,
+      PATH: `${directory}/tools/node_modules/.bin:${process.env['PATH']}`,
       NODE_EXTRA_CA_CERTS: process.env['REGISTRY_CA_CERTS'],
       // In CI, the managers have other defaults.
       CI: undefined,

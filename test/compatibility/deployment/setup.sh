@@ -7,6 +7,6 @@ mkdir -p "${1:?usage: setup.sh DIR}"
 cd "$1"
 source "$from/../../support/install-once.sh"
 
-pins=(next@16.5.3 react@19.3.1 react-dom@19.3.1 webpack@5.114.5 typescript@7.0.2 @types/node@20.19.43 @types/react@19.3.4)
+pins=(next@16.5.3 react@19.3.1 react-dom@19.3.1 webpack@5.114.5 typescript@7.1.2 @types/node@26.6.12 @types/react@19.3.4)
 # Turbopack takes the directory with the lockfile as the root of the projects below it.
 once web "${pins[*]}" npm install --save-exact --ignore-scripts --no-audit --loglevel=error --prefix web "${pins[@]}"

@@ -20,12 +20,9 @@ function totalsWith(fields: string): readonly number[] {
   return JSON.parse(execFileSync(process.execPath, ['--input-type=module', '-e', program], options))
 }
 
-it.skipIf(process.platform !== 'linux')(
-  'counts blocks in f_frsize, whether or not Node reports it',
-  () => {
-    const report = execFileSync('df', ['-Pk', tmpdir()], { encoding: 'utf8' })
-    const total = Number(report.split('\n')[1]?.split(/\s+/)[1]) * 1024
-    expect(totalsWith('bsize: 1 << 20, frsize: undefined')).toEqual([total, total])
-    expect(totalsWith('bsize: 1 << 20, frsize: 512, blocks: 10')).toEqual([5120, 5120])
-  },
-)
+it.skipIf(process.platform !== 'linux')('counts blocks in f_frsize', () => {
+  const report = execFileSync('df', ['-Pk', tmpdir()], { encoding: 'utf8' })
+  const total = Number(report.split('\n')[1]?.split(/\s+/)[1]) * 1024
+  expect(totalsWith('bsize: 1 << 20')).toEqual([total, total])
+  expect(totalsWith('bsize: 1 << 20, frsize: 512, blocks: 10')).toEqual([5120, 5120])
+})

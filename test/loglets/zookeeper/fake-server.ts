@@ -121,7 +121,7 @@ export function writeStat(out: JuteWriter, version = 0): void {
 
 function onFrames(socket: Socket, received: (body: JuteReader) => void): void {
   let bytes = Buffer.alloc(0)
-  socket.on('data', chunk => {
+  socket.on('data', (chunk: Buffer) => {
     bytes = Buffer.concat([bytes, chunk])
     while (bytes.length >= 4 && bytes.length >= 4 + bytes.readInt32BE(0)) {
       const end = 4 + bytes.readInt32BE(0)

@@ -48,7 +48,7 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     alias: {
       '#hints': join(root, 'wire/hints/all-hints.ts'),
@@ -91,7 +91,7 @@ export async function programWith(
     [urlOf('dist/broker/bundle/cli.js')]: "export * from '../cli/main.js'",
   }
   for (const bug of bugs) {
-    const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node20' })
+    const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node26' })
     const url = urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)
     sources[url] = code.replaceAll(/(from "\.[^"]+)\.ts"/g, '$1.js"')
   }

@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
-import type { JsonTestResults } from 'vitest/reporters'
+import type { JsonTestResults } from 'vitest/node'
 import type { PlantedBug } from './bugs.ts'
 import { root, type Verdict } from './plant.ts'
 

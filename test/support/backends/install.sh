@@ -15,7 +15,7 @@ missing=()
 need() { command -v "$1" >/dev/null || missing+=("$2"); }
 need java 'java (Debian: default-jre-headless)'
 need mvn 'mvn (Debian: maven)'
-need go 'go 1.21 or newer'
+need go 'go 1.27'
 command -v micromamba >/dev/null || need minio "micromamba, or minio $minio_version"
 if ((${#missing[@]} > 0)); then
   printf 'install.sh: missing: %s\n' "${missing[@]}" >&2

@@ -29,7 +29,7 @@ export class RawClient {
     this.clientId = clientId
     this.silentAfterMs = silentAfterMs
     this.socket = socket
-    socket.on('data', bytes => this.receive(bytes))
+    socket.on('data', (bytes: Buffer) => this.receive(bytes))
     // An error is always followed by the close.
     socket.on('error', () => {})
     socket.on('close', () => {

@@ -11,8 +11,8 @@ import { sqlError } from './errors.ts'
 export const sqlFrameBytesMax = 32 << 20
 /** For Node, the threads' stacks and decompressed batches. */
 const overheadBytes = 512 << 20
-/** From Node 24 on, each JavaScript thread maps this much for compiled code. Unused, it still counts as data. */
-const codeRangeBytes = Number.parseInt(process.versions.node, 10) >= 24 ? 512 << 20 : 0
+/** Each JavaScript thread maps this much for compiled code. Unused, it still counts as data. */
+const codeRangeBytes = 512 << 20
 /** Yarn's loader has its own thread, and both threads keep zip files in memory. */
 const loaderBytes = isPlugNPlay ? 256 << 20 : 0
 const reservedKiB = ((isPlugNPlay ? 2 : 1) * codeRangeBytes) / 1024

@@ -262,9 +262,7 @@ export interface FileFailure {
 
 /** A query for its rows, or the copy of a JSON file (duckdb/file-records.ts). */
 export type OpenedFile =
-  | { readonly query: string }
-  | { readonly copy: string; readonly records: number }
-  | FileFailure
+  { readonly query: string } | { readonly copy: string; readonly records: number } | FileFailure
 
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {

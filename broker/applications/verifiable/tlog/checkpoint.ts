@@ -29,7 +29,7 @@ const notePattern = /^(\S+)\n(0|[1-9]\d{0,14})\n(\S+)\n\n(?:— \S+ \S+\n)+$/
 /** A new private key in PEM format. */
 export function newSigningKey(): string {
   const { privateKey } = generateKeyPairSync('ed25519')
-  return privateKey.export({ format: 'pem', type: 'pkcs8' }).toString().trim()
+  return privateKey.export({ format: 'pem', type: 'pkcs8' }).trim()
 }
 
 /** The signature type and the 32 bytes of the public key, in base64. Takes a private or a public key. */

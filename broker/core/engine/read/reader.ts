@@ -76,11 +76,7 @@ export interface ReadResult {
 
 /** A start position (protocol.md 6.1). */
 export type OffsetSpec =
-  | 'beginning'
-  | 'end'
-  | number
-  | { readonly timestamp: number }
-  | { readonly last: number }
+  'beginning' | 'end' | number | { readonly timestamp: number } | { readonly last: number }
 
 export interface ReaderOptions extends PlanSources {
   readonly log: VirtualLog

@@ -17,8 +17,7 @@ export type FileCall =
 
 /** The worker sends one at a time, and waits for the result of a call. */
 export type WorkerMessage =
-  | (FileCall & { readonly file: 'source' | 'target' })
-  | { readonly outcome: SortOutcome }
+  (FileCall & { readonly file: 'source' | 'target' }) | { readonly outcome: SortOutcome }
 
 export class SortThread {
   private running: { readonly worker: Worker; readonly exit: AbortSignal } | undefined

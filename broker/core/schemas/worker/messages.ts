@@ -25,9 +25,7 @@ export interface LoadedReader {
 
 /** JSON text, alone or with its resolution, or an error. */
 export type Result =
-  | string
-  | { readonly json: string; readonly resolution: Resolution }
-  | { readonly error: string }
+  string | { readonly json: string; readonly resolution: Resolution } | { readonly error: string }
 
 /** What a result adds to {@link responseLength}. */
 export function lengthOf(result: Result): number {

@@ -93,8 +93,7 @@ describe('the process', () => {
     expect(readlinkSync(`/proc/${pid}/cwd`)).toBe('/')
     const limits = readFileSync(`/proc/${pid}/limits`, 'utf8')
     expect(limits).toMatch(/Max core file size +0 +0 /)
-    const extraMiB = Number.parseInt(process.versions.node, 10) >= 24 ? 1024 : 512
-    expect(limits).toMatch(new RegExp(`Max data size +${sqlMemoryBytes + (extraMiB << 20)} `))
+    expect(limits).toMatch(new RegExp(`Max data size +${sqlMemoryBytes + (1024 << 20)} `))
     expect(processes().find(each => each.pid === pid)?.nice).toBe(Math.min(19, getPriority() + 5))
   })
 

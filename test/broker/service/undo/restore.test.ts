@@ -11,6 +11,7 @@ import type { PartitionState, TopicState } from '../../../../broker/core/state/t
 import type { StartBrokerOptions } from '../../../../broker/index.ts'
 import type { Connection } from '../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
+import { str, uint } from '../../../../wire/frames/fields.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { HistoryDescription } from '../../../../wire/responses/history.ts'
 import { dump } from '../../../support/broker/core/snapshot/dump.ts'
@@ -220,7 +221,7 @@ describe('a group', () => {
     await admin.resetOffsets('billing', { topics: ['orders'], to: 2 })
     const offsetsOf = async (group: string) =>
       ((await connection.call('fetchOffsets', { group }))['offsets'] as Frame[])
-        .map(row => `${row['topic']}@${row['offset']}`)
+        .map(row => `${str(row, 'topic')}@${uint(row, 'offset')}`)
         .sort()
     const now = () => ({ position: running.broker.applied })
     return { ...scope, offsetsOf, now }

@@ -59,9 +59,7 @@ export interface Row {
 
 /** A primary that finds its mirror promoted is `fenced`: it fails, and records that in its directory. */
 export type Expected =
-  | { readonly plan: string; readonly records: readonly string[] }
-  | 'rejected'
-  | 'fenced'
+  { readonly plan: string; readonly records: readonly string[] } | 'rejected' | 'fenced'
 
 const keys = <T extends object>(table: T): (keyof T)[] => Object.keys(table) as (keyof T)[]
 const lookUp = (

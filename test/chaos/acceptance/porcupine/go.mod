@@ -2,6 +2,6 @@
 
 module logloom/porcupine
 
-go 1.21
+go 1.27.0
 
 require github.com/anishathalye/porcupine v1.3.1

@@ -105,7 +105,7 @@ class Fixture {
       { ...this.rsa.publicKey.export({ format: 'jwk' }), kid: 'r', alg: 'RS256', use: 'sig' },
       { ...ec.publicKey.export({ format: 'jwk' }), kid: 'e', alg: 'ES256' },
     ]
-    this.publicPem = this.rsa.publicKey.export({ format: 'pem', type: 'spki' }).toString()
+    this.publicPem = this.rsa.publicKey.export({ format: 'pem', type: 'spki' })
     const jwtJwksFile = join(this.directory, 'jwks.json')
     writeFileSync(jwtJwksFile, JSON.stringify({ keys }))
     const admin = `lla_${newSecret()}`

@@ -108,7 +108,7 @@ function startLoop(client: Client, plan: QueuePlan, handler: Handler) {
       ended: source.work(handler, { ...options, ...backoff, attempts, concurrency }),
     }
   }
-  const source = client.queue({
+  const source = client.queue<JobValue>({
     ...options,
     group: `${name}.workers`,
     topics: name,
@@ -116,7 +116,7 @@ function startLoop(client: Client, plan: QueuePlan, handler: Handler) {
     autoOffsetReset: 'earliest',
     deliveryCountLimit: attempts,
     ...(plan.hasDeadLetter && { deadLetter: `${name}.failed` }),
-  }) as Queue<JobValue>
+  })
   if (api === 'loop') return { source, ended: iterate(source, handler) }
   return { source, ended: source.run(handler, { concurrency, retry: backoff }) }
 }

@@ -2,7 +2,7 @@
 
 module logloom/etcd
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/server/v3
 

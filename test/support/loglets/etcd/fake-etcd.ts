@@ -141,7 +141,11 @@ export class FakeEtcd {
     })
     this.server.on('stream', (stream, headers) => {
       stream.on('error', () => {})
-      void this.serve(stream, String(headers[':path']), headers.token as string | undefined)
+      void this.serve(
+        stream as ServerHttp2Stream,
+        String(headers[':path']),
+        headers.token as string | undefined,
+      )
     })
   }
 

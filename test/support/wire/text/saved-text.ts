@@ -1,12 +1,7 @@
 // Writes text as editors, PowerShell and spreadsheets save it.
 
 export type Saved =
-  | 'utf8'
-  | 'utf8-bom'
-  | 'utf16le-bom'
-  | 'utf16be-bom'
-  | 'utf32le-bom'
-  | 'windows-1252'
+  'utf8' | 'utf8-bom' | 'utf16le-bom' | 'utf16be-bom' | 'utf32le-bom' | 'windows-1252'
 
 /** The bytes of the file. `windows-1252` takes characters below U+0100. */
 export function savedAs(encoding: Saved, text: string): Buffer {

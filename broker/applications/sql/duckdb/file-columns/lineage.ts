@@ -29,14 +29,7 @@ export interface Site {
  * - `result`: returns or stores it with its inferred type
  */
 export type UseKind =
-  | 'text'
-  | 'textArgument'
-  | 'match'
-  | 'compute'
-  | 'compare'
-  | 'convert'
-  | 'json'
-  | 'result'
+  'text' | 'textArgument' | 'match' | 'compute' | 'compare' | 'convert' | 'json' | 'result'
 
 export interface ColumnUse extends Pick<Flow, 'site' | 'state'> {
   readonly kind: UseKind

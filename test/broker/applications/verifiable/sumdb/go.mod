@@ -2,6 +2,6 @@
 
 module logloom/sumdb
 
-go 1.21
+go 1.27.0
 
 require golang.org/x/mod v0.20.0

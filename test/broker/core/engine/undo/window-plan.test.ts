@@ -8,8 +8,16 @@ import type { DatedPoint } from '../../../../../broker/core/state/undo/restore-p
 import type { Segment } from '../../../../../loglets/chain.ts'
 
 const point = (fields: Partial<DatedPoint>): DatedPoint => ({
-  ...{ id: 'a', position: 100, stored: [100, 101], parts: 1, bytes: 1 },
-  ...{ floor: 10, unused: [], time: 0, addedAt: 101, ...fields },
+  id: 'a',
+  position: 100,
+  stored: [100, 101],
+  parts: 1,
+  bytes: 1,
+  floor: 10,
+  unused: [],
+  time: 0,
+  addedAt: 101,
+  ...fields,
 })
 const logOf = (trimPoint: number, ...segments: readonly object[]) => ({
   trimPoint,

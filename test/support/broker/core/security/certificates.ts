@@ -64,7 +64,7 @@ export class TestCa {
       ],
       times,
     )
-    return { cert: pem(der), key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }
+    return { cert: pem(der), key: privateKey.export({ type: 'pkcs8', format: 'pem' }) }
   }
 
   private certificate(

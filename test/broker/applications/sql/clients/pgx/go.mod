@@ -2,7 +2,7 @@
 
 module logloom/pgx
 
-go 1.25.0
+go 1.27.0
 
 require github.com/jackc/pgx/v5 v5.13.0
 
