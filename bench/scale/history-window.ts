@@ -70,8 +70,8 @@ const short: Params = {
   partitions: 100,
   rounds: 5,
   seconds: 3,
-  windowSeconds: 15,
-  perSecond: 100_000,
+  windowSeconds: 30,
+  perSecond: 40_000,
   keptRecords: [0, 250_000],
   topicRecords: 450_000,
   laterRecords: [500_000, 5_000_000],
@@ -97,7 +97,7 @@ export const historyWindow = scenario<Params, Result>({
   },
   seconds: p =>
     p.rounds * (2 * p.seconds + 12 * p.laterRecords.length) +
-    3 * p.windowSeconds * p.keptRecords.length,
+    6 * p.windowSeconds * p.keptRecords.length,
   async run(p, context) {
     const rates = { off: [] as number[], on: [] as number[] }
     for (let round = 0; round < p.rounds; round++)
@@ -189,7 +189,6 @@ async function measureRate(p: Params, context: BenchContext, isOn: boolean): Pro
   return records / seconds
 }
 
-/** Both sides run at once, because the load is paced and no time is measured. */
 async function measureSpace(p: Params, context: BenchContext, keptRecords: number): Promise<Space> {
   context.tick(`space, with ${count(keptRecords)} records that never expire`)
   const windowMs = 1000 * p.windowSeconds
@@ -204,10 +203,7 @@ async function measureSpace(p: Params, context: BenchContext, keptRecords: numbe
       records: 1,
     }
     const generator = await startGenerator([target])
-    await generator.call('start', {
-      ...keyed('events', { kind: 'paced', perSecond: p.perSecond / 1000 }),
-      batchRecords: 1000,
-    })
+    await generator.call('start', keyed('events', { kind: 'paced', perSecond: p.perSecond }))
     await sleep(1.5 * windowMs)
     const samples: number[] = []
     for (let ms = 0; ms < 1.5 * windowMs; ms += sampleMs)
@@ -218,7 +214,7 @@ async function measureSpace(p: Params, context: BenchContext, keptRecords: numbe
     const writtenBytes = (written.records / written.seconds) * p.windowSeconds * (bytes / records)
     return { bytes: samples.reduce((sum, each) => sum + each, 0) / samples.length, writtenBytes }
   }
-  const [off, on] = await Promise.all([measure('0'), measure(String(windowMs))])
+  const [off, on] = [await measure('0'), await measure(String(windowMs))]
   return { keptRecords, writtenBytes: on.writtenBytes, offBytes: off.bytes, onBytes: on.bytes }
 }
 
