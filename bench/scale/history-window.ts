@@ -12,6 +12,7 @@ import { diskBytesOf } from '../disk-space.ts'
 import { latencyDuring, probeLoad } from '../load/common-loads.ts'
 import { produceOnce, startGenerator } from '../load/generator.ts'
 import type { Load, Shape } from '../load/load.ts'
+import { scrapeMetrics } from '../metrics.ts'
 import { goalsText } from '../report/goals.ts'
 import { blocks, bytesText, count, number, spread, table, timesSpread } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
@@ -70,7 +71,7 @@ const short: Params = {
   partitions: 100,
   rounds: 5,
   seconds: 3,
-  windowSeconds: 30,
+  windowSeconds: 20,
   perSecond: 40_000,
   keptRecords: [0, 250_000],
   topicRecords: 450_000,
@@ -193,29 +194,33 @@ async function measureSpace(p: Params, context: BenchContext, keptRecords: numbe
   context.tick(`space, with ${count(keptRecords)} records that never expire`)
   const windowMs = 1000 * p.windowSeconds
   const measure = async (window: string) => {
-    const { data, admin, target, stop } = await start(context, p, window, {
+    const { data, target, stop } = await start(context, p, window, {
       kept: -1,
       events: windowMs / 10,
     })
     await produceOnce(target, keyed('kept', bulk), { records: Math.max(keptRecords, 1000) })
-    const { bytes, records } = (await admin.listTopics()).find(({ topic }) => topic === 'kept') ?? {
-      bytes: 0,
-      records: 1,
-    }
     const generator = await startGenerator([target])
     await generator.call('start', keyed('events', { kind: 'paced', perSecond: p.perSecond }))
     await sleep(1.5 * windowMs)
     const samples: number[] = []
+    const [before, startedAt] = [await writtenBytesOf(target.url), performance.now()]
     for (let ms = 0; ms < 1.5 * windowMs; ms += sampleMs)
       samples.push(await sleep(sampleMs).then(() => diskBytesOf(data)))
-    const written = await generator.call('finish')
+    const written = (await writtenBytesOf(target.url)) - before
+    const writtenBytes = (written * windowMs) / (performance.now() - startedAt)
+    await generator.call('finish')
     await generator.stop()
     await stop()
-    const writtenBytes = (written.records / written.seconds) * p.windowSeconds * (bytes / records)
     return { bytes: samples.reduce((sum, each) => sum + each, 0) / samples.length, writtenBytes }
   }
   const [off, on] = [await measure('0'), await measure(String(windowMs))]
-  return { keptRecords, writtenBytes: on.writtenBytes, offBytes: off.bytes, onBytes: on.bytes }
+  return { keptRecords, writtenBytes: off.writtenBytes, offBytes: off.bytes, onBytes: on.bytes }
+}
+
+/** The bytes of the log's entries, without the copies that the cleaner has made. */
+async function writtenBytesOf(url: string): Promise<number> {
+  const metric = await scrapeMetrics(url)
+  return metric('logloom_append_bytes_total') - metric('logloom_relocated_bytes_total')
 }
 
 async function measureRestore(

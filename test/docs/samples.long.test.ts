@@ -101,8 +101,10 @@ describe.each(pages.filter(({ samples }) => samples.some(({ file }) => file === 
       const printed = printedBy(text)
       const output = await run(join(project, `${name.replaceAll(/\W/g, '-')}.mjs`), code, printed)
       for (const line of printed) expect(output).toMatch(line)
-      // Some samples show a handler that fails.
-      const unexpected = output.replaceAll(/^.*LOGLOOM_GROUP.* failed on attempt .*$/gm, '')
+      // Some samples show a handler that fails, and kafkajs starts a timer with a negative delay.
+      const unexpected = output
+        .replaceAll(/^.*LOGLOOM_GROUP.* failed on attempt .*$/gm, '')
+        .replace(source.includes("'kafkajs'") ? 'TimeoutNegativeWarning:' : '', '')
       expect(unexpected).not.toMatch(/exit code|LOGLOOM_MISTAKE|Warning:/)
     })
 

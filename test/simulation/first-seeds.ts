@@ -368,7 +368,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   snapshots: {
-    seeds: 12,
+    seeds: 19,
     states: [
       'restore during faults',
       'finishRestore RESTORE_INCOMPLETE',

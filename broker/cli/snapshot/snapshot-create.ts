@@ -39,6 +39,8 @@ export interface CreateOptions {
   readonly holdMs?: number
   /** Writes the snapshot even if it lacks rows of a table. */
   readonly force?: boolean
+  /** The file need not survive a crash. */
+  readonly isTemporary?: boolean
   /** Takes the snapshot as of a past moment. */
   readonly past?: PastSelection & { readonly asOf: AsOf }
   /** The bytes of the log that the broker has replayed to reach that moment. */
@@ -160,7 +162,7 @@ export async function writeSnapshot(
     const unreadable = await new BatchCopier(source, writer, copier.totals, o).copy(topics)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
-    const { bytes, sha256 } = await writer.finish({ ...copier.totals })
+    const { bytes, sha256 } = await writer.finish({ ...copier.totals }, o.isTemporary)
     const { position, time } = head
     const openForMs = optUint(opened, 'openForMs') ?? 0
     const { totals, applications } = copier

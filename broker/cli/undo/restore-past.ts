@@ -121,6 +121,7 @@ async function readPast(
     if (o.dryRun || plan.isDone) return plan
     await writeSnapshot(connection, opened, path, {
       past: { asOf },
+      isTemporary: true,
       onProgress: (done, total) => onProgress?.('reading', { done, total, unit: 'records' }),
     })
     return plan

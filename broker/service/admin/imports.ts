@@ -1,6 +1,7 @@
 // The two operations that an import needs besides those of a restore (protocol.md 13.4). Each imported topic is a
 // restore of its own, with the index 0.
 
+import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import { keyIndexSetting } from '../../core/config/topic-settings.ts'
@@ -12,6 +13,8 @@ import { proposeOrThrow } from '../propose.ts'
 import { checkId, checkTopicRow, invalid, restoredTopic } from './snapshots.ts'
 
 const readBytes = 1 << 20
+/** Logloom's other settings make a topic part of an application. */
+const plainSettings = new Set([keyIndexSetting, deletionProtectionKey])
 
 /** Creates the hidden topic, or updates it. */
 export const importTopic: OpHandler<'importTopic'> = async (context, request) => {
@@ -19,7 +22,7 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
   const { command, row } = checkTopicRow(context, { restore, index: 0, page })
   checkTopicName(row.topic)
   if (
-    Object.keys(row.config).some(key => key.startsWith('logloom.') && key !== keyIndexSetting) ||
+    Object.keys(row.config).some(key => key.startsWith('logloom.') && !plainSettings.has(key)) ||
     row.epochs.length > 1
   )
     throw invalid('page', 'must have a plain topic with one partition epoch')

@@ -1,6 +1,6 @@
 // `logloom.deletion.protection`, for each kind of topic through each protocol.
 //
-// Areas: broker/core/state broker/kafka broker/gateway
+// Areas: broker/core/state, broker/kafka, broker/gateway
 
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'

@@ -1,8 +1,10 @@
 // Runs a test file with a planted bug.
 
 import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JsonTestResults } from 'vitest/node'
+import { withDirectory } from '../../support/temp-directory.ts'
 import type { PlantedBug } from './bugs.ts'
 import { root, type Verdict } from './plant.ts'
 
@@ -19,17 +21,18 @@ export async function runTest(bug: PlantedBug, file: string): Promise<Verdict> {
   return { outcome: success ? 'survived' : 'broken', seeds: 0, message }
 }
 
-async function runVitest(file: string, bug?: PlantedBug): Promise<JsonTestResults> {
+function runVitest(file: string, bug?: PlantedBug): Promise<JsonTestResults> {
   const config = bug === undefined ? 'vitest.config.ts' : 'vitest.mutation.config.ts'
   const vitest = join(root, 'node_modules/vitest/vitest.mjs')
   const args = [vitest, 'run', '--config', config, '--reporter=json', '--silent', '--bail=1', file]
-  const env = { ...process.env, LOGLOOM_TEST_BUG: bug?.name }
-  const report = await new Promise<string>((resolve, reject) => {
+  const options = { cwd: root, env: { ...process.env, LOGLOOM_TEST_BUG: bug?.name } }
+  return withDirectory(async directory => {
+    const report = join(directory, 'report.json')
     // A failing test also sets the exit code, so only a missing report is an error.
-    execFile(process.execPath, args, { cwd: root, env }, (error, stdout) => {
-      if (stdout === '') reject(new Error(`vitest wrote no report for ${file}`, { cause: error }))
-      else resolve(stdout)
+    const cause = await new Promise(resolve => {
+      execFile(process.execPath, [...args, `--outputFile=${report}`], options, resolve)
     })
+    if (!existsSync(report)) throw new Error(`vitest wrote no report for ${file}`, { cause })
+    return JSON.parse(readFileSync(report, 'utf8')) as JsonTestResults
   })
-  return JSON.parse(report) as JsonTestResults
 }

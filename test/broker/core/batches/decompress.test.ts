@@ -93,6 +93,9 @@ const zstd = (blocks: number, times: number, window = 64 * mib): Buffer =>
 /** A length-prefixed empty block. */
 const emptyBlock = Uint8Array.of(0, 0, 0, 1, 0)
 
+/** A single frame is decompressed in the thread pool, which may be done before the event loop's next iteration. */
+const withSecondFrame = (body: Uint8Array): Uint8Array => Buffer.concat([body, zstd(1, 1)])
+
 /** Each body is smaller than 1 MiB. */
 const bombs: readonly (readonly [name: string, codec: KafkaCodec, body: () => Uint8Array])[] = [
   ['one match of 60 MiB', 'lz4', () => lz4Frame([lz4Block([long(60 * mib)])])],
@@ -104,8 +107,8 @@ const bombs: readonly (readonly [name: string, codec: KafkaCodec, body: () => Ui
     () => Buffer.concat([xerialHead, Buffer.alloc(1_000_000, emptyBlock)]),
   ],
   ['15 MiB of short matches', 'snappy', () => snappyBlock([long(15 * mib)], 15 * mib + 1)],
-  ['50,000 tiny blocks', 'zstd', () => zstd(50_000, 1)],
-  ['60 MiB in 480 blocks', 'zstd', () => zstd(480, 128 << 10, 8 * mib)],
+  ['50,000 tiny blocks', 'zstd', () => withSecondFrame(zstd(50_000, 1))],
+  ['60 MiB in 480 blocks', 'zstd', () => withSecondFrame(zstd(480, 128 << 10, 8 * mib))],
 ]
 
 describe('decompression bombs', () => {

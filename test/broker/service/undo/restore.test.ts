@@ -141,7 +141,10 @@ describe('a deleted topic', () => {
     expect(await connection.call('trimLog', { lsn })).toMatchObject({
       trim: expect.toSatisfy(trim => trim < 5),
     })
-    expect(await connection.call('trimLog', { lsn, cutHistory: true })).toMatchObject({ trim: lsn })
+    expect(await connection.call('trimLog', { lsn, cutHistory: true })).toMatchObject({
+      // The cleaner may have followed at once.
+      trim: expect.toSatisfy(trim => trim >= lsn),
+    })
     await connection.call('setHistory', { windowMs: 200 })
     await fill('orders', 2000)
     await admin.deleteTopic('orders')
