@@ -6,11 +6,16 @@ import { setMaxListeners } from 'node:events'
 export class RequestWindow {
   private readonly countMax: number
   private readonly bytesMax: number
+  private readonly bytesPerMs: number | undefined
+  /** The shortest time that a request has taken. */
+  private roundTripMs: number | undefined
   private readonly running = new Set<Promise<void>>()
   private bytes = 0
   private readonly failure = new AbortController()
 
-  constructor(countMax: number, bytesMax: number) {
+  /** With `bytesPerMs`, no more is in flight than that rate needs, so other clients wait behind a short queue. */
+  constructor(countMax: number, bytesMax: number, bytesPerMs?: number) {
+    this.bytesPerMs = bytesPerMs
     this.countMax = countMax
     this.bytesMax = bytesMax
     setMaxListeners(0, this.failure.signal)
@@ -20,13 +25,17 @@ export class RequestWindow {
   async run(bytes: number, request: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
     while (
       this.running.size > 0 &&
-      (this.running.size >= this.countMax || this.bytes + bytes > this.bytesMax)
+      (this.running.size >= this.countMax || this.bytes + bytes > this.windowBytes)
     )
       await Promise.race(this.running)
     this.failure.signal.throwIfAborted()
     this.bytes += bytes
+    const startedAt = performance.now()
     const settled: Promise<void> = request(this.failure.signal).then(
-      () => this.end(settled, bytes),
+      () => {
+        this.roundTripMs = Math.min(this.roundTripMs ?? Infinity, performance.now() - startedAt)
+        this.end(settled, bytes)
+      },
       (error: unknown) => {
         this.failure.abort(error)
         this.end(settled, bytes)
@@ -38,6 +47,11 @@ export class RequestWindow {
   async drained(): Promise<void> {
     await Promise.all(this.running)
     this.failure.signal.throwIfAborted()
+  }
+
+  private get windowBytes(): number {
+    if (this.bytesPerMs === undefined) return this.bytesMax
+    return Math.min(this.bytesMax, this.bytesPerMs * (this.roundTripMs ?? 0))
   }
 
   private end(settled: Promise<void>, bytes: number): void {

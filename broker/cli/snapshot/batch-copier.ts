@@ -43,6 +43,10 @@ interface PartitionRange extends SweptRange {
 export const requestTimeoutMs = 120_000
 const fetchBytes = 4 << 20
 const firstFetchBytes = 1 << 20
+/** The past is read and restored beside running clients, which would wait behind larger requests. */
+const pastRequestBytes = 256 << 10
+/** On a slow link or storage, the reads grow to keep this rate. */
+const pastBytesPerMsMin = 32 << 10
 /** Number of partitions to prefetch. */
 const prefetchMax = 8
 /** With fewer partitions or offsets, a sweep saves less than its spool costs. */
@@ -58,6 +62,8 @@ export class BatchCopier {
   private completed = 0
   private total = 0
   private unreadable = 0
+  /** How long the last read of the past took. */
+  private pastReadMs = 0
 
   /** Adds what it copies to `totals`. */
   constructor(source: BatchSource, writer: ArchiveWriter, totals: Totals, options: CopyOptions) {
@@ -131,7 +137,8 @@ export class BatchCopier {
     responses: AsyncIterable<Frame>,
   ): Promise<void> {
     const { createdAt, index, partition, start, to } = range
-    const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
+    const chunkBytes = this.source.pastSnapshot === undefined ? undefined : pastRequestBytes
+    const chunks = new PartitionChunks(index, partition, createdAt, this.totals, chunkBytes)
     let unexplainedOffsets = 0
     let endOfLoss = start
     for await (const frame of responses) {
@@ -221,13 +228,19 @@ export class BatchCopier {
   private async call(op: string, range: PartitionRange, fields: Frame): Promise<Frame> {
     const { asOf, connection, pastSnapshot: snapshot } = this.source
     try {
-      const request = {
-        topic: range.topic,
-        ...(snapshot === undefined ? { asOf } : { snapshot }),
-        ...fields,
-      }
-      const name = snapshot === undefined ? op : 'readPastBatches'
-      return await connection.call(name, request, { timeoutMs: requestTimeoutMs })
+      const request = { topic: range.topic, ...fields }
+      const options = { timeoutMs: requestTimeoutMs }
+      if (snapshot === undefined) return await connection.call(op, { ...request, asOf }, options)
+      const limit = Math.max(pastRequestBytes, Math.round(this.pastReadMs * pastBytesPerMsMin))
+      const maxBytes = Math.min(uint(fields, 'maxBytes'), limit)
+      const startedAt = performance.now()
+      const response = await connection.call(
+        'readPastBatches',
+        { ...request, snapshot, maxBytes },
+        options,
+      )
+      this.pastReadMs = performance.now() - startedAt
+      return response
     } catch (error) {
       const { code } = error as { readonly code?: unknown }
       if (code === 'UNKNOWN_TOPIC') throw this.expired(range, 'the topic was deleted')

@@ -86,6 +86,8 @@ export interface RestoreResult {
 const requestTimeoutMs = 120_000
 const inFlightBytesMax = 8 << 20
 const inFlightMax = 32
+/** A restore of the past shares the log with running producers. */
+const pastBytesPerMs = 128 << 10
 const topicsInFlightMax = 16
 const conflictsShown = 10
 
@@ -127,7 +129,10 @@ export async function restoreSnapshot(
   // First, because an application rejects them if it has state of its own.
   if (withApplications) await restorer.sendPages(['application'])
   await restorer.createTopics()
-  await restorer.sendBatches((done, total) => progress('restoring', done, total))
+  await restorer.sendBatches(
+    (done, total) => progress('restoring', done, total),
+    o.past && pastBytesPerMs,
+  )
   await restorer.sendState(o.security === true, o.past !== undefined)
   const finished = await restorer.finish({
     offsetJump: o.offsetJump,
@@ -338,10 +343,13 @@ class SnapshotRestorer {
     }
   }
 
-  async sendBatches(onProgress: (done: number, total: number) => void): Promise<void> {
+  async sendBatches(
+    onProgress: (done: number, total: number) => void,
+    bytesPerMs?: number,
+  ): Promise<void> {
     const { selected, archive } = this
     const restored = await this.describe()
-    const window = new RequestWindow(inFlightMax, inFlightBytesMax)
+    const window = new RequestWindow(inFlightMax, inFlightBytesMax, bytesPerMs)
     const total = archive.totals.batchBytes
     let at = { index: -1, partition: -1, next: 0 }
     let done = 0

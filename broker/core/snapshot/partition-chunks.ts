@@ -6,20 +6,28 @@ import { archivedLoss, jumpEntryMark } from '../state/topics/lost-ranges.ts'
 import type { Totals } from './check-archive.ts'
 import { itemHeader, itemHeaderBytes } from './items.ts'
 
-/** Target size of a chunk; a larger batch gets a chunk of its own. */
-const chunkTargetBytes = 1 << 20
-
 export class PartitionChunks {
   private readonly prefix: Uint8Array
   private readonly totals: Totals
+  private readonly targetBytes: number
   private buffers: Uint8Array[] = []
   private bytes = 0
   private readonly full: Uint8Array[][] = []
   private next: number | undefined
   private timestamp: number
 
-  /** Updates `totals` as items are added. The topic's `createdAt` is the timestamp of leading lost ranges. */
-  constructor(index: number, partition: number, createdAt: number, totals: Totals) {
+  /**
+   * Updates `totals` as items are added. The topic's `createdAt` is the timestamp of leading lost ranges. A batch above
+   * `targetBytes` gets a chunk of its own.
+   */
+  constructor(
+    index: number,
+    partition: number,
+    createdAt: number,
+    totals: Totals,
+    targetBytes = 1 << 20,
+  ) {
+    this.targetBytes = targetBytes
     this.timestamp = createdAt
     this.prefix = new Uint8Array(8)
     const view = new DataView(this.prefix.buffer)
@@ -71,7 +79,7 @@ export class PartitionChunks {
     marks: Pick<RestoredBatch, 'removed' | 'jumpMark'> = {},
   ): void {
     const bytes = itemHeaderBytes + batch.length
-    if (this.bytes + bytes > chunkTargetBytes) this.closeChunk()
+    if (this.bytes + bytes > this.targetBytes) this.closeChunk()
     this.buffers.push(itemHeader({ offset, next, timestamp, batch, ...marks }), batch)
     this.bytes += bytes
     this.next = next
