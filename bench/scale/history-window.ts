@@ -71,7 +71,7 @@ const short: Params = {
   partitions: 100,
   rounds: 5,
   seconds: 3,
-  windowSeconds: 20,
+  windowSeconds: 60,
   perSecond: 40_000,
   keptRecords: [0, 250_000],
   topicRecords: 450_000,
@@ -94,11 +94,11 @@ export const historyWindow = scenario<Params, Result>({
       laterRecords: [1000],
     },
     short,
-    full: { ...short, windowSeconds: 60 },
+    full: { ...short, windowSeconds: 120 },
   },
   seconds: p =>
     p.rounds * (2 * p.seconds + 12 * p.laterRecords.length) +
-    6 * p.windowSeconds * p.keptRecords.length,
+    3 * p.windowSeconds * p.keptRecords.length,
   async run(p, context) {
     const rates = { off: [] as number[], on: [] as number[] }
     for (let round = 0; round < p.rounds; round++)
@@ -201,10 +201,11 @@ async function measureSpace(p: Params, context: BenchContext, keptRecords: numbe
     await produceOnce(target, keyed('kept', bulk), { records: Math.max(keptRecords, 1000) })
     const generator = await startGenerator([target])
     await generator.call('start', keyed('events', { kind: 'paced', perSecond: p.perSecond }))
-    await sleep(1.5 * windowMs)
+    // Without a window, only the retention must have begun.
+    await sleep((window === '0' ? 0.25 : 1.5) * windowMs)
     const samples: number[] = []
     const [before, startedAt] = [await writtenBytesOf(target.url), performance.now()]
-    for (let ms = 0; ms < 1.5 * windowMs; ms += sampleMs)
+    for (let ms = 0; ms < 0.6 * windowMs; ms += sampleMs)
       samples.push(await sleep(sampleMs).then(() => diskBytesOf(data)))
     const written = (await writtenBytesOf(target.url)) - before
     const writtenBytes = (written * windowMs) / (performance.now() - startedAt)
