@@ -82,6 +82,7 @@ export const historyWindow = scenario<Params, Result>({
   name: 'scale-history',
   group: 'scale',
   title: 'The history window',
+  isOptIn: true,
   params: {
     tiny: {
       partitions: 4,
