@@ -9,6 +9,8 @@ const bug = plantedBug(process.env['LOGLOOM_TEST_BUG'] ?? '')
 // Runs tests with one planted bug, for test/simulation/mutations/run-test.ts.
 export default defineConfig({
   ...short,
+  // The cache is keyed by the file on disk, so it would return the module without the bug.
+  test: { ...short.test, fsModuleCache: false },
   plugins: [
     { name: 'plant', load: path => (path === join(root, bug.file) ? mutate(bug) : undefined) },
   ],
