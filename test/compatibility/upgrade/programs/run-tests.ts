@@ -29,6 +29,8 @@ export async function runTests(
     ['node_modules/vitest/vitest.mjs', 'run', '--config', 'guard.config.ts'],
     {
       cwd: copy,
+      // The releases were tested on Node 20, which kept no such cache in the temporary directory.
+      env: { ...process.env, NODE_DISABLE_COMPILE_CACHE: '1' },
       stdio: ['ignore', 'inherit', 'inherit'],
       timeout: runTimeoutMs,
     },
