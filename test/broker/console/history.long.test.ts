@@ -110,7 +110,7 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
         ),
         expect.stringContaining('protection from true to the default'),
         expect.stringContaining('protection from the default to true'),
-        expect.stringContaining('log from off to 24 h'),
+        expect.stringContaining('log from off to 1d'),
         expect.stringContaining(`reset the offsets of group ${hostile}`),
       ])
     expect(await page.locator('img').count()).toBe(0)

@@ -126,7 +126,7 @@ it('ends on SIGINT, says that nothing was written, and leaves no files', async (
     code: 'SIGINT',
     stderr: expect.stringContaining('canceled; nothing was written'),
   })
-  expect(readdirSync(cwd)).toEqual(['in.csv'])
+  expect(readdirSync(cwd).filter(name => name !== 'node-compile-cache')).toEqual(['in.csv'])
 })
 
 // util-linux's `script` provides the terminal.

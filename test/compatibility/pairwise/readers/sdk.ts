@@ -44,8 +44,8 @@ async function runUntilStopped(
 type Fail = (record: SeenRecord) => never
 
 /**
- * Fails each record and reports the dead letters instead. A dead letter has a new timestamp, and its origin headers are
- * omitted if they do not fit, so both are taken from the failed record.
+ * Fails each record and reports the dead letters instead. A dead letter has a new timestamp, so that and its
+ * position are taken from the failed record.
  */
 async function readDeadLetters(
   read: Read,
@@ -53,7 +53,9 @@ async function readDeadLetters(
 ) {
   const { broker, seen, signal, topic } = read
   const deadLetter = `dead-${topic}`
-  await broker.client.admin().createTopic(deadLetter)
+  // With room for the added headers, as the SDK would create it.
+  const config = { 'max.message.bytes': String((1 << 20) + 8192) }
+  await broker.client.admin().createTopic(deadLetter, { config })
   const failed: SeenRecord[] = []
   const fail: Fail = record => {
     failed.push(record)
@@ -199,7 +201,7 @@ export const sdkReaders: readonly Reader[] = [
   {
     name: 'dead letters of a group',
     follows: 'partitions',
-    reports: { lost: 'warning' },
+    reports: { lost: 'warning', trimmed: 'warning' },
     prepare: prepareGroup,
     read: read =>
       readDeadLetters(read, (deadLetter, fail) => {
