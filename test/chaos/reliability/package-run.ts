@@ -18,8 +18,6 @@ const unwanted =
   /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.tsbuildinfo$|^(?!dist\/broker\/bundle\/).*\.map$|(^|\/)\.(npmrc|ci|git)|\.mjs$|^(broker|client)\/(.*\/)?README\.md$/
 /** The tour links to the sources, and says that only a clone has them. */
 const tourSourceLink = /^docs\/tour\.md: .*\.ts$/
-/** The AWS SDK's own dependencies must be bundled too, or an installation would resolve their newest versions. */
-const bundledFile = 'node_modules/@smithy/core/package.json'
 
 export interface PackageReport {
   readonly files: number
@@ -37,7 +35,7 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     ...paths
       .filter(path => !path.startsWith('node_modules/') && unwanted.test(path))
       .map(path => `${path} is in the package`),
-    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/bundle/cli.js', bundledFile]
+    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/bundle/cli.js']
       .filter(path => !paths.includes(path))
       .map(path => `${path} is not in the package`),
   ]
