@@ -258,10 +258,9 @@ it('loads a classic group again if its write was fenced by a new term with the s
 it('unloads a classic group whose generation is behind the log', async () => {
   const { broker, propose, side } = await start()
   const member = new ClassicMember(side)
-  await member.rebalance()
+  await member.join()
   const empty = { protocolType: 'consumer', protocol: 'range', leader: '', members: [] }
   await propose({ type: 'arrangeClassicGroup', group, term: broker.term, generation: 9, ...empty })
-  await member.join()
   const synced = await requestOnce(side, syncGroup, { ...member.identity, assignments: [] }, 3)
   expect(synced.errorCode).toBe(kafkaError.notCoordinator)
   await new ClassicMember(side).rebalance()
