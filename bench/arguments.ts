@@ -34,7 +34,7 @@ npm run bench -- --compare REV [--full | --tiny]
 --set      override a parameter, such as rounds=1 or workloads=keyed:1000,tail; results list them under "params"
 --resume   skip scenarios that already have a result for this commit and mode
 --list     list the scenarios
---page     regenerate docs/benchmarks.md from the stored results
+--page     regenerate docs/internals/benchmarks.md from the stored results
 --compare  build another commit and print this build's speed relative to it
 
 BENCH_DIR                  data directory (default: the system's temporary directory)
@@ -126,7 +126,7 @@ function parseOptions(args: readonly string[]) {
         page: { type: 'boolean', default: false },
         compare: { type: 'string' },
         results: { type: 'string', default: 'bench/results' },
-        docs: { type: 'string', default: 'docs' },
+        docs: { type: 'string', default: 'docs/internals' },
       },
     }).values
   } catch (cause) {

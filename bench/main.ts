@@ -1,5 +1,5 @@
-// `npm run bench`: runs scenarios, writes their results to bench/results, and generates docs/benchmarks.md and
-// its pages from all results.
+// `npm run bench`: runs scenarios, writes their results to bench/results, and generates docs/internals/benchmarks.md
+// and its pages from all results.
 //
 // Exits with 0, with 1 if a scenario failed (the page says so), or with 2 for invalid arguments. It never leaves
 // processes or data behind, however it ends.

@@ -25,7 +25,7 @@ export const groups = [
 ] as const
 export type Group = (typeof groups)[number]
 
-/** A row of the table in docs/benchmarks.md, which shows the worst case and the best. */
+/** A row of the table in docs/internals/benchmarks.md, which shows the worst case and the best. */
 export interface Comparison {
   readonly label: string
   readonly cases: readonly { readonly name: string; readonly value: number }[]
@@ -41,7 +41,7 @@ export interface Headline {
 }
 
 export interface Section {
-  /** Markdown for a page in docs/benchmarks/. `{plot:NAME}` on its own line is replaced by that plot. */
+  /** Markdown for a page in docs/internals/benchmarks/. `{plot:NAME}` on its own line is replaced by that plot. */
   readonly body: string
   readonly plots?: readonly Plot[]
   readonly comparisons?: readonly Comparison[]

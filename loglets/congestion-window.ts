@@ -1,5 +1,5 @@
 // Limits a sender's bytes in flight to what is delivered in a short time, so that a seal has little to wait for, and
-// acks stay frequent on a full link or disk (docs/design/log.md, "Flow control").
+// acks stay frequent on a full link or disk (docs/internals/design/log.md, "Flow control").
 //
 // As in BBR, the window follows the highest recent delivery rate and the base latency. A long round trip or a slow sync
 // is no queue, so the window covers a multiple of that latency. A sender with a full window cannot see the base latency

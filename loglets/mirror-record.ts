@@ -1,4 +1,4 @@
-// What the chains of a primary and of a promoted log record about a mirror (docs/design/mirror.md).
+// What the chains of a primary and of a promoted log record about a mirror (docs/internals/design/mirror.md).
 
 import type { Lsn } from './contract.ts'
 

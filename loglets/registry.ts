@@ -289,7 +289,7 @@ export class LogletRegistry {
     if (provider !== undefined && isAddressed === (provider.addressed ?? false)) return provider
     if (provider?.addressed === true)
       throw new LogletSpecError(
-        `${leaf.kind} needs an address: write ${leaf.kind}://ADDRESS, see docs/reference/backends.md`,
+        `${leaf.kind} needs an address: write ${leaf.kind}://ADDRESS, see docs/operate/backends.md`,
       )
     const name = isAddressed ? `${leaf.kind}://` : leaf.kind
     const [first = 'SPEC'] = [...this.providers.keys()]

@@ -1,4 +1,4 @@
-// Writes dist/broker/bundle/, from which Node loads the package's entry points and the CLI (docs/design/package.md).
+// Writes dist/broker/bundle/, from which Node loads the package's entry points and the CLI (docs/internals/design/package.md).
 // Run by `npm run build`. With `--if-stale`, it keeps a bundle that has the compiler's latest output.
 
 import { copyFileSync, writeFileSync } from 'node:fs'

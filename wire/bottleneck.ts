@@ -1,4 +1,4 @@
-// What limits the log's throughput, and the response to `adviseLog` (docs/reference/bottlenecks.md). The texts are
+// What limits the log's throughput, and the response to `adviseLog` (docs/operate/bottlenecks.md). The texts are
 // sentences without the final period.
 
 export const bottleneckResources = [

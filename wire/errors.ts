@@ -1,4 +1,4 @@
-// Protocol errors (docs/reference/protocol.md 1, docs/reference/errors.md). hints/ lists the codes, each with a hint
+// Protocol errors (docs/internals/protocol.md 1, docs/reference/errors.md). hints/ lists the codes, each with a hint
 // that suggests a fix.
 //
 // `retriable` means that the request had no effect and may succeed later. An unknown outcome is OUTCOME_UNKNOWN, which

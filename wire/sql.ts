@@ -1,4 +1,4 @@
-// What brokers and clients share about SQL (docs/reference/sql.md): the shape of results, and the forms of their
+// What brokers and clients share about SQL (docs/develop/sql.md): the shape of results, and the forms of their
 // values.
 
 /** `type` is DuckDB's name of it, such as `BIGINT`, `DECIMAL(10,2)` or `VARCHAR[]`. */
@@ -49,7 +49,7 @@ export function cellKindOf(type: string): CellKind {
   return type === 'BOOLEAN' ? 'boolean' : type === 'BLOB' ? 'bytes' : 'text'
 }
 
-/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/reference/schemas.md. */
+/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/develop/schemas.md. */
 export function cellJson(kind: CellKind, cell: SqlCell): string {
   if (cell === null) return 'null'
   const isLiteral =

@@ -1,4 +1,4 @@
-// Streams (docs/reference/streams.md, protocol.md 18): names, limits and descriptions, for the broker and its clients.
+// Streams (docs/develop/streams.md, protocol.md 18): names, limits and descriptions, for the broker and its clients.
 //
 // The stream `a/b` is the topic `/a/b`. No other topic's name starts with a slash, and a prefix of a stream's name is a
 // prefix of its topic's, so ACLs and grants name streams as topics.

@@ -1,4 +1,4 @@
-# The checks that need only Node. `.ci/run` has the others (docs/contributing/tests.md).
+# The checks that need only Node. `.ci/run` has the others (docs/internals/contributing/tests.md).
 # This file passes actionlint, but has not run on GitHub yet.
 name: test
 

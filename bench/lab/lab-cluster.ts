@@ -1,4 +1,4 @@
-// A Logloom node on each host of a lab, with TLS and authentication as in docs/guides/cluster.md.
+// A Logloom node on each host of a lab, with TLS and authentication as in docs/operate/cluster.md.
 
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'

@@ -1,5 +1,6 @@
-// Measures how Logloom and etcd respond to network faults, and prints a table for each fault (docs/network-faults.md).
-// It is not a scenario of `npm run bench`, because it needs root. Exits with 1 if a trial could not run.
+// Measures how Logloom and etcd respond to network faults, and prints a table for each fault
+// (docs/internals/link-tests.md). It is not a scenario of `npm run bench`, because it needs root. Exits with 1 if a
+// trial could not run.
 
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -1,4 +1,5 @@
-// Generates docs/benchmarks.md, a page for each area and their plots. The same results always give the same files.
+// Generates docs/internals/benchmarks.md, a page for each area and their plots. The same results always give the same
+// files.
 
 import { oldRecordsIntro } from '../old-records/section.ts'
 import type { Run, StoredResult } from '../results.ts'
@@ -8,9 +9,9 @@ import { blocks, oneLine } from './text.ts'
 import { wrapLines } from './wrap-lines.ts'
 
 export interface Report {
-  /** docs/benchmarks.md */
+  /** docs/internals/benchmarks.md */
   readonly markdown: string
-  /** The pages and plots in docs/benchmarks/, by file name. */
+  /** The pages and plots in docs/internals/benchmarks/, by file name. */
   readonly files: ReadonlyMap<string, string>
 }
 

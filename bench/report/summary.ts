@@ -1,4 +1,4 @@
-// The table of docs/benchmarks.md: the worst and the best case of each comparison.
+// The table of docs/internals/benchmarks.md: the worst and the best case of each comparison.
 
 import type { Comparison } from '../scenario.ts'
 import { blocks, number, table } from './text.ts'

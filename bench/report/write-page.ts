@@ -6,7 +6,7 @@ import type { StoredResult } from '../results.ts'
 import type { Scenario } from '../scenario.ts'
 import { benchmarksReport } from './page.ts'
 
-/** Writes `docs/benchmarks.md` and the files in `docs/benchmarks/`. */
+/** Writes `docs/internals/benchmarks.md` and the files in `docs/internals/benchmarks/`. */
 export function writePage(
   scenarios: readonly Scenario[],
   results: ReadonlyMap<string, StoredResult>,

@@ -1,5 +1,5 @@
 // Finds out whether a broker has applied an entry of the open segment, which proves that the entry was committed. Half
-// of a replica set may end the segment only if no such entry follows its tail (docs/design/membership.md).
+// of a replica set may end the segment only if no such entry follows its tail (docs/internals/design/membership.md).
 
 import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import { LogletUnavailableError } from '../../loglets/contract.ts'

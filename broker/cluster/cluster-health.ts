@@ -1,4 +1,4 @@
-// A node's cluster findings for `health` (docs/reference/cluster.md, "Health"). Pure functions of the node's current
+// A node's cluster findings for `health` (docs/operate/cluster.md, "Health"). Pure functions of the node's current
 // view.
 
 import type { Segment } from '../../loglets/chain.ts'
@@ -59,7 +59,7 @@ export interface PeerRejection {
 const segmentsShown = 5
 
 /** The manual section for failures that no command can repair. */
-export const recoverySection = 'docs/reference/cluster.md, "Two of three data directories are lost"'
+export const recoverySection = 'docs/operate/recover-cluster.md, "Two of three data directories are lost"'
 
 /** All findings; none for a healthy cluster. */
 export function clusterFindings(view: ClusterView): readonly Finding[] {

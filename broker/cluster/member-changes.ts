@@ -1,4 +1,4 @@
-// Decides the next change of the metastore's members (docs/design/membership.md). Pure.
+// Decides the next change of the metastore's members (docs/internals/design/membership.md). Pure.
 //
 //   cluster add ──► learner ── has caught up, and the voters can do without it ──► member
 //

@@ -1,5 +1,5 @@
 // The operator's commands on the history window, and the snapshot of the past that this broker is serving
-// (docs/design/history.md). There is one at a time, because it holds a second state.
+// (docs/internals/design/history.md). There is one at a time, because it holds a second state.
 
 import { LogletLostError } from '../../loglets/contract.ts'
 import { withTimeout } from '../../wire/async/abortable.ts'

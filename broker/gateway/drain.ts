@@ -1,4 +1,4 @@
-// Disconnects clients during a graceful shutdown (docs/reference/operations.md). Disconnects are staggered to avoid a
+// Disconnects clients during a graceful shutdown (docs/operate/deploy.md). Disconnects are staggered to avoid a
 // thundering herd on the other brokers.
 //
 //   0 ──── goaway, in random order ──── spread ───────── drainMs ── grace

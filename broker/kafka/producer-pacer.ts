@@ -1,4 +1,4 @@
-// Paces a Java producer that has used up its buffer with small batches (docs/reference/kafka.md, "Producer settings for
+// Paces a Java producer that has used up its buffer with small batches (docs/develop/kafka.md, "Producer settings for
 // many partitions"). It reserves `batch.size` for each batch, blocks when it has no more, and on each ack sends the few
 // records that fit. While it observes a throttle time (KIP-219) it sends nothing, so its batches fill instead.
 //

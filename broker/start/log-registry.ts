@@ -14,7 +14,7 @@ export function createStandaloneRegistry(providers: readonly LogletProvider[]): 
   return new LogletRegistry(providers, {
     native:
       'it needs a cluster, and one restart with --node and --peers turns this broker into one, ' +
-      'with all its data (docs/reference/cluster.md, "From one broker to a cluster")',
+      'with all its data (docs/operate/cluster.md, "From one broker to a cluster")',
     file: 'it needs a data directory (--data)',
   })
 }
@@ -47,7 +47,7 @@ export function rejectLocalSpec({ storage }: Pick<Settings, 'storage'>, spec: st
     'INVALID_SPEC',
     `${spec} keeps records on the brokers, but with storage their directories are only a cache`,
     { spec },
-    { hint: 'use a storage backend; see docs/reference/backends.md' },
+    { hint: 'use a storage backend; see docs/operate/backends.md' },
   )
 }
 

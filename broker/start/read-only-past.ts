@@ -1,4 +1,4 @@
-// Fills the store of a read-only broker with the state of a past moment (docs/design/mirror.md).
+// Fills the store of a read-only broker with the state of a past moment (docs/internals/design/mirror.md).
 //
 // It first rebuilds today's state, which knows the restore points, the events and the corrections of the clock. Its
 // credentials and permissions replace those of the past, so that nothing that was revoked since then is valid again.

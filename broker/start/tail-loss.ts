@@ -1,6 +1,6 @@
 // Accepts the loss of an open native segment's last entries, which its reachable replicas may lack
-// (docs/design/membership.md). The log keeps the newest state and the entries that follow it without a gap. The rest
-// is discarded as in an incomplete object store.
+// (docs/internals/design/membership.md). The log keeps the newest state and the entries that follow it without a gap.
+// The rest is discarded as in an incomplete object store.
 
 import { type Chain, decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'

@@ -77,7 +77,7 @@ export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'a
 /** The ids of finished jobs: this one, those that finished at least so long ago, or all. */
 export type FinishedJobs = { readonly id: string } | { readonly olderThanMs: number } | 'all'
 
-const lacking = 'see "Coming from BullMQ" in docs/guides/jobs.md for what is not supported'
+const lacking = 'see "Coming from BullMQ" in docs/develop/jobs.md for what is not supported'
 
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {

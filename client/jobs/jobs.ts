@@ -1,4 +1,4 @@
-// Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
+// Background jobs (docs/develop/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { encodeUtf8, LogloomError } from '../../wire/index.ts'

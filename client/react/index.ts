@@ -1,4 +1,4 @@
-// React hooks for the SDK (docs/reference/react.md). The directive lets a Server Component render a provider.
+// React hooks for the SDK (docs/develop/react.md). The directive lets a Server Component render a provider.
 
 'use client'
 

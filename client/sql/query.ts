@@ -1,4 +1,4 @@
-// A SQL query: a promise of its whole result that can be iterated instead (docs/reference/sql.md).
+// A SQL query: a promise of its whole result that can be iterated instead (docs/develop/sql.md).
 //
 // It starts when it is created and buffers its result, like any promise, so one that nobody awaits still runs, and its
 // error is an unhandled rejection. A loop takes over the buffered pages, and fetches the rest under backpressure.

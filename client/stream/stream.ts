@@ -1,4 +1,4 @@
-// A handle to a stream: a sequence of values that can be closed and expires (docs/reference/streams.md).
+// A handle to a stream: a sequence of values that can be closed and expires (docs/develop/streams.md).
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'

@@ -1,4 +1,4 @@
-// A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/reference/tables.md).
+// A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/develop/tables.md).
 
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'

@@ -16,7 +16,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot be scraped'
-              runbook_url: docs/guides/alerts.md#logloombrokerdown
+              runbook_url: docs/operate/alerts.md#logloombrokerdown
   - interval: 1m
     input_series:
       - series: 'logloom_log_available{instance="a:1"}'
@@ -30,7 +30,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot append to or read the log'
-              runbook_url: docs/guides/alerts.md#logloomlogunavailable
+              runbook_url: docs/operate/alerts.md#logloomlogunavailable
   # Notes, absent findings and brief ones fire nothing.
   - interval: 1m
     input_series:
@@ -68,7 +68,7 @@ tests:
           - exp_labels: { severity: warning, instance: 'a:1', code: CLOCK_JUMP_WAIT, level: note }
             exp_annotations:
               summary: 'a:1 was off or its clock has jumped: check the clock within a day'
-              runbook_url: docs/guides/alerts.md#logloomclockjumped
+              runbook_url: docs/operate/alerts.md#logloomclockjumped
   # So does a shortened history, once for all brokers.
   - interval: 1m
     input_series:
@@ -83,7 +83,7 @@ tests:
           - exp_labels: { severity: warning, job: a }
             exp_annotations:
               summary: Less of the past can be restored than the history window asks for
-              runbook_url: docs/guides/alerts.md#logloomhistoryshortened
+              runbook_url: docs/operate/alerts.md#logloomhistoryshortened
   # One alert per cluster. A paused mirror is neither lagging nor failing, and a healthy one fires nothing.
   - interval: 1m
     input_series:
@@ -122,7 +122,7 @@ tests:
               job: 'slow'
             exp_annotations:
               summary: 'the mirror is 2m 0s behind'
-              runbook_url: docs/guides/alerts.md#logloommirrorlaghigh
+              runbook_url: docs/operate/alerts.md#logloommirrorlaghigh
       - alertname: LogloomMirrorFailing
         eval_time: 10m
         exp_alerts:
@@ -131,7 +131,7 @@ tests:
               job: 'broken'
             exp_annotations:
               summary: 'the mirror cannot be written'
-              runbook_url: docs/guides/alerts.md#logloommirrorfailing
+              runbook_url: docs/operate/alerts.md#logloommirrorfailing
       - alertname: LogloomMirrorStopped
         eval_time: 10m
         exp_alerts:
@@ -141,7 +141,7 @@ tests:
               state: 'paused'
             exp_annotations:
               summary: 'new writes are not copied to the mirror (paused)'
-              runbook_url: docs/guides/alerts.md#logloommirrorstopped
+              runbook_url: docs/operate/alerts.md#logloommirrorstopped
       - alertname: LogloomMirrorNotSynchronous
         eval_time: 20m
         exp_alerts:
@@ -150,7 +150,7 @@ tests:
               job: 'paused'
             exp_annotations:
               summary: 'the mirror has acks=both, but may lack acknowledged writes'
-              runbook_url: docs/guides/alerts.md#logloommirrornotsynchronous
+              runbook_url: docs/operate/alerts.md#logloommirrornotsynchronous
   - interval: 1m
     input_series:
       - series: 'logloom_log_damaged_ranges{instance="a:1"}'
@@ -164,7 +164,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 found 2 lost or corrupt log ranges'
-              runbook_url: docs/guides/alerts.md#logloomlogdamaged
+              runbook_url: docs/operate/alerts.md#logloomlogdamaged
   - interval: 1m
     input_series:
       - series: 'logloom_loglet_replicas{instance="a:1",loglet_kind="native",state="open"}'
@@ -182,7 +182,7 @@ tests:
               state: 'open'
             exp_annotations:
               summary: '1 replicas of open native segments are not in sync'
-              runbook_url: docs/guides/alerts.md#logloomunderreplicated
+              runbook_url: docs/operate/alerts.md#logloomunderreplicated
   - interval: 1m
     input_series:
       - series: 'logloom_loglet_replicas{instance="a:1",loglet_kind="native",state="open"}'
@@ -200,7 +200,7 @@ tests:
               state: 'open'
             exp_annotations:
               summary: 'the open native segment has no quorum in sync'
-              runbook_url: docs/guides/alerts.md#logloomunderminreplicas
+              runbook_url: docs/operate/alerts.md#logloomunderminreplicas
   - interval: 1m
     input_series:
       - series: 'logloom_fsync_duration_seconds_bucket{instance="a:1",loglet_kind="file",le="0.5"}'
@@ -218,7 +218,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'p99 fsync latency on a:1 is 995ms'
-              runbook_url: docs/guides/alerts.md#logloomfsyncslow
+              runbook_url: docs/operate/alerts.md#logloomfsyncslow
   - interval: 1m
     input_series:
       - series: 'logloom_log_open_segment_index{instance="a:1",loglet_kind="native"}'
@@ -233,7 +233,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: 'the log was reconfigured 10 times in 10 minutes, excluding restarts'
-              runbook_url: docs/guides/alerts.md#logloomreconfigurationloop
+              runbook_url: docs/operate/alerts.md#logloomreconfigurationloop
   - interval: 1m
     input_series:
       - series: 'logloom_requests_total{instance="a:1",api="produce",code="STORAGE_FULL"}'
@@ -247,7 +247,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 is failing 1 requests per second'
-              runbook_url: docs/guides/alerts.md#logloomrequesterrors
+              runbook_url: docs/operate/alerts.md#logloomrequesterrors
   - interval: 1m
     input_series:
       - series: 'logloom_storage_disk_free_bytes{instance="a:1"}'
@@ -261,7 +261,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'the data disk on a:1 will be full within four hours'
-              runbook_url: docs/guides/alerts.md#logloomdiskwillfill
+              runbook_url: docs/operate/alerts.md#logloomdiskwillfill
       - alertname: LogloomDiskFull
         eval_time: 5m
         exp_alerts:
@@ -270,7 +270,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'the data disk on a:1 has 90.6MiB free'
-              runbook_url: docs/guides/alerts.md#logloomdiskfull
+              runbook_url: docs/operate/alerts.md#logloomdiskfull
   - interval: 1m
     input_series:
       - series: 'logloom_tls_cert_expiry_timestamp_seconds{instance="a:1",listener="clients"}'
@@ -285,7 +285,7 @@ tests:
               listener: clients
             exp_annotations:
               summary: 'the certificate for clients on a:1 expires in 3d 0h 0m 0s'
-              runbook_url: docs/guides/alerts.md#logloomcertexpiring
+              runbook_url: docs/operate/alerts.md#logloomcertexpiring
   - interval: 1m
     input_series:
       - series: 'logloom_engine_silent_seconds{instance="a:1",engine="etcd"}'
@@ -300,7 +300,7 @@ tests:
               engine: etcd
             exp_annotations:
               summary: 'etcd has not responded to a:1 for 2m 0s'
-              runbook_url: docs/guides/alerts.md#logloomenginesilent
+              runbook_url: docs/operate/alerts.md#logloomenginesilent
   - interval: 1m
     input_series:
       - series: 'logloom_background_job_failures_total{instance="a:1",name="retention"}'
@@ -317,7 +317,7 @@ tests:
               name: retention
             exp_annotations:
               summary: 'the maintenance task retention keeps failing on a:1'
-              runbook_url: docs/guides/alerts.md#logloombackgroundjobfailing
+              runbook_url: docs/operate/alerts.md#logloombackgroundjobfailing
   - interval: 1m
     input_series:
       - series: 'nodejs_eventloop_lag_p99_seconds{job="logloom",instance="a:1"}'
@@ -336,7 +336,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'p99 event loop delay on a:1 is 2s'
-              runbook_url: docs/guides/alerts.md#logloomeventloopblocked
+              runbook_url: docs/operate/alerts.md#logloomeventloopblocked
   - interval: 1m
     input_series:
       - series: 'logloom_shed_total{instance="a:1",reason="queue"}'
@@ -351,7 +351,7 @@ tests:
               reason: queue
             exp_annotations:
               summary: 'a:1 is overloaded and rejects 10 writes per second (queue)'
-              runbook_url: docs/guides/alerts.md#logloomshedding
+              runbook_url: docs/operate/alerts.md#logloomshedding
   - interval: 1m
     input_series:
       - series: 'logloom_canary_lost_total{instance="a:1"}'
@@ -365,7 +365,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 could not read back an acked canary record'
-              runbook_url: docs/guides/alerts.md#logloomcanarylost
+              runbook_url: docs/operate/alerts.md#logloomcanarylost
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_lag_seconds{instance="a:1",group="g",topic="t"}'
@@ -380,7 +380,7 @@ tests:
               topic: 't'
             exp_annotations:
               summary: 'group g is 10m 0s behind on t'
-              runbook_url: docs/guides/alerts.md#logloomlagsecondshigh
+              runbook_url: docs/operate/alerts.md#logloomlagsecondshigh
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_lag_records{instance="a:1",group="g",topic="t"}'
@@ -395,7 +395,7 @@ tests:
               topic: 't'
             exp_annotations:
               summary: 'the lag of group g on t is growing by 2 records per second'
-              runbook_url: docs/guides/alerts.md#logloomlagkeepsincreasing
+              runbook_url: docs/operate/alerts.md#logloomlagkeepsincreasing
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_stalled_members{instance="a:1",group="g"}'
@@ -410,7 +410,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: '1 members of group g are stalled'
-              runbook_url: docs/guides/alerts.md#logloomstalledmember
+              runbook_url: docs/operate/alerts.md#logloomstalledmember
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_archived_total{instance="a:1",group="q"}'
@@ -424,7 +424,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'queue q dropped 10 records without a dead letter'
-              runbook_url: docs/guides/alerts.md#logloomqueuegivesup
+              runbook_url: docs/operate/alerts.md#logloomqueuegivesup
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_dead_lettered_total{instance="a:1",group="q"}'
@@ -438,7 +438,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'queue q dead-lettered 10 records'
-              runbook_url: docs/guides/alerts.md#logloomqueuedeadletters
+              runbook_url: docs/operate/alerts.md#logloomqueuedeadletters
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="retried"}'
@@ -452,7 +452,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'the handlers of g fail 0.2 times per second'
-              runbook_url: docs/guides/alerts.md#logloomhandlerfailing
+              runbook_url: docs/operate/alerts.md#logloomhandlerfailing
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="hung"}'
@@ -466,7 +466,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'a handler or a process of g has stopped responding'
-              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+              runbook_url: docs/operate/alerts.md#logloomhandlerhung
   # One slow record of a consumer group is no hang, but the timeout of a queue is.
   - interval: 1m
     input_series:
@@ -493,7 +493,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'a handler or a process of g has stopped responding'
-              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+              runbook_url: docs/operate/alerts.md#logloomhandlerhung
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="reassigned"}'
@@ -509,7 +509,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'a handler or a process of g has stopped responding'
-              runbook_url: docs/guides/alerts.md#logloomhandlerhung
+              runbook_url: docs/operate/alerts.md#logloomhandlerhung
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="stopped"}'
@@ -525,7 +525,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'a record stops or crashes the members of g'
-              runbook_url: docs/guides/alerts.md#logloomconsumerstopped
+              runbook_url: docs/operate/alerts.md#logloomconsumerstopped
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="paused"}'
@@ -539,7 +539,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'g has been paused for 30 minutes while records wait'
-              runbook_url: docs/guides/alerts.md#logloomconsumerpaused
+              runbook_url: docs/operate/alerts.md#logloomconsumerpaused
   # The first failures count on a broker that has just started, but not on one that has just been added to Prometheus.
   - interval: 1m
     input_series:
@@ -556,7 +556,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'group g dead-lettered 94 records'
-              runbook_url: docs/guides/alerts.md#logloomgroupdeadletters
+              runbook_url: docs/operate/alerts.md#logloomgroupdeadletters
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="dead-lettered"}'
@@ -580,7 +580,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'retention removed 99 unread records of group g'
-              runbook_url: docs/guides/alerts.md#logloomgrouprecordsexpired
+              runbook_url: docs/operate/alerts.md#logloomgrouprecordsexpired
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="expired"}'
@@ -596,7 +596,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'retention removed 99 unread records of group g'
-              runbook_url: docs/guides/alerts.md#logloomgrouprecordsexpired
+              runbook_url: docs/operate/alerts.md#logloomgrouprecordsexpired
   - interval: 1m
     input_series:
       - series: 'logloom_group_failures_total{instance="a:1",group="g",type="consumer",kind="topic-deleted"}'
@@ -612,7 +612,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: 'a topic that g was reading has been deleted'
-              runbook_url: docs/guides/alerts.md#logloomconsumedtopicdeleted
+              runbook_url: docs/operate/alerts.md#logloomconsumedtopicdeleted
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_expired_total{instance="a:1",group="q"}'
@@ -626,7 +626,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'retention removed 10 unfinished records of queue q'
-              runbook_url: docs/guides/alerts.md#logloomqueuerecordsexpired
+              runbook_url: docs/operate/alerts.md#logloomqueuerecordsexpired
   # A stopped broker is recognized in a job of any name, and other programs in that job are ignored.
   - interval: 1m
     input_series:
@@ -646,7 +646,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot be scraped'
-              runbook_url: docs/guides/alerts.md#logloombrokerdown
+              runbook_url: docs/operate/alerts.md#logloombrokerdown
   # Neither a second cluster, nor a node with a stale chain, nor a rolling restart is a reconfiguration loop.
   - interval: 1m
     input_series:
@@ -685,7 +685,7 @@ tests:
               topic: mail
             exp_annotations:
               summary: 'job queue mail has 3 failed jobs'
-              runbook_url: docs/guides/alerts.md#logloomjobsfailed
+              runbook_url: docs/operate/alerts.md#logloomjobsfailed
   # Waiting jobs are fine while one runs, quick ones are delivered, or the queue is paused.
   - interval: 1m
     input_series:
@@ -723,14 +723,14 @@ tests:
               topic: stuck
             exp_annotations:
               summary: '7 jobs are waiting in stuck, but none is running'
-              runbook_url: docs/guides/alerts.md#logloomjobsnotrunning
+              runbook_url: docs/operate/alerts.md#logloomjobsnotrunning
           - exp_labels:
               severity: warning
               job: one
               topic: new
             exp_annotations:
               summary: '7 jobs are waiting in new, but none is running'
-              runbook_url: docs/guides/alerts.md#logloomjobsnotrunning
+              runbook_url: docs/operate/alerts.md#logloomjobsnotrunning
   # A short delay is normal when many jobs are due at once.
   - interval: 1m
     input_series:
@@ -747,7 +747,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'a scheduled job was due 5m 0s ago and is not in its queue'
-              runbook_url: docs/guides/alerts.md#logloomjobsoverdue
+              runbook_url: docs/operate/alerts.md#logloomjobsoverdue
   # Only the cluster above 90% is reported.
   - interval: 1m
     input_series:
@@ -764,7 +764,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'jobs use 95% of jobsBytesMax'
-              runbook_url: docs/guides/alerts.md#logloomjobsnearlimit
+              runbook_url: docs/operate/alerts.md#logloomjobsnearlimit
   # The kinds of state count together.
   - interval: 1m
     input_series:
@@ -787,7 +787,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'the state takes 90% of the heap that it may use'
-              runbook_url: docs/guides/alerts.md#logloomstatenearlimit
+              runbook_url: docs/operate/alerts.md#logloomstatenearlimit
   # One denied run is enough, but missed runs do not count.
   - interval: 1m
     input_series:
@@ -806,7 +806,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'a repeating job was skipped, because its owner may not write to the topic'
-              runbook_url: docs/guides/alerts.md#logloomjobsdenied
+              runbook_url: docs/operate/alerts.md#logloomjobsdenied
   # A queue's first sample counts, unless its series only moved to another broker.
   - interval: 1m
     input_series:
@@ -828,7 +828,7 @@ tests:
               group: new
             exp_annotations:
               summary: 'queue new dropped 2 records without a dead letter'
-              runbook_url: docs/guides/alerts.md#logloomqueuegivesup
+              runbook_url: docs/operate/alerts.md#logloomqueuegivesup
   # Each directory alerts on its own, and the data directory only once.
   - interval: 1m
     input_series:
@@ -853,35 +853,35 @@ tests:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'I/O in /mnt/a on node n1 has been pending for 45s'
-              runbook_url: docs/guides/alerts.md#logloomdiskhung
+              runbook_url: docs/operate/alerts.md#logloomdiskhung
       - alertname: LogloomDiskErrors
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'I/O in /mnt/a on node n1 is failing'
-              runbook_url: docs/guides/alerts.md#logloomdiskerrors
+              runbook_url: docs/operate/alerts.md#logloomdiskerrors
       - alertname: LogloomDiskFull
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /data }
             exp_annotations:
               summary: 'the disk of /data on node n1 has 1MiB free'
-              runbook_url: docs/guides/alerts.md#logloomdiskfull
+              runbook_url: docs/operate/alerts.md#logloomdiskfull
       - alertname: LogloomDiskWillFill
         eval_time: 80m
         exp_alerts:
           - exp_labels: { severity: warning, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'the disk of /mnt/a on node n1 will be full within four hours'
-              runbook_url: docs/guides/alerts.md#logloomdiskwillfill
+              runbook_url: docs/operate/alerts.md#logloomdiskwillfill
       - alertname: LogloomLogDirOffline
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/b }
             exp_annotations:
               summary: 'the log directory /mnt/b on node n1 is offline'
-              runbook_url: docs/guides/alerts.md#logloomlogdiroffline
+              runbook_url: docs/operate/alerts.md#logloomlogdiroffline
   # Nothing fires on a healthy broker.
   - interval: 1m
     input_series:

@@ -474,7 +474,7 @@ export const alerts: readonly Alert[] = [
 ]
 
 /** The runbook's path in the package and the repository. */
-const runbooks = 'docs/guides/alerts.md'
+const runbooks = 'docs/operate/alerts.md'
 
 /** Renders the Prometheus rule file. */
 export function rulesYaml(): string {

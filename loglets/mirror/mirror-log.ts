@@ -1,5 +1,5 @@
 // Writes a mirror: a log in a bucket that has the primary's entries at the same LSNs, and its own chain and checkpoints
-// (docs/design/mirror.md).
+// (docs/internals/design/mirror.md).
 //
 // Each append names its position, so the mirror is a prefix of the primary whatever fails, and whoever else writes to
 // it. Unlike a VirtualLog, it never follows a seal: after any error, the caller closes it and opens it again.

@@ -1,4 +1,4 @@
-// Turns a mirror into an ordinary log (docs/design/mirror.md). After a crash, the same call resumes.
+// Turns a mirror into an ordinary log (docs/internals/design/mirror.md). After a crash, the same call resumes.
 //
 //   1 mark the chain        the primary can no longer change it
 //   2 seal the segment      the primary can no longer append, so the tail is final

@@ -1,5 +1,5 @@
 // Leaves the log servers with faulty disks out of a new placement, as far as spare servers can replace them
-// (docs/design/network.md, "Disks"). Pure.
+// (docs/internals/design/network.md, "Disks"). Pure.
 //
 // A replica set never shrinks for a disk. A failed or full disk stores nothing, so any reachable server is better. A
 // slow or suspect one still counts toward the fault tolerance, so it stays if its rack or its links are needed.

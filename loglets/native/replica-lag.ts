@@ -1,4 +1,4 @@
-// Decides when a sequencer waits for a replica outside its quorum (docs/design/log.md, "Flow control"). Pure.
+// Decides when a sequencer waits for a replica outside its quorum (docs/internals/design/log.md, "Flow control"). Pure.
 //
 // Under full load the quorum runs at its own speed, so a slightly slower replica would fall behind for good. The
 // sequencer therefore applies backpressure until that replica has caught up. It does not wait for one that has stopped

@@ -1,4 +1,4 @@
-// Chooses the log servers of a new leaf (docs/design/log.md, "Placement"). Pure.
+// Chooses the log servers of a new leaf (docs/internals/design/log.md, "Placement"). Pure.
 //
 // A replica set keeps its size while servers are absent. On only the three live servers of five, a leaf would commit on
 // two, and be unavailable without those two even after the other servers have returned. With all five it commits on

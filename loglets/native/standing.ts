@@ -1,6 +1,6 @@
-// How far a replica can be trusted on a node that was restored from a backup (docs/design/membership.md). Such a
-// replica may have forgotten entries that it has acked, and its seal. The entries that it has are valid, so it serves
-// reads.
+// How far a replica can be trusted on a node that was restored from a backup (docs/internals/design/membership.md).
+// Such a replica may have forgotten entries that it has acked, and its seal. The entries that it has are valid, so it
+// serves reads.
 //
 //   unknown ──► intact                   the loglet is newer than the restore
 //          └──► excluded ──► restored    the loglet is older, and then the chain ends it

@@ -1,4 +1,4 @@
-// Records a loss that an operator has accepted (docs/design/log.md).
+// Records a loss that an operator has accepted (docs/internals/design/log.md).
 //
 //   lsn   |-------|--missing--|-------|--------|--missing--|---------|·········|--new segment-->
 //                                newest state   |------------discarded----------|

@@ -1,5 +1,5 @@
 // Checks that the object stores of a log have everything that its chain refers to, and that the chain is the latest
-// (docs/design/log.md). It writes nothing, and reads listings and block headers, but no entries.
+// (docs/internals/design/log.md). It writes nothing, and reads listings and block headers, but no entries.
 //
 // Other processes may change the log meanwhile. They delete a loglet only after it has left the chain, and append to
 // one only after it has joined. So a finding counts once a second pass, with a chain that was read later, repeats it.

@@ -1,5 +1,5 @@
-// The nodes that are being decommissioned (docs/design/log.md). The list is part of the chain, so once a node is on
-// it, no compare-and-set can add a loglet on that node, however stale the view of the broker that placed it.
+// The nodes that are being decommissioned (docs/internals/design/log.md). The list is part of the chain, so once a node
+// is on it, no compare-and-set can add a loglet on that node, however stale the view of the broker that placed it.
 
 import type { Chain, Segment } from '../chain.ts'
 import { LogletUnavailableError } from '../contract.ts'

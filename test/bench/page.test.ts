@@ -215,7 +215,7 @@ describe('the comparisons with other brokers', () => {
   })
 })
 
-describe('docs/benchmarks.md', () => {
+describe('docs/internals/benchmarks.md', () => {
   const docs = join(rootDirectory, 'docs')
   const { markdown, files } = benchmarksReport(
     scenarios,

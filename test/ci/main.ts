@@ -1,5 +1,5 @@
-// The program behind `.ci/run` and `.ci/full` (docs/contributing/tests.md), in a checkout that `.ci/setup` has prepared.
-// The last line is `N passed, N failed, N skipped`. It exits with 1 if a test failed or was skipped.
+// The program behind `.ci/run` and `.ci/full` (docs/internals/contributing/tests.md), in a checkout that `.ci/setup`
+// has prepared. The last line is `N passed, N failed, N skipped`. It exits with 1 if a test failed or was skipped.
 
 import { formatCounts, isGreen } from './counts.ts'
 import { findTargets } from './discover.ts'

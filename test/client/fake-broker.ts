@@ -1,4 +1,4 @@
-// An in-memory fake broker for SDK tests. It serves sections 1 to 6 of docs/reference/protocol.md on a real socket, and
+// An in-memory fake broker for SDK tests. It serves sections 1 to 6 of docs/internals/protocol.md on a real socket, and
 // injects the fault that `plan` chooses for each request. Each batch of a `produceMany` is a `produce` with its own
 // fault.
 

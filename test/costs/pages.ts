@@ -1,5 +1,5 @@
 // The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/reference/sdk.md and
-// docs/reference/react.md state the sizes.
+// docs/develop/react.md state the sizes.
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -1,6 +1,6 @@
-// Runs the samples of docs/guides/kafka-tests.md as they are written, in a project that has logloom installed.
+// Runs the samples of docs/develop/kafka-tests.md as they are written, in a project that has logloom installed.
 //
-// Areas: docs/guides, broker/kafka
+// Areas: docs/develop, broker/kafka
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { temporaryDirectory } from '../support/test-directory.ts'
 
 const tools = process.env['LOGLOOM_TEST_DOCS']
 const isSkipped = tools === undefined && process.env['CI'] !== 'true'
-const blocks = readPages().find(({ name }) => name === 'docs/guides/kafka-tests.md')?.blocks ?? []
+const blocks = readPages().find(({ name }) => name === 'docs/develop/kafka-tests.md')?.blocks ?? []
 /** Stands in for Maven or Gradle. */
 const junit = `javac -J-XX:TieredStopAtLevel=1 -proc:none -cp '${tools}/lib/*' -d "$HOME" OrdersTest.java &&
   java -XX:TieredStopAtLevel=1 -cp "${tools}/lib/*:$HOME" org.junit.platform.console.ConsoleLauncher execute -c OrdersTest`

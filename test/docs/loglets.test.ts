@@ -1,4 +1,4 @@
-// docs/reference/loglets.md works as described: its sample passes the conformance suite, and a broker accepts a custom
+// docs/internals/loglets.md works as described: its sample passes the conformance suite, and a broker accepts a custom
 // provider.
 
 import { spawnSync } from 'node:child_process'
@@ -12,7 +12,7 @@ import { type LogletProvider, MemoryLogletProvider } from '../../loglets/index.t
 import { rootDirectory } from '../repo/sources.ts'
 
 it('the sample loglet passes the conformance suite', async () => {
-  const page = readFileSync(join(rootDirectory, 'docs/reference/loglets.md'), 'utf8')
+  const page = readFileSync(join(rootDirectory, 'docs/internals/loglets.md'), 'utf8')
   const { code } = await transform(/```ts\n([^]*?)```/.exec(page)?.[1] ?? '', { loader: 'ts' })
   // From the package root, `logloom/loglets` resolves to dist/ through the package's exports.
   const { status, stdout, stderr } = spawnSync(

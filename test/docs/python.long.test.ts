@@ -1,6 +1,6 @@
 // Runs the Python programs of the guide for plain WebSocket clients, across rebalances and restarts of the broker.
 //
-// Areas: docs/guides, broker/kafka
+// Areas: docs/develop, broker/kafka
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ const isSkipped = tools === undefined && process.env['CI'] !== 'true'
 const linesPerStep = 100
 
 function saveSamples(directory: string): void {
-  const page = readPages().find(({ name }) => name === 'docs/guides/websocket-clients.md')
+  const page = readPages().find(({ name }) => name === 'docs/develop/websocket.md')
   for (const { text } of page?.blocks ?? [])
     writeFileSync(join(directory, /^# (\w+\.py)\n/.exec(text)?.[1] as string), text)
 }

@@ -84,7 +84,7 @@ async function shellFor(
   return { shell, port }
 }
 
-const browserGuide = 'docs/guides/browsers.md'
+const browserGuide = 'docs/develop/browsers.md'
 const pages = readPages()
 const withSessions = pages.filter(({ blocks }) =>
   blocks.some(({ language }) => language === 'console'),

@@ -274,7 +274,7 @@ describe.skipIf(!hasPrometheus)('the rules (needs promtool)', () => {
   })
 
   it('each have a runbook section', () => {
-    const page = read('docs/guides/alerts.md')
+    const page = read('docs/operate/alerts.md')
     for (const { by } of alertConditions) expect(page).toContain(`\n### ${by}\n`)
   })
 })

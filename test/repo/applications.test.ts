@@ -1,4 +1,4 @@
-// Code inside apply is deterministic, and the core names no application (docs/design/applications.md).
+// Code inside apply is deterministic, and the core names no application (docs/internals/design/applications.md).
 // The exceptions are exact: one that is no longer needed fails too.
 
 import { readFileSync } from 'node:fs'

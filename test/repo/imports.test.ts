@@ -1,5 +1,5 @@
 // Each third-party package is imported in one folder, folders import only lower layers, and simulated code gets time,
-// randomness and files only through ports (docs/architecture.md, sections 2 and 7).
+// randomness and files only through ports (docs/internals/architecture.md, sections 2 and 7).
 
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -80,8 +80,8 @@ describe('third-party packages', () => {
     }
   })
 
-  it('are each explained in docs/dependencies.md, which names no others', () => {
-    const text = readFileSync(join(rootDirectory, 'docs/dependencies.md'), 'utf8')
+  it('are each explained in docs/internals/dependencies.md, which names no others', () => {
+    const text = readFileSync(join(rootDirectory, 'docs/internals/dependencies.md'), 'utf8')
     const rows = [...text.matchAll(/^\| (`[^|]*) \|/gm)].flatMap(([, cell = '']) => {
       return [...cell.matchAll(/`([^`]+)`/g)].map(match => match[1] ?? '')
     })
@@ -116,7 +116,7 @@ describe('folders', () => {
   })
 
   const listing = (folder: string): readonly string[] =>
-    readFileSync(join(rootDirectory, 'docs/architecture.md'), 'utf8')
+    readFileSync(join(rootDirectory, 'docs/internals/architecture.md'), 'utf8')
       .split(`Inside \`${folder}\``)[1]
       ?.split('```')[1]
       ?.match(/^[\w.*/-]+/gm)

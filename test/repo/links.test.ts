@@ -48,8 +48,8 @@ it('messages, comments, alerts and dashboards name only pages and sections that 
         section === undefined ? link : `${link.split(',')[0]}#${anchorOf(section)}`,
     ),
   )
-  expect(links).toContain('docs/guides/alerts.md#logloombrokerdown')
-  expect(links).toContain('docs/reference/operations.md#switching-the-log')
+  expect(links).toContain('docs/operate/alerts.md#logloombrokerdown')
+  expect(links).toContain('docs/operate/switch.md')
   expect(links.filter(link => !isAlive(rootDirectory, link))).toEqual([])
 })
 

@@ -1,4 +1,4 @@
-// The locked packages support the oldest supported Node (docs/dependencies.md).
+// The locked packages support the oldest supported Node (docs/internals/dependencies.md).
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

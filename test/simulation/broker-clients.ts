@@ -1,5 +1,5 @@
 // Producers of every kind against one or more brokers, and the checks on their acks: invariants 1, 2, 6 and 7 of
-// docs/architecture.md section 9.
+// docs/internals/architecture.md section 9.
 
 import type { Broker } from '../../broker/broker.ts'
 import type { Command, Decision } from '../../broker/core/state/commands.ts'

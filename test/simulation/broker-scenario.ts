@@ -1,6 +1,6 @@
 // One seeded run of a broker on a simulated log: idempotent producers that pipeline and retry, atomic and conditional
 // publishes, log switches, and crashes that lose unsynced data. Checks invariants 1, 2, 6, 7, 8 and 10 of
-// docs/architecture.md section 9.
+// docs/internals/architecture.md section 9.
 
 import { Broker } from '../../broker/broker.ts'
 import type { Command } from '../../broker/core/state/commands.ts'

@@ -1,7 +1,7 @@
 // One seeded run of a whole cluster: log servers, sequencers, the metastore and a broker on every node. Producers fail
 // over between brokers and die with requests in flight, any node switches and trims the log, and all SimCluster faults
-// occur. Checks invariants 1, 2, 6, 7, 8 and 10 of docs/architecture.md section 9, and that every broker ends in the
-// same state.
+// occur. Checks invariants 1, 2, 6, 7, 8 and 10 of docs/internals/architecture.md section 9, and that every broker ends
+// in the same state.
 
 import type { Broker } from '../../broker/broker.ts'
 import type { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'

@@ -1,5 +1,5 @@
-// Checks the log invariants of docs/architecture.md section 9 that need no broker (1 to 5, 9, 10). It is fed every
-// observation in a simulated world, and throws at the first violation.
+// Checks the log invariants of docs/internals/architecture.md section 9 that need no broker (1 to 5, 9, 10). It is fed
+// every observation in a simulated world, and throws at the first violation.
 
 import type { Chain } from '../../loglets/chain.ts'
 

@@ -1,5 +1,5 @@
 // The `quorums` scenario: the clients and checks of the `cluster` scenario, with even replica sets and with minorities
-// that never return (docs/design/log.md, "Quorums"). Consecutive seeds take the plans in turn.
+// that never return (docs/internals/design/log.md, "Quorums"). Consecutive seeds take the plans in turn.
 
 import { type LogCluster, type LogClusterOptions, runCluster } from './cluster-scenario.ts'
 import type { RunResult } from './log-scenario.ts'

@@ -3,7 +3,8 @@
 // the same trace hash.
 //
 // A Process is a failure domain. Once it is killed, nothing that it was waiting for resolves and its later calls never
-// return, as with kill -9. Modeled on FoundationDB's simulator and TigerBeetle's VOPR (docs/architecture.md 9).
+// return, as with kill -9. Modeled on FoundationDB's simulator and TigerBeetle's VOPR (docs/internals/architecture.md
+// 9).
 
 import { setImmediate } from 'node:timers'
 import type { Clock, Disk, DiskFile, Random } from '../../loglets/ports/ports.ts'

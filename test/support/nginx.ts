@@ -1,4 +1,4 @@
-// Runs the nginx configuration of docs/reference/operations.md, with only its ports and files changed.
+// Runs the nginx configuration of docs/operate/deploy.md, with only its ports and files changed.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -33,7 +33,7 @@ export async function startNginx(brokerPort: number, site = ''): Promise<Nginx> 
   const { cert, key } = authority.issue({ names: ['localhost'] })
   writeFileSync(join(directory, 'example.com.crt'), cert)
   writeFileSync(join(directory, 'example.com.key'), key)
-  const page = readFileSync(join(rootDirectory, 'docs/reference/operations.md'), 'utf8')
+  const page = readFileSync(join(rootDirectory, 'docs/operate/deploy.md'), 'utf8')
   const server = (/```nginx\n([^]*?)```/.exec(page)?.[1] ?? '')
     .replace('listen 443', `listen 127.0.0.1:${plainPort}; listen 127.0.0.1:${port}`)
     .replaceAll('/etc/ssl', directory)

@@ -7,7 +7,7 @@ import { hints as clientHints } from './client-hints.ts'
 export const hints = {
   ...clientHints,
   OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
-  SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
+  SQL_ERROR: 'correct the statement; see docs/develop/sql.md',
   SQL_UNAVAILABLE:
     'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
   INVALID_RECORD:
@@ -34,7 +34,7 @@ export const hints = {
     'a topic cannot become verifiable: create one with `logloom topic create --verifiable`, and copy the records',
   UNKNOWN_TILE: 'fetch a checkpoint first, and request only the tiles of a tree of its size',
   PROOF_INVALID:
-    'keep the files as evidence; see docs/reference/verifiable.md, "When an audit fails"',
+    'keep the files as evidence; see docs/develop/verifiable.md, "When an audit fails"',
   POLICY_VIOLATION:
     'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
   TOPIC_PROTECTED:
@@ -62,7 +62,7 @@ export const hints = {
     'reduce usage, or raise the quota with `logloom quota set` or the default quota… settings',
   SHUTTING_DOWN: 'reconnect; the broker is shutting down',
   INVALID_SPEC:
-    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/reference/operations.md, "Switching the log"',
+    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/operate/switch.md, "Switching the log"',
   RECONFIGURE_CONFLICT:
     'a concurrent reconfiguration won; check `logloom log describe` before retrying',
   TRIM_BLOCKED:
@@ -74,7 +74,7 @@ export const hints = {
     'and restart it to rebuild its state from another broker and the log',
   STATE_BEHIND: 'restart the broker: it copies the state from a node that has a newer checkpoint',
   SNAPSHOT_EXPIRED:
-    'create the snapshot again; docs/reference/operations.md, "Backup and restore", lists what can interrupt one',
+    'create the snapshot again; docs/operate/backup.md, "Backup and restore", lists what can interrupt one',
   HISTORY_UNAVAILABLE:
     '`logloom history` shows the oldest restorable time; `logloom history set 24h` keeps a window from now on',
   SNAPSHOT_CORRUPT: 'use another copy of the file; nothing was written to the cluster',

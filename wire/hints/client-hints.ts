@@ -4,8 +4,8 @@
 /** What the user can do about an error, by its code. */
 export const hints = {
   BAD_FRAME:
-    'send one msgpack map per binary message, within the limits of docs/reference/protocol.md 1.1',
-  UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
+    'send one msgpack map per binary message, within the limits of docs/internals/protocol.md 1.1',
+  UNKNOWN_OP: 'see docs/internals/protocol.md for the operations of this version',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
   INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',

@@ -1,4 +1,4 @@
-// Lists dead letters, and replays them to the group or queue that failed (docs/guides/dead-letters.md, ADR 22).
+// Lists dead letters, and replays them to the group or queue that failed (docs/develop/failures.md, ADR 22).
 
 import type { DeadLetter, DeadLetterPage } from '../../../wire/dead-letters.ts'
 import { invalidField } from '../../../wire/errors.ts'

@@ -1,5 +1,5 @@
-// The due times of jobs after a correction of log time (docs/adr/0017-doubted-clocks.md). A job for a fixed time keeps
-// it.
+// The due times of jobs after a correction of log time (docs/internals/adr/0017-doubted-clocks.md). A job for a fixed
+// time keeps it.
 
 import { longRunLevel } from '../../core/state/feature-level.ts'
 import { clockLeadMsMax } from '../../core/state/time/corrections.ts'

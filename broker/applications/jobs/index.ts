@@ -1,4 +1,4 @@
-// Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/reference/jobs.md,
+// Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/develop/jobs.md,
 // protocol.md 17).
 
 import {

@@ -1,4 +1,4 @@
-// SQL in the broker (docs/reference/sql.md, protocol.md 15). It has no state: statements use the operations of topics
+// SQL in the broker (docs/develop/sql.md, protocol.md 15). It has no state: statements use the operations of topics
 // and tables.
 
 import { LogloomError } from '../../../wire/errors.ts'

@@ -1,4 +1,4 @@
-// Streams: topics with one partition that can be closed and expire (docs/reference/streams.md, protocol.md 18).
+// Streams: topics with one partition that can be closed and expire (docs/develop/streams.md, protocol.md 18).
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'

@@ -1,5 +1,6 @@
-// Corrects the TTLs that began at a wrong time (docs/adr/0017-doubted-clocks.md). A row's expiry time is part of its
-// record, so the row is put again. The record's timestamp is the start of the TTL, by the clock that computed it.
+// Corrects the TTLs that began at a wrong time (docs/internals/adr/0017-doubted-clocks.md). A row's expiry time is part
+// of its record, so the row is put again. The record's timestamp is the start of the TTL, by the clock that computed
+// it.
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { readStoredHeader } from '../../core/batches/stored-batch.ts'

@@ -1,5 +1,5 @@
 // A row that has expired only because the clock has jumped is *held*: reads skip it, but it is not deleted until the
-// wait ends, so it is back if the clock returns (docs/adr/0017-doubted-clocks.md).
+// wait ends, so it is back if the clock returns (docs/internals/adr/0017-doubted-clocks.md).
 
 import type { ClockWait } from '../../core/state/time/clock-wait.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'

@@ -1,4 +1,4 @@
-// Tables: a transactional key-value store on compacted topics (docs/reference/tables.md, protocol.md 14).
+// Tables: a transactional key-value store on compacted topics (docs/develop/tables.md, protocol.md 14).
 
 import { tableConfigKey } from '../../../wire/tables.ts'
 import type { Application } from '../../gateway/application.ts'

@@ -1,4 +1,4 @@
-// Verifiable topics: each partition is also a transparency log with signed checkpoints (docs/reference/verifiable.md).
+// Verifiable topics: each partition is also a transparency log with signed checkpoints (docs/develop/verifiable.md).
 //
 // Produce and apply hash nothing. A task follows the partitions and stores their Merkle trees in internal topics, and
 // any broker signs the newest applied root on request.

@@ -1,4 +1,4 @@
-// ZooKeeper's client protocol on `zookeeperPort` (docs/reference/zookeeper.md). All brokers keep the state; the server
+// ZooKeeper's client protocol on `zookeeperPort` (docs/develop/zookeeper.md). All brokers keep the state; the server
 // is loaded with the first client.
 
 import { backendOf } from '../../../loglets/durability.ts'

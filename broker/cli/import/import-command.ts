@@ -1,4 +1,4 @@
-// `logloom import kafka://HOST`: copies topics and groups from Kafka with their offsets (docs/reference/import.md).
+// `logloom import kafka://HOST`: copies topics and groups from Kafka with their offsets (docs/operate/import.md).
 
 import { type Command, Option } from 'commander'
 import { collect, duration, examples } from '../base/options.ts'

@@ -1,5 +1,5 @@
 // Copies Kafka topics into hidden topics, in rounds. A round reads the ends of all partitions, checks that the source
-// still continues the copy, and copies up to those ends. docs/adr/0019-import.md has the design.
+// still continues the copy, and copies up to those ends. docs/internals/adr/0019-import.md has the design.
 
 import type { Connection } from '../../../client/connection/connection.ts'
 import { KafkaError } from '../../../loglets/kafka/errors.ts'

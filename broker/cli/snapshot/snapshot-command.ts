@@ -1,4 +1,4 @@
-// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/reference/operations.md, "Backup and
+// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operate/deploy.md, "Backup and
 // restore").
 
 import type { Command } from 'commander'

@@ -27,7 +27,7 @@ export interface DevOptions {
   readonly loglet?: string
 }
 
-/** Offset from a client port to its peer port, as in docs/reference/cluster.md. */
+/** Offset from a client port to its peer port, as in docs/operate/cluster.md. */
 const peerPortOffset = 100
 
 /** Runs `logloom dev` until it is stopped. @throws UsageError, DATA_DIR_UNWRITABLE */

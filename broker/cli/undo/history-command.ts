@@ -1,5 +1,5 @@
 // `logloom history`: lists destructive changes with the commands that undo them, and sets the history window
-// (docs/reference/history.md).
+// (docs/operate/undo.md).
 
 import type { Command } from 'commander'
 import type { HistoryDescription } from '../../../wire/responses/history.ts'

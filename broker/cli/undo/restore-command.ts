@@ -1,5 +1,5 @@
 // `logloom restore`: brings topics, tables, queues or a group's offsets back as of a past moment
-// (docs/reference/history.md).
+// (docs/operate/undo.md).
 
 import type { Command } from 'commander'
 import { pausedConfigKey } from '../../../wire/jobs.ts'

@@ -1,4 +1,4 @@
-// Takes a node out of a cluster with fixed peers (docs/design/log.md).
+// Takes a node out of a cluster with fixed peers (docs/internals/design/log.md).
 //
 //   member ── drain ──► draining ── the repair moves its replicas ──► drained ── remove ──► removed
 //      ▲─────── cancel ─────┘

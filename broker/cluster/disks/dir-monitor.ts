@@ -1,4 +1,5 @@
-// Decides whether one directory's disk is hung or slow, and when it has recovered (docs/design/network.md, "Disks").
+// Decides whether one directory's disk is hung or slow, and when it has recovered
+// (docs/internals/design/network.md, "Disks").
 //
 //   healthy ── a call hangs, but the other nodes' disks respond ──► failed ── the call returns ──► suspect
 //      └────── saturated, and three probes are slow ──────────────► slow ──── a probe is fast ───► suspect

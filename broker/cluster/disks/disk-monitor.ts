@@ -1,5 +1,6 @@
 // Judges this node's disks against those of the other log servers, and describes them for its heartbeats
-// (docs/design/network.md, "Disks"). It also keeps new replicas out of a faulty directory while the node has another.
+// (docs/internals/design/network.md, "Disks"). It also keeps new replicas out of a faulty directory while the node has
+// another.
 //
 //   cluster.probeDisk   { bytes } → { ms?, delayMs }   see disk-probe.ts; no `ms` if the disk lacks the space
 

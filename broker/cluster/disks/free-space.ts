@@ -1,4 +1,5 @@
-// Decides whether this node counts as full for the placement (docs/design/network.md, "Disks"). It does no I/O.
+// Decides whether this node counts as full for the placement (docs/internals/design/network.md, "Disks"). It does no
+// I/O.
 //
 //   capacity above the watermark   0 ········ ½ watermark ········ watermark ········
 //                              full ┘              └ recovered         └ can take over from a full node

@@ -1,4 +1,4 @@
-// Decides from the link matrix which nodes are at fault (docs/design/network.md). Pure.
+// Decides from the link matrix which nodes are at fault (docs/internals/design/network.md). Pure.
 //
 // A bad link does not say which of its ends is to blame. A node is *viable* if it and a majority of the log servers all
 // have good links to each other, and the other nodes are at fault. Every broker appends through every sequencer, so

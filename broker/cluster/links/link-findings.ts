@@ -1,4 +1,4 @@
-// Tells the operator which link is at fault, from the reports of all nodes (docs/reference/network.md).
+// Tells the operator which link is at fault, from the reports of all nodes (docs/operate/network-faults.md).
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'

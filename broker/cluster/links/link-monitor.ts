@@ -1,4 +1,4 @@
-// Measures this node's links, and decides which of them are slow (docs/design/network.md).
+// Measures this node's links, and decides which of them are slow (docs/internals/design/network.md).
 //
 // Latency alone cannot decide that. The busiest node has the longest queues, and moving its work only moves them. So:
 //

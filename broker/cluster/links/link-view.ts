@@ -1,4 +1,5 @@
-// The cluster's shared view of its links (docs/design/network.md). Placement, failover, withdrawal and health use it.
+// The cluster's shared view of its links (docs/internals/design/network.md). Placement, failover, withdrawal and health
+// use it.
 //
 // Each node sends its report with its heartbeats, and applies the same rules to the reports that it has. Connected
 // nodes therefore agree within a heartbeat. It is only a hint: a wrong view costs a reconfiguration, never a record.

@@ -1,5 +1,6 @@
 // Finds the segments that end below the tail of a replica, after an accepted loss or a seal by half of their servers
-// (docs/design/membership.md). The later entries were never acknowledged, unless a disk was rolled back. Pure.
+// (docs/internals/design/membership.md). The later entries were never acknowledged, unless a disk was rolled back.
+// Pure.
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../core/host/health.ts'

@@ -1,5 +1,5 @@
-// A broker's part in keeping native loglets replicated (docs/design/log.md). Each broker polls the log servers'
-// inventories for its health and metrics. The broker that monitors the placement also runs the repairs.
+// A broker's part in keeping native loglets replicated (docs/internals/design/log.md). Each broker polls the log
+// servers' inventories for its health and metrics. The broker that monitors the placement also runs the repairs.
 
 import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts'
 import type { RepairStats } from '../../../loglets/native/backfill/repair-messages.ts'

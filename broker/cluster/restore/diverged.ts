@@ -1,4 +1,4 @@
-// Stops a node whose history differs from its cluster's (docs/design/membership.md).
+// Stops a node whose history differs from its cluster's (docs/internals/design/membership.md).
 //
 //   state/diverged   the error's message and hint, a line each; empty if the disk was full
 //

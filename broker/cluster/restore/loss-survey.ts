@@ -1,5 +1,6 @@
-// Finds out how much of the log the reachable nodes can keep when a loss is accepted (docs/design/membership.md). A
-// broker's state can be ahead of all replicas, and a replica can lack entries before its tail.
+// Finds out how much of the log the reachable nodes can keep when a loss is accepted
+// (docs/internals/design/membership.md). A broker's state can be ahead of all replicas, and a replica can lack entries
+// before its tail.
 
 import type { Chain, Segment } from '../../../loglets/chain.ts'
 import { LogletUnavailableError } from '../../../loglets/contract.ts'

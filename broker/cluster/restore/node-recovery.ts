@@ -1,5 +1,5 @@
 // Keeps a node that was restored from a backup out of all quorums, until it may count again
-// (docs/design/membership.md).
+// (docs/internals/design/membership.md).
 //
 //   restored ── the chain records its recovery ──► votes ── the chain ends that open segment ──► counts
 //

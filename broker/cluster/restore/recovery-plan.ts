@@ -1,4 +1,5 @@
-// Decides how the nodes that were restored from a backup come to count again (docs/design/membership.md). Pure.
+// Decides how the nodes that were restored from a backup come to count again (docs/internals/design/membership.md).
+// Pure.
 //
 //   the intact nodes are a quorum of the voters and of the open segment's replicas    recover   nothing is lost
 //   all members are restored and up, so no node knows more than they do together      resume

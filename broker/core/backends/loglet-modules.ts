@@ -1,4 +1,4 @@
-// Loads the loglet providers of `logletModules` (docs/reference/loglets.md). A module runs with the broker's
+// Loads the loglet providers of `logletModules` (docs/internals/loglets.md). A module runs with the broker's
 // privileges, so only the local configuration can name one: never a request, a spec or the chain.
 
 import { createRequire } from 'node:module'
@@ -27,7 +27,7 @@ const builtInKinds = ['striped', 'file', 'memory', 'native', 'zookeeper', 'etcd'
 const loadTimeoutMs = 30_000
 const closeTimeoutMs = 5000
 const exportHint =
-  'export a function that returns a LogletProvider as the default; see docs/reference/loglets.md'
+  'export a function that returns a LogletProvider as the default; see docs/internals/loglets.md'
 
 export class LogletModules {
   readonly providers: ModuleProvider[] = []

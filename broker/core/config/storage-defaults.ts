@@ -1,5 +1,5 @@
 // The settings that follow from `storage`, which keeps the log and the metastore in a bucket
-// (docs/reference/storage.md).
+// (docs/operate/buckets.md).
 
 import { networkInterfaces } from 'node:os'
 import { asOfForms, parseMoment } from './as-of.ts'
@@ -19,7 +19,7 @@ export function applyStorageDefaults(
     throw invalidConfig(
       `storage=${storage} is not a bucket`,
       'storage',
-      'use s3://BUCKET/PREFIX; for other backends, see docs/reference/backends.md',
+      'use s3://BUCKET/PREFIX; for other backends, see docs/operate/backends.md',
     )
   // `peers`, `metastore` and `logDirs` locate a log that has yet to move to the bucket (start/move-to-storage.ts).
   const hasPeers = String(resolved.peers) !== ''

@@ -1,4 +1,5 @@
-// Starts this broker's timelines, and finds out whether the log must be recovered first (docs/design/recovery.md).
+// Starts this broker's timelines, and finds out whether the log must be recovered first
+// (docs/internals/design/recovery.md).
 
 import { acceptedLossEndOf, lostEndOf } from '../../../loglets/chain.ts'
 import { invalidConfig } from '../config/setting-value.ts'

@@ -1,4 +1,4 @@
-// Broker health (docs/reference/operations.md, "Health"): the findings and the status derived from them.
+// Broker health (docs/operate/monitor.md, "Health"): the findings and the status derived from them.
 //
 //   ok            working; no action is needed
 //   degraded      working, but an operator must act now or after one more failure

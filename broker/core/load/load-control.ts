@@ -1,5 +1,5 @@
 // The limits shared by all connections: memory, write admission, principal quotas and new sockets
-// (docs/reference/operations.md, "Under load").
+// (docs/operate/capacity.md, "Under load").
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'

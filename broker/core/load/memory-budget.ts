@@ -1,5 +1,5 @@
 // Divides the memory that the process holds for its clients, so that no kind of work can take another's share
-// (docs/reference/operations.md, "Under load").
+// (docs/operate/capacity.md, "Under load").
 //
 //   responses   being built or unsent       1/2             reads wait (response-memory.ts)
 //   input       received, but not admitted  1/4, then 1/2   reading pauses (input-memory.ts)

@@ -1,5 +1,5 @@
-// The snapshot archive format, version 1, big-endian (docs/adr/0007-snapshots.md). An archive is a single file, and no
-// name inside it is ever used as a path.
+// The snapshot archive format, version 1, big-endian (docs/internals/adr/0007-snapshots.md). An archive is a single
+// file, and no name inside it is ever used as a path.
 //
 //   magic          "LLSNAP"   u8 0   u8 version
 //   chunk …        u8 type   u8 0   u16 0   u32 payload length   u32 number, from 0

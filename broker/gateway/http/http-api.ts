@@ -1,4 +1,4 @@
-// The HTTP API (docs/reference/http.md): routes and authenticates a request, then calls the protocol-independent
+// The HTTP API (docs/develop/http.md): routes and authenticates a request, then calls the protocol-independent
 // service.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'

@@ -76,7 +76,7 @@ export class CrashLoops {
     const more = others.length === 0 ? '' : ` or in ${pluralize(others.length, 'other partition')}`
     const crashes =
       `${members} members in a row have exited without committing ${topic}[${partition}] ${offset}. If a record ` +
-      `crashes the process, it is that one or a later one${more}: see docs/reference/failures.md`
+      `crashes the process, it is that one or a later one${more}: see docs/develop/failures.md`
     return { crashes }
   }
 

@@ -1,4 +1,4 @@
-// The rules of a write, derived from the topic and the caller (docs/reference/writes.md). All protocols use them.
+// The rules of a write, derived from the topic and the caller (docs/develop/write-rules.md). All protocols use them.
 //
 // Decoding would dominate the cost of a write, so a batch is decoded only if its header cannot show that the rules
 // hold. The header of an end user's batch is never trusted.

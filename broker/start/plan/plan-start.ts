@@ -1,4 +1,4 @@
-// Decides how a broker starts (docs/reference/startup.md). It is pure: inspect-directory.ts and inspect-bucket.ts read
+// Decides how a broker starts (docs/operate/startup.md). It is pure: inspect-directory.ts and inspect-bucket.ts read
 // the facts, and ../executors.ts runs the plan. Another process can change a bucket in between, so each write of an
 // executor is still conditional.
 //

@@ -374,7 +374,7 @@ export const overview = baseDashboard(
       .withPanel(
         eventGraph(
           'Connection churn',
-          'For close codes, see docs/reference/protocol.md 1.2.',
+          'For close codes, see docs/internals/protocol.md 1.2.',
           'ops',
           {
             opened: rate(ofBrokers('logloom_ws_opened_total')),

@@ -1,5 +1,5 @@
 // Sorts the closed files in the log directories of one process, one at a time and oldest first, with the capacity that
-// the process and the disk can spare (docs/design/sorted-files.md). Each replica is sorted on its own.
+// the process and the disk can spare (docs/internals/design/sorted-files.md). Each replica is sorted on its own.
 
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'

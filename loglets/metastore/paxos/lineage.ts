@@ -1,4 +1,4 @@
-// Tells whether two Paxos records belong to one sequence of decisions (docs/design/membership.md). Pure.
+// Tells whether two Paxos records belong to one sequence of decisions (docs/internals/design/membership.md). Pure.
 //
 //   instance   1     4         9
 //   n1         |-a-|----b----|--c--|          a, b, c, d: the processes that proposed the records

@@ -49,7 +49,7 @@ async function runStandalone<T>(
   }
 }
 
-/** Starts the importing node first, as docs/reference/cluster.md says, so that the others do not create a new log. */
+/** Starts the importing node first, as docs/operate/cluster.md says, so that the others do not create a new log. */
 async function startCluster(): Promise<void> {
   const warn = vi.fn()
   const logger = { info: () => {}, error: () => {}, warn }

@@ -1,4 +1,4 @@
-// Brokers that keep everything in a bucket (docs/reference/storage.md).
+// Brokers that keep everything in a bucket (docs/operate/buckets.md).
 //
 // Areas: loglets/native
 

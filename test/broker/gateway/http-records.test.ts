@@ -1,5 +1,5 @@
 // The HTTP API has the same records, permissions, limits and errors as the SDK. test/docs runs the samples
-// of docs/reference/http.md.
+// of docs/develop/http.md.
 
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-// The protocol as docs/reference/protocol.md describes it, tested with a raw client.
+// The protocol as docs/internals/protocol.md describes it, tested with a raw client.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'

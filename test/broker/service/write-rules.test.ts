@@ -1,4 +1,4 @@
-// Tries each rule of docs/reference/writes.md on each write path that can break it.
+// Tries each rule of docs/develop/write-rules.md on each write path that can break it.
 
 import { randomBytes, randomUUID } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'

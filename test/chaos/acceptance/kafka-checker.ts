@@ -1,6 +1,6 @@
-// The applicable rules of Jepsen's kafka workload (docs/architecture.md 9). A send has one of three outcomes: ok, fail
-// or info. Values are unique, so each record that is read identifies its send. Histories are written in Jepsen's
-// format, one operation per line.
+// The applicable rules of Jepsen's kafka workload (docs/internals/architecture.md 9). A send has one of three outcomes:
+// ok, fail or info. Values are unique, so each record that is read identifies its send. Histories are written in
+// Jepsen's format, one operation per line.
 
 export interface Operation {
   readonly type: 'invoke' | 'ok' | 'fail' | 'info'

@@ -358,7 +358,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeLog: plain,
   snapshot: plain,
   openSnapshot: [{ fields: () => ({ security: true }), after: close }],
-  // Loading the past state is one step, whose pause docs/reference/history.md gives as a limit.
+  // Loading the past state is one step, whose pause docs/operate/undo.md gives as a limit.
   openPastSnapshot: [{ fields: () => ({ asOf: { event: 1e9 } }), refused: 'HISTORY_UNAVAILABLE' }],
   readPastBatches: [
     {

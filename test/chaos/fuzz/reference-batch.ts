@@ -1,4 +1,4 @@
-// A minimal reference decoder for record batches, written from docs/reference/protocol.md 4.1 alone. It parses bodies
+// A minimal reference decoder for record batches, written from docs/internals/protocol.md 4.1 alone. It parses bodies
 // as generic msgpack.
 
 import { crc32 } from 'node:zlib'

@@ -1,5 +1,5 @@
 // Checks that a healthy majority keeps serving while a network fault lasts, with real processes in network namespaces
-// (docs/network-faults.md). Exits with 1 if a case fails.
+// (docs/internals/link-tests.md). Exits with 1 if a case fails.
 //
 //   node dist/test/chaos/network/main.js [--match REGEXP] [--logs DIR]
 

@@ -1,4 +1,5 @@
-// Tests each protocol against each overload, on a broker with a memory limit of 512 MiB (docs/reliability.md).
+// Tests each protocol against each overload, on a broker with a memory limit of 512 MiB
+// (docs/internals/reliability.md).
 //
 //   node dist/test/chaos/overload/main.js [--checkout DIR] [--match REGEXP] [--operations REGEXP] [--verbose]
 //

@@ -1,4 +1,4 @@
-// The soak programs exist, and the names in docs/reliability.md select them.
+// The soak programs exist, and the names in docs/internals/reliability.md select them.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,8 +11,8 @@ it('has a source file for each soak program', () => {
   expect(sources.filter(file => !existsSync(join(rootDirectory, 'test', file)))).toEqual([])
 })
 
-it('knows the names that docs/reliability.md lists', () => {
-  const page = readFileSync(join(rootDirectory, 'docs/reliability.md'), 'utf8')
+it('knows the names that docs/internals/reliability.md lists', () => {
+  const page = readFileSync(join(rootDirectory, 'docs/internals/reliability.md'), 'utf8')
   const cells = [...page.matchAll(/\| (`[^|]+`) \|$/gm)].map(([, cell = '']) => cell)
   const names = cells.flatMap(cell => cell.replaceAll('`', '').split(', '))
   expect(names).toContain('chaos')

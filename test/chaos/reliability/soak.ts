@@ -1,5 +1,5 @@
-// `npm run test:soak -- [NAME…] [--list]`: runs the long reliability programs one at a time (docs/reliability.md).
-// Exits with 1 if any of them fails.
+// `npm run test:soak -- [NAME…] [--list]`: runs the long reliability programs one at a time
+// (docs/internals/reliability.md). Exits with 1 if any of them fails.
 
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

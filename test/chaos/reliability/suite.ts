@@ -1,4 +1,4 @@
-// A suite is a program that tests one guarantee of docs/reliability.md and reports whether it held.
+// A suite is a program that tests one guarantee of docs/internals/reliability.md and reports whether it held.
 //
 // Each suite exports `run: Suite` and ends with `await suiteMain(import.meta.url, run)`. vitest runs its short form and
 // soak.ts its long form. To run one directly:

@@ -1,4 +1,4 @@
-// The bundle that Node loads (docs/design/package.md).
+// The bundle that Node loads (docs/internals/design/package.md).
 //
 // Areas: scripts
 

@@ -1,4 +1,4 @@
-// What Linux can imitate of Windows (docs/design/package.md).
+// What Linux can imitate of Windows (docs/internals/design/package.md).
 
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

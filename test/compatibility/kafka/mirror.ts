@@ -74,7 +74,7 @@ export async function mirror(
 const content = Array.from({ length: count }, (_, i) => `record ${i}\n`).join('')
 
 function propertiesOfGuide(): string {
-  const page = readFileSync(join(rootDirectory, 'docs/guides/kafka.md'), 'utf8')
+  const page = readFileSync(join(rootDirectory, 'docs/operate/import.md'), 'utf8')
   return /^```properties\n([^`]*)```/m.exec(page)?.[1] ?? ''
 }
 

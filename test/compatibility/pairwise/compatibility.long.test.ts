@@ -1,5 +1,5 @@
 // Every pair of writer, reader, step in between, kind of record and kind of topic.
-// See docs/contributing/tests.md.
+// See docs/internals/contributing/tests.md.
 //
 // Areas: broker/core/batches, broker/core/maintenance, broker/core/snapshot, broker/service, broker/kafka, client
 

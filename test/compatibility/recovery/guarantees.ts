@@ -1,4 +1,4 @@
-// The table of docs/reference/guarantees.md, against which each cell's observations are checked.
+// The table of docs/develop/guarantees.md, against which each cell's observations are checked.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -35,7 +35,7 @@ export const levels = ['exact', 'notified', 'unsafe']
 /** Wrong results of which the application is not told. */
 const silentFaults = /^(skips|stale|two histories)/
 
-const page = readFileSync(join(rootDirectory, 'docs/reference/guarantees.md'), 'utf8')
+const page = readFileSync(join(rootDirectory, 'docs/develop/guarantees.md'), 'utf8')
 const section = /^## Recovery$(.*?)^## /ms.exec(page)?.[1] ?? ''
 const [columns = [], ...cells] = [...section.matchAll(/^\| (.+) \|$/gm)].map(([, line = '']) =>
   line.split(' | '),

@@ -1,4 +1,4 @@
-// Runs each client against each event, and prints the cells that fail. See docs/contributing/tests.md.
+// Runs each client against each event, and prints the cells that fail. See docs/internals/contributing/tests.md.
 //
 //   main.js [--events REGEXP] [--clients REGEXP] [--checkout DIR] [--jobs N] [--logs DIR] [--verbose]
 //

@@ -1,11 +1,11 @@
-// docs/architecture.md matches the source: cited sections exist, and so do the paths that the page names.
+// docs/internals/architecture.md matches the source: cited sections exist, and so do the paths that the page names.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { rootDirectory, sourceFiles } from '../sources.ts'
 
-const page = readFileSync(join(rootDirectory, 'docs/architecture.md'), 'utf8')
+const page = readFileSync(join(rootDirectory, 'docs/internals/architecture.md'), 'utf8')
 
 /** The first group of each match. */
 const captures = (text: string, pattern: RegExp): string[] =>
@@ -30,7 +30,7 @@ it('has every section that comments cite', () => {
 })
 
 it('names only paths that exist', () => {
-  const details = join(rootDirectory, 'docs/design')
+  const details = join(rootDirectory, 'docs/internals/design')
   const pages = readdirSync(details).map(name => readFileSync(join(details, name), 'utf8'))
   const paths = captures(
     [page, ...pages].join('\n'),

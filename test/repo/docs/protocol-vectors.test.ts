@@ -1,4 +1,4 @@
-// The test vectors of docs/reference/protocol.md match the code. Authors of other clients rely on them.
+// The test vectors of docs/internals/protocol.md match the code. Authors of other clients rely on them.
 //
 // In a hex block, two spaces start a comment. A JSON block has one record per line.
 
@@ -15,7 +15,7 @@ import {
 import { murmur2, partitionForKey } from '../../../wire/batches/partitioner.ts'
 
 const page = readFileSync(
-  fileURLToPath(new URL('../../../docs/reference/protocol.md', import.meta.url)),
+  fileURLToPath(new URL('../../../docs/internals/protocol.md', import.meta.url)),
   'utf8',
 )
 
@@ -58,7 +58,7 @@ async function recordsIn(batch: Uint8Array): Promise<readonly ShownRecord[]> {
   }))
 }
 
-describe('the batches in docs/reference/protocol.md', () => {
+describe('the batches in docs/internals/protocol.md', () => {
   it('decode to the documented records', async () => {
     expect(plainRecords).toHaveLength(2)
     expect(compressedRecords).toHaveLength(2)
@@ -89,7 +89,7 @@ describe('the batches in docs/reference/protocol.md', () => {
   })
 })
 
-describe('the keys in docs/reference/protocol.md', () => {
+describe('the keys in docs/internals/protocol.md', () => {
   const rows = [...section('3.2 Partitioning by key').matchAll(/^\| (.+) \|$/gm)]
     .slice(2)
     .map(([, row = '']) => row.split('|').map(cell => cell.trim().replaceAll('`', '')))

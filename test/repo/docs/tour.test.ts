@@ -1,4 +1,4 @@
-// The links of docs/tour.md that name a function, a class or a method lead to the file that defines it.
+// The links of docs/internals/tour.md that name a function, a class or a method lead to the file that defines it.
 //
 // Definitions are found by their indentation, which the formatter enforces: none at the top level, and two spaces for a
 // member.
@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { codeOf, rootDirectory } from '../sources.ts'
 
-const tour = readFileSync(join(rootDirectory, 'docs/tour.md'), 'utf8')
+const tour = readFileSync(join(rootDirectory, 'docs/internals/tour.md'), 'utf8')
 
 /** The links to TypeScript files in a page of docs/, with their paths from the root. */
 function sourceLinks(page: string): readonly { readonly text: string; readonly file: string }[] {

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { packageVersion } from '../../../broker/core/host/package-version.ts'
 import { rootDirectory } from '../sources.ts'
 
-it.each(['README.md', 'docs/reference/operations.md'])(
+it.each(['README.md', 'docs/operate/deploy.md'])(
   '%s installs the file that `npm pack` writes',
   page => {
     const names = readFileSync(join(rootDirectory, page), 'utf8').match(/logloom-[\d.]+\.tgz/g)

@@ -38,7 +38,7 @@ const rules: readonly Rule[] = [
     source !== 'log' && (code === 'LOG_DIVERGED' || code === 'DATA_DIR_FOREIGN')
       ? () => rejoinEmpty(site, host)
       : undefined,
-  // docs/reference/cluster.md, "A disk was rolled back".
+  // docs/operate/recover-cluster.md, "A disk was rolled back".
   (site, host, { source, code }) =>
     source === 'exit' && code === 'LOG_LOST' ? () => rebuildState(site, host) : undefined,
   (site, _, { text }) => {

@@ -1,4 +1,4 @@
-// The procedures of docs/reference/cluster.md, "Add, replace and remove nodes". Each may be interrupted, retried or
+// The procedures of docs/operate/cluster.md, "Add, replace and remove nodes". Each may be interrupted, retried or
 // abandoned, and may leave the cluster unhealthy.
 
 import { featureLevel } from '../../../broker/core/state/feature-level.ts'

@@ -1,5 +1,5 @@
-// The replicated state of jobs (docs/adr/0015-jobs.md): schedules, the rows of jobs with an id, and resolved failures.
-// The queue itself is a topic and a share group.
+// The replicated state of jobs (docs/internals/adr/0015-jobs.md): schedules, the rows of jobs with an id, and resolved
+// failures. The queue itself is a topic and a share group.
 //
 // Apply cannot build records, so a command that adds one is the action of a publish, which brings the batch.
 

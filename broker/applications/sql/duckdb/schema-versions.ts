@@ -1,4 +1,4 @@
-// Reads a relation's values as a consumer with the newest version of their schema does (docs/reference/sql.md, "Schema
+// Reads a relation's values as a consumer with the newest version of their schema does (docs/develop/sql.md, "Schema
 // registry"). The broker orders and resolves the schemas; this file finds those that the relation uses, in its last
 // records and in whatever the execution reads.
 

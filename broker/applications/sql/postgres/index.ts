@@ -1,4 +1,4 @@
-// PostgreSQL's wire protocol, version 3.0, on the broker's main port (docs/reference/sql.md). All but detection loads
+// PostgreSQL's wire protocol, version 3.0, on the broker's main port (docs/develop/sql.md). All but detection loads
 // with the first client.
 
 import type { SocketProtocol } from '../../../gateway/protocol-detection.ts'

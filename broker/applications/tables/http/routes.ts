@@ -1,4 +1,4 @@
-// The HTTP routes of tables (docs/reference/http.md).
+// The HTTP routes of tables (docs/develop/http.md).
 
 import { tableLimits } from '../../../../wire/tables.ts'
 import { type Route, readJsonObject, rejectUnknownFields } from '../../../gateway/http/routes.ts'

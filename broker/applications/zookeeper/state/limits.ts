@@ -1,4 +1,4 @@
-// The limits of the ZooKeeper port (docs/reference/zookeeper.md).
+// The limits of the ZooKeeper port (docs/develop/zookeeper.md).
 
 import type { Failure } from './protocol.ts'
 

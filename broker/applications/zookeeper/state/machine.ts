@@ -1,4 +1,5 @@
-// The replicated state of the ZooKeeper port: the tree, the sessions and the zxid (docs/adr/0014-zookeeper.md).
+// The replicated state of the ZooKeeper port: the tree, the sessions and the zxid
+// (docs/internals/adr/0014-zookeeper.md).
 //
 // Watch events and the results of writes go to an observer during apply, in zxid order. A client therefore gets each
 // event before any response that shows the change.

@@ -1,4 +1,4 @@
-// The shipper's check of the mirror, and its repair (docs/design/mirror.md). Shipping continues meanwhile.
+// The shipper's check of the mirror, and its repair (docs/internals/design/mirror.md). Shipping continues meanwhile.
 //
 //   a sealed segment    is copied from the log again, and replaced
 //   a checkpoint        is displaced by new ones that share no objects with it

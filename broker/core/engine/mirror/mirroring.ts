@@ -1,5 +1,5 @@
-// One broker's part in mirroring (docs/design/mirror.md). It ships the log or follows the broker that does, holds back
-// apply with `acks: 'both'`, limits trims, and stops the broker once the mirror was promoted.
+// One broker's part in mirroring (docs/internals/design/mirror.md). It ships the log or follows the broker that does,
+// holds back apply with `acks: 'both'`, limits trims, and stops the broker once the mirror was promoted.
 
 import { isStoreFull } from '../../../../loglets/block/ballast.ts'
 import { LogletSealedError } from '../../../../loglets/contract.ts'

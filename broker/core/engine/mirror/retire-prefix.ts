@@ -1,4 +1,4 @@
-// Empties the prefix that the log has left with `fromStorage`, except for its fence (docs/design/mirror.md).
+// Empties the prefix that the log has left with `fromStorage`, except for its fence (docs/internals/design/mirror.md).
 //
 // It keeps no state, and does not write the prefix's metastore. So it can be repeated after a crash, and each release
 // that could have been the lost primary still understands the fence.

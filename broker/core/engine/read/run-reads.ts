@@ -1,6 +1,6 @@
-// Reads the batches of a partition from runs, where the log stores them together (docs/design/sorted-files.md). The
-// index still decides which batches exist. The loglet verifies their bytes, and the caller reads what it omits by its
-// location.
+// Reads the batches of a partition from runs, where the log stores them together
+// (docs/internals/design/sorted-files.md). The index still decides which batches exist. The loglet verifies their
+// bytes, and the caller reads what it omits by its location.
 
 import type { Lsn, Runs, SliceTable } from '../../../../loglets/contract.ts'
 import { compactRuns, copyRuns, sliceField, sliceFields } from '../../../../loglets/runs.ts'

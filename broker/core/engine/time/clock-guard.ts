@@ -1,4 +1,5 @@
-// A broker's time, and the commands that make log time follow the system clock (docs/adr/0017-doubted-clocks.md).
+// A broker's time, and the commands that make log time follow the system clock
+// (docs/internals/adr/0017-doubted-clocks.md).
 //
 //   time         new schedules: the system clock, unless the other nodes overrule it
 //   now          new timestamps and TTLs: the same, but never before log time
@@ -6,7 +7,7 @@
 //   clientTime   tokens, which other programs check by their own clocks
 //   wait         what has expired, but is not deleted or delivered yet
 //
-// docs/design/clock.md has worked examples.
+// docs/internals/design/clock.md has worked examples.
 //
 // The getters have no effects. Only `start`, `stamp`, `onApplied` and `check` change the state.
 

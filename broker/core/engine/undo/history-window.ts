@@ -1,5 +1,5 @@
-// Keeps the log restorable for a window of time (docs/design/history.md). The maintenance leader writes restore
-// points, and each trim stops at what the oldest of them needs. Erasure and a lack of space shorten the window.
+// Keeps the log restorable for a window of time (docs/internals/design/history.md). The maintenance leader writes
+// restore points, and each trim stops at what the oldest of them needs. Erasure and a lack of space shorten the window.
 
 import { acceptedLossEndOf, segmentAt } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'

@@ -1,5 +1,5 @@
-// Rebuilds the state that the brokers had at a past moment, in a store of its own (docs/design/history.md). It loads
-// the newest base before that moment, and replays the entries in between. It never skips what it cannot read.
+// Rebuilds the state that the brokers had at a past moment, in a store of its own (docs/internals/design/history.md).
+// It loads the newest base before that moment, and replays the entries in between. It never skips what it cannot read.
 
 import { isPromotionGap, resumePosition } from '../../../../loglets/chain.ts'
 import { LogletLostError } from '../../../../loglets/contract.ts'

@@ -14,7 +14,7 @@ export function checkTierTarget(registry: LogletRegistry, tierTo: string, scope:
     throw invalidConfig(
       `tierTo: ${error.message}`,
       'tierTo',
-      'use the spec of a storage backend; see docs/reference/backends.md',
+      'use the spec of a storage backend; see docs/operate/backends.md',
     )
   }
   if (registry.volatile(tierTo))

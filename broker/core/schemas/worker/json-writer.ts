@@ -1,5 +1,5 @@
 // Builds JSON text of a bounded length, and defines the JSON forms that Avro and Protobuf share
-// (docs/reference/schemas.md).
+// (docs/develop/schemas.md).
 
 import type { FieldTypes } from '../../../../wire/schemas.ts'
 

@@ -1,4 +1,4 @@
-// The command with which a broker starts a timeline (docs/design/recovery.md).
+// The command with which a broker starts a timeline (docs/internals/design/recovery.md).
 
 /** What happened to the log before a timeline. A `promotion` has lost nothing; a `copy` may have. */
 export type RecoveryCause = 'loss' | 'copy' | 'promotion'

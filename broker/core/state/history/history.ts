@@ -1,4 +1,4 @@
-// The identity of a log, and its recent timelines (docs/design/recovery.md).
+// The identity of a log, and its recent timelines (docs/internals/design/recovery.md).
 //
 //   lsn        0          40          70
 //   original   |--- a ----|---- b ---------------|--- c ---->

@@ -1,4 +1,4 @@
-// What a loss does to the state, whatever caused it (docs/design/recovery.md). Deterministic.
+// What a loss does to the state, whatever caused it (docs/internals/design/recovery.md). Deterministic.
 //
 // The lost entries are unknown, but running clients still hold what they issued: offsets, ids and parts of
 // transactions. The state therefore continues past each value that they may have used. That happens when the next

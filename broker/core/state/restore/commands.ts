@@ -1,5 +1,5 @@
-// Snapshot and restore commands (docs/adr/0007-snapshots.md). An archive's topics are identified by their `index` in
-// it, because they get new ids in this cluster and may get new names.
+// Snapshot and restore commands (docs/internals/adr/0007-snapshots.md). An archive's topics are identified by their
+// `index` in it, because they get new ids in this cluster and may get new names.
 
 import type { AclBinding } from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'

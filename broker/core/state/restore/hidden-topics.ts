@@ -1,5 +1,5 @@
 // The ranges of hidden topics. A snapshot fixes them. An import follows a live topic, so its ranges, partitions and
-// settings change until it is finished (docs/adr/0019-import.md).
+// settings change until it is finished (docs/internals/adr/0019-import.md).
 
 import { getU64, putU64 } from '../../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'

@@ -1,5 +1,5 @@
 // Snapshot holds. While a hold is active, retention and compaction are suspended on all brokers
-// (docs/adr/0007-snapshots.md).
+// (docs/internals/adr/0007-snapshots.md).
 //
 // Holds are replicated state and use log time, so all brokers agree on whether one was interrupted. A snapshot is
 // complete if its hold is still active when it ends.

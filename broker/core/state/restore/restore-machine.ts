@@ -1,4 +1,4 @@
-// Applies snapshot and restore commands (docs/adr/0007-snapshots.md). Deterministic; uses log time.
+// Applies snapshot and restore commands (docs/internals/adr/0007-snapshots.md). Deterministic; uses log time.
 //
 // A topic stays hidden until the whole restore is complete. A batch takes effect once, at its original offsets, and
 // only after all earlier ones. Topics outside the restore are never changed.

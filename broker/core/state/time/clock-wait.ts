@@ -1,4 +1,4 @@
-// What waits after a jump of the clock (docs/adr/0017-doubted-clocks.md).
+// What waits after a jump of the clock (docs/internals/adr/0017-doubted-clocks.md).
 //
 // A broker cannot tell a week of downtime from a clock that is a week ahead. Log time follows the clock in both cases,
 // and the state remembers the *gap*: the part of log time that no broker has seen pass. A gap does not count toward

@@ -1,5 +1,5 @@
-// The corrections of log time (docs/adr/0017-doubted-clocks.md). A correction does not rewrite the batch index or the
-// applications' rows. Their times are mapped when they are read:
+// The corrections of log time (docs/internals/adr/0017-doubted-clocks.md). A correction does not rewrite the batch
+// index or the applications' rows. Their times are mapped when they are read:
 //
 //   forward   ── after ▒▒▒▒ from ─────────► ▒▒▒▒ to     times of the doubted period move with log time
 //   back      ───────────── to ◄── ▒▒▒▒▒▒▒▒▒▒▒ from     times that are now in the future become `to`

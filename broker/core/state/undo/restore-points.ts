@@ -1,4 +1,5 @@
-// The length of the history window, and the restore points that cover it (docs/design/history.md). Runs inside apply.
+// The length of the history window, and the restore points that cover it (docs/internals/design/history.md). Runs
+// inside apply.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { restorePointKey, restorePointRange, windowKey } from '../store/keys.ts'

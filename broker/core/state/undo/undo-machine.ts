@@ -1,4 +1,5 @@
-// Applies the commands of the history window, and records destructive commands as events (docs/design/history.md).
+// Applies the commands of the history window, and records destructive commands as events
+// (docs/internals/design/history.md).
 
 import type { SettingChange } from '../../../../wire/responses/history.ts'
 import { topicKind } from '../../../../wire/topic-kind.ts'

@@ -1,5 +1,5 @@
-// The key indexes of a broker, and the background task that keeps them up to date (docs/design/key-index.md). Each
-// topic has a directory, which is named after its id.
+// The key indexes of a broker, and the background task that keeps them up to date (docs/internals/design/key-index.md).
+// Each topic has a directory, which is named after its id.
 
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { abortable, withTimeout } from '../../../../wire/async/abortable.ts'

@@ -1,4 +1,4 @@
-// The key index of one partition, as readers see it (docs/design/key-index.md).
+// The key index of one partition, as readers see it (docs/internals/design/key-index.md).
 //
 // Guarantees: a lookup returns each offset in its range whose record has the key, and the first offset of each
 // batch whose keys are unknown, with a length of 0. It may return others, so the reader checks each record. Without a

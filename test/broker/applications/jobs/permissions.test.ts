@@ -37,7 +37,7 @@ async function clientOf(user: string, ...permissions: Permission[]): Promise<Cli
   return broker.connect((await admin.admin().createToken({ principal: `User:${user}` })).token)
 }
 
-it('lets each role do what docs/reference/jobs.md says, and no more', async () => {
+it('lets each role do what docs/develop/jobs.md says, and no more', async () => {
   const producer = (await clientOf('app', ['topic', 'work', 'write'])).jobs<string>('work')
   const reader = (await clientOf('reader', ['topic', 'work', 'read'])).jobs<string>('work')
   const consuming: Permission[] = [

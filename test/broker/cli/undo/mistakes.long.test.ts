@@ -1,4 +1,4 @@
-// The mistakes of docs/guides/undo.md are undone with the commands that `logloom history` prints, while a client keeps
+// The mistakes of docs/operate/undo.md are undone with the commands that `logloom history` prints, while a client keeps
 // writing, on one disk and on three nodes. The broker trims eagerly, so that only the window keeps the records.
 
 // Areas: broker/core/engine/undo, broker/service/undo

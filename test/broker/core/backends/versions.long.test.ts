@@ -50,7 +50,7 @@ const servers: readonly Server[] = [
 ]
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
-const manual = read('docs/reference/backends.md')
+const manual = read('docs/operate/backends.md')
 
 /** MinIO's versions are dates, with dots or dashes. */
 function versionIn(text: string, pattern: RegExp): string {

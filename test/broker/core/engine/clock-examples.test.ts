@@ -1,4 +1,4 @@
-// The tables of docs/design/clock.md are what a standalone broker computes.
+// The tables of docs/internals/design/clock.md are what a standalone broker computes.
 
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -12,7 +12,7 @@ import { LogletRegistry } from '../../../../loglets/registry.ts'
 import { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 
-const page = readFileSync(new URL('../../../../docs/design/clock.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../../docs/internals/design/clock.md', import.meta.url), 'utf8')
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
 const weekdays = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri']

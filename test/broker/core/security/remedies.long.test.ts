@@ -89,7 +89,7 @@ it.each([
   const jobs = (await connectAs(principal)).jobs('mail')
   const error = await errorOf(jobs.limit({ rate: 1 }))
   expect(error.message).toBe(`${principal} may not ${operation} topic mail`)
-  expect(readFileSync('docs/reference/jobs.md', 'utf8')).toMatch(
+  expect(readFileSync('docs/develop/jobs.md', 'utf8')).toMatch(
     RegExp(`limit \\| .*\`${operation}\``),
   )
   await type(commandIn(error) ?? 'false')
@@ -113,7 +113,7 @@ it('suggests no command for a scoped token, the cluster, or a name that a shell 
 
 it("the browser guide's ACLs let the backend limit, pause and run a job queue", async () => {
   const { connectAs, type } = await startSecure()
-  const guide = readFileSync('docs/guides/browsers.md', 'utf8').replaceAll('\\\n', '')
+  const guide = readFileSync('docs/develop/browsers.md', 'utf8').replaceAll('\\\n', '')
   for (const [, line = ''] of guide.matchAll(/^\$ npx (logloom acl create .*)/gm)) await type(line)
   const jobs = (await connectAs('User:backend')).jobs('app.mail')
   await jobs.limit({ concurrency: 1 })

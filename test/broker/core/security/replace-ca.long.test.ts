@@ -1,4 +1,4 @@
-// Follows "Replacing the CA" in docs/reference/security.md on three nodes.
+// Follows "Replacing the CA" in docs/operate/security.md on three nodes.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

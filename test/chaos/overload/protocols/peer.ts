@@ -1,5 +1,5 @@
 // The protocol between nodes. The test authenticates as a member that is down. Each verb is registered by the module
-// that serves it, so the list comes from the tables of docs/reference/protocol.md.
+// that serves it, so the list comes from the tables of docs/internals/protocol.md.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -72,7 +72,7 @@ export const peer: Protocol = {
 }
 
 function documentedVerbs(): readonly string[] {
-  const page = readFileSync(join(rootDirectory, 'docs/reference/protocol.md'), 'utf8')
+  const page = readFileSync(join(rootDirectory, 'docs/internals/protocol.md'), 'utf8')
   const rows = page.split('\n').filter(line => /^\| `.* \| (data|control) \|$/.test(line))
   const verbs = rows.flatMap(row => row.split('|')[1]?.match(/\b[a-z]+\.\w+/g) ?? [])
   if (!verbs.includes('log.read')) throw new Error('protocol.md has no table of peer verbs')

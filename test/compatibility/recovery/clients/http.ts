@@ -1,4 +1,4 @@
-// HTTP clients that behave as docs/reference/http.md says: they retry on another node, and resume from their last id.
+// HTTP clients that behave as docs/develop/http.md says: they retry on another node, and resume from their last id.
 
 import { readTable, settle } from '../oracle/checks.ts'
 import { type Reader, readerClients } from '../oracle/reader.ts'

@@ -1,4 +1,4 @@
-// Promotions of a mirror, as in docs/guides/disaster.md. One broker replaces the primary, whatever its size.
+// Promotions of a mirror, as in docs/operate/mirror.md. One broker replaces the primary, whatever its size.
 
 import { errorResponse } from '../../../support/loglets/s3/fake-s3.ts'
 import type { Deployment } from '../deployment.ts'

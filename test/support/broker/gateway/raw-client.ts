@@ -1,4 +1,4 @@
-// A client written only from docs/reference/protocol.md, with a WebSocket and a msgpack library and no Logloom code, as
+// A client written only from docs/internals/protocol.md, with a WebSocket and a msgpack library and no Logloom code, as
 // a client in another language would be. It validates and hides nothing, so tests can send arbitrary frames.
 
 import { crc32 } from 'node:zlib'

@@ -1,4 +1,4 @@
-// Topics and tables as they were at one position of the log (docs/reference/sql.md, "Consistency").
+// Topics and tables as they were at one position of the log (docs/develop/sql.md, "Consistency").
 
 import { mapSliced } from '../../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'

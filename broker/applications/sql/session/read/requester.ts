@@ -1,4 +1,4 @@
-// How SQL reaches the log: through the operations of docs/reference/protocol.md, as the caller. Permissions and quotas
+// How SQL reaches the log: through the operations of docs/internals/protocol.md, as the caller. Permissions and quotas
 // therefore apply as to any client, and the same code runs in the broker and in the command line.
 
 import type { Frame } from '../../../../../wire/frames/frame.ts'

@@ -1,4 +1,4 @@
-// Types the steps of "Move your data" in docs/guides/kafka.md under traffic, and imports over TLS and SASL.
+// Types the steps of "Move your data" in docs/operate/import.md under traffic, and imports over TLS and SASL.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -30,7 +30,7 @@ const properties = {
 }
 
 function stepsOfGuide(): readonly string[] {
-  const page = readFileSync(join(rootDirectory, 'docs/guides/kafka.md'), 'utf8')
+  const page = readFileSync(join(rootDirectory, 'docs/operate/import.md'), 'utf8')
   const section = page.split(/^## /m).find(text => text.startsWith('Move your data')) ?? ''
   return [...section.matchAll(/^```sh\n([^`]*)\n```/gm)].flatMap(([, block = '']) =>
     block.split('\n'),
@@ -41,7 +41,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('a Kafka with ACLs', () => {
   let kafka: KafkaServers
   beforeAll(async () => {
     kafka = await KafkaServers.start({ listeners: ['SASL_SSL'], properties })
-    // The permissions that docs/reference/import.md lists, in Kafka's codes.
+    // The permissions that docs/operate/import.md lists, in Kafka's codes.
     const [read, describes, describeConfigs] = [3, 8, 10]
     const acl = { patternType: 4, principal: 'User:reader', host: '*', permissionType: 3 }
     const acls = [

@@ -1,4 +1,4 @@
-// Types the commands of docs/guides/disaster.md, with authentication and MinIO. Only addresses and ports are replaced.
+// Types the commands of docs/operate/mirror.md, with authentication and MinIO. Only addresses and ports are replaced.
 //
 // Areas: loglets/mirror, broker/start
 
@@ -66,7 +66,7 @@ it('the guide keeps records and tokens, and the lost machine stays fenced', asyn
   onTestFinished(() => minio.close())
   const [port, drillPort] = await freePorts(2)
   const broker = { url: `ws://127.0.0.1:${port}` }
-  const guide = readFileSync(join(rootDirectory, 'docs/guides/disaster.md'), 'utf8')
+  const guide = readFileSync(join(rootDirectory, 'docs/operate/mirror.md'), 'utf8')
     .replaceAll('5650', String(drillPort))
     .replace(/s3:\/\/standby\/([\w-]+)/g, (_, prefix: string) => `'s3://${minio.address(prefix)}'`)
   const sections = parseGuide(guide)

@@ -1,6 +1,6 @@
 // The values and expressions of the generated statements. In a template, `{int}` is any expression of that type, and
 // `{int?}` may also be an untyped literal or parameter. `{:a|b}` is one of the words. A template that starts with
-// `name: ` has one of the differences that docs/reference/sql.md lists.
+// `name: ` has one of the differences that docs/develop/sql.md lists.
 
 export const types = {
   int: { oid: 23, names: ['int', 'integer', 'int4'], column: 'n' },
