@@ -76,7 +76,7 @@ describe('npm run bench', () => {
         const { code, stderr } = await bench(root, '--tiny', '--resume', '--only', name)
         expect(stderr).toContain(`${name}: done`)
         expect(code).toBe(0)
-        const page = readFileSync(join(root, `docs/internals/benchmarks/${group}.md`), 'utf8')
+        const page = readFileSync(join(root, `docs/benchmarks/${group}.md`), 'utf8')
         // CI has the other brokers installed; elsewhere the section reports them as missing.
         if (name === 'peers' && process.env.CI === 'true')
           expect(page).not.toContain('-server is not installed')
@@ -87,7 +87,7 @@ describe('npm run bench', () => {
         if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
         expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
         for (const [, file = ''] of section.matchAll(/\(([^()]*\.svg)\)/g)) {
-          const svg = readFileSync(join(root, 'docs/internals/benchmarks', file), 'utf8')
+          const svg = readFileSync(join(root, 'docs/benchmarks', file), 'utf8')
           expect(svg).toMatch(/^<svg .*<\/svg>\n$/s)
           expect(svg).not.toMatch(/NaN|undefined|Infinity/)
         }
@@ -98,7 +98,7 @@ describe('npm run bench', () => {
     )
 
   it('regenerates the same page from the stored results', async () => {
-    const path = join(root, 'docs/internals/benchmarks.md')
+    const path = join(root, 'docs/benchmarks.md')
     const before = readFileSync(path, 'utf8')
     expect((await bench(root, '--page')).code).toBe(0)
     expect(readFileSync(path, 'utf8')).toBe(before)

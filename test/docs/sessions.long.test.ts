@@ -61,10 +61,11 @@ function expected(shown: readonly string[], output: string): string {
   return new RegExp(`^${pattern}$`).test(output) ? output : text
 }
 
-/** Maps the ports from 5640 and 5740 up, which `logloom dev` uses, and a web server's 8000 to this test's ports. */
+/** Maps the ports from 5640 and 5740 up, which `logloom dev` uses, a web server's 8000 and Prometheus's 9090. */
 const portsOf = (text: string, port: number): string =>
   text
     .replaceAll(/\b8000\b/g, '5646')
+    .replaceAll(/\b9090\b/g, '5645')
     .replaceAll(/\b5([67]4\d)\b/g, (_, n: string) => String(port + Number(n) - 640))
 
 /** A broker, unless the page starts one, and a shell that ends with the test. */
@@ -94,6 +95,8 @@ async function typePage({ blocks }: Page, test: TestContext): Promise<{ port: nu
   const sessions = blocks.filter(({ language }) => language === 'console').map(({ text }) => text)
   const needsKcat = sessions.some(text => text.includes('kcat '))
   test.skip(needsKcat && spawnSync('kcat', ['-V']).status !== 0, 'needs kcat')
+  const needsPrometheus = sessions.some(text => text.includes('promtool '))
+  test.skip(needsPrometheus && spawnSync('promtool', ['--version']).status !== 0, 'needs Prometheus')
   const startsBroker = sessions.some(text => /^\$ (npx )?logloom (start|dev)\b/m.test(text))
   const { shell, port } = await shellFor(test, startsBroker)
   for (const { file, text } of blocks) if (file !== undefined) shell.save(file, portsOf(text, port))

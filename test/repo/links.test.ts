@@ -20,13 +20,13 @@ describe('pages', () => {
 
   it('of docs/ are all in its index, except for the decision records and the areas of the benchmarks', () => {
     const indexed = linksOf(rootDirectory, 'docs/README.md')
-    const own = pages.filter(page => /^docs\/(?!adr\/|benchmarks\/|README)/.test(page))
+    const own = pages.filter(page => /^docs\/(?!internals\/(adr|benchmarks)\/|README)/.test(page))
     expect(own.filter(page => !indexed.includes(page))).toEqual([])
   })
 
-  it('of the guides and the reference leave earlier releases to UPGRADING.md', () => {
-    // Authors of clients need to know which brokers lack a field.
-    const manual = pages.filter(page => /^docs\/(guides|reference)\/(?!protocol)/.test(page))
+  it('of the manual leave earlier releases to UPGRADING.md', () => {
+    // The other internals name the releases that tests and benchmarks run.
+    const manual = pages.filter(page => /^docs\/(?!internals\/(?!protocol|loglets))/.test(page))
     const release = /(?<![\w.-]|Version )0\.\d+\.\d+\b(?!\.\d)/
     const mentions = manual.flatMap(page =>
       read(page)
@@ -54,9 +54,13 @@ it('messages, comments, alerts and dashboards name only pages and sections that 
 })
 
 /** Pages on which every UPPER_CASE word is an error code, a finding code or a known environment variable. */
-const handbook = ['operations', 'cluster', 'security', 'cli', 'protocol'].map(
-  name => `docs/reference/${name}.md`,
-)
+const handbook = [
+  ...`deploy switch cluster disks erase backup recover recover-cluster clocks capacity security repairs`
+    .split(' ')
+    .map(name => `docs/operate/${name}.md`),
+  'docs/reference/cli.md',
+  'docs/internals/protocol.md',
+]
 
 describe('error codes', () => {
   it('in the pages exist', () => {

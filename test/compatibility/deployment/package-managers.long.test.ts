@@ -59,7 +59,7 @@ describe('the tarball', () => {
   describe.each(managers)('with $name', ({ name, add, node, cli }) => {
     let cwd: string
     beforeAll(async () => {
-      expect(readFileSync(join(rootDirectory, 'README.md'), 'utf8')).toContain(add)
+      expect(readFileSync(join(rootDirectory, 'docs/start/install.md'), 'utf8')).toContain(add)
       cwd = join(directory, name)
       mkdirSync(cwd)
       writeFileSync(join(cwd, 'package.json'), '{"name":"app","private":true}')

@@ -395,7 +395,7 @@ const speed: Program = ({ tools }) =>
       imported,
     )
     const page = ['java', 'peers']
-      .map(area => readFileSync(join(folder, `docs/internals/benchmarks/${area}.md`), 'utf8'))
+      .map(area => readFileSync(join(folder, `docs/benchmarks/${area}.md`), 'utf8'))
       .join('\n')
     const rows = page.match(/^\| (100 B \| )?Logloom \((Java|SDK)\) \| [\d.,]+ .*$/gm) ?? []
     must(rows.length === 4 && !/NaN/.test(rows.join('')), 'the table is incomplete', ended)

@@ -35,7 +35,7 @@ function blocksOf(page: string): readonly Block[] {
       language: match[2] ?? '',
       text,
       line: page.slice(0, match.index).split('\n').length,
-      file: /^\/\/ ([\w.]+\.m?js)\n/.exec(text)?.[1],
+      file: /^(?:\/\/|#) ([\w.]+\.(?:m?js|yml))\n/.exec(text)?.[1],
     }
   })
 }
