@@ -1,5 +1,5 @@
 // Generates docs/internals/benchmarks.md, a page for each area and their plots. The same results always give the same
-// files.
+// files. A scenario without a stored result is not published.
 
 import { oldRecordsIntro } from '../old-records/section.ts'
 import type { Run, StoredResult } from '../results.ts'
@@ -49,9 +49,9 @@ const method = [
   were not measured. For a limited link, each node runs in a network namespace, and the kernel enforces the rate.
   Limited disks are emulated inside the broker's process.`,
   `- Unless noted, brokers use the \`file\` loglet and sync before each ack, records are 1 KiB and batches 64 KiB.
-  With one log directory, the default \`striped:auto:file\` is the same loglet; [a scenario](benchmarks/limits.md) compares them.`,
-  `- A page names the file system, and says whether it has a journal. Results that say only ext4 did not record that.
-  Without a journal, a sync that extends a file is cheaper; [\`commits\`](benchmarks/peers.md) runs with one.`,
+  With one log directory, the default \`striped:auto:file\` is the same loglet.`,
+  `- A page names the file system, and says whether it has a journal.
+  Without a journal, a sync that extends a file is cheaper.`,
   `- Unless noted, figures are the median (min–max) of at least five interleaved rounds, and ratios are the median
   of the per-round ratios.
   Compare figures only within a section, because the machine's speed varies even within a run.`,
@@ -59,7 +59,7 @@ const method = [
   kernel, in steps of 10 ms: it adds the client, the JVM's compiler, and the writeback of what a round left unsynced. At
   a fixed rate, latency counts from when a record was due.`,
   `- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates these pages. With
-  \`--set baseline=REV\`, some also measure another commit. To measure your own cluster, use [\`logloom bench\`](reference/cli.md).`,
+  \`--set baseline=REV\`, some also measure another commit. To measure your own cluster, use [\`logloom bench\`](../reference/cli.md).`,
 ].join('\n')
 
 export function benchmarksReport(
@@ -70,11 +70,11 @@ export function benchmarksReport(
   const rows: SummaryRow[] = []
   const links: string[] = []
   for (const group of groups) {
-    const members = scenarios.filter(scenario => scenario.group === group)
+    const members = scenarios.filter(each => each.group === group && results.has(each.name))
     if (members.length === 0) continue
     const { title, intro = '' } = areas[group]
     const sections = members.map(scenario => {
-      const stored = results.get(scenario.name)
+      const stored = results.get(scenario.name) as StoredResult
       const section = sectionOf(scenario, stored)
       const link = { scenario: scenario.name, target: targetOf(scenario) }
       rows.push(...(section.comparisons ?? []).map(comparison => ({ ...comparison, ...link })))
@@ -97,6 +97,7 @@ export function benchmarksReport(
     '## Areas',
     'Each page has the machine, the build, the loads and all figures of its scenarios.',
     links.map(link => `- ${link}`).join('\n'),
+    'Other scenarios have no published figures. `npm run bench -- --list` names them, and you can run them yourself.',
   )
   return { markdown: wrapLines(`${markdown}\n`), files }
 }
@@ -105,7 +106,7 @@ export function benchmarksReport(
 function sectionText(
   { name, title }: Scenario,
   { body, headlines = [], plots = [] }: Section,
-  stored: StoredResult | undefined,
+  stored: StoredResult,
   files: Map<string, string>,
 ): string {
   let text = body
@@ -115,7 +116,7 @@ function sectionText(
     text = text.replace(`{plot:${plot.name}}`, `![${plot.alt}](${file})`)
   }
   const list = headlines.map(({ label, value }) => `- ${label}: ${value}`).join('\n')
-  return blocks(`## ${title} (\`${name}\`)`, warningsOf(name, stored), text, list)
+  return blocks(`## ${title} (\`${name}\`)`, warningsOf(stored), text, list)
 }
 
 function targetOf({ group, name, title }: Scenario): string {
@@ -139,22 +140,20 @@ function originOf(
   return `${measured.length === 0 ? '' : facts}See the [method](../benchmarks.md#method).`
 }
 
-function sectionOf(scenario: Scenario, stored: StoredResult | undefined): Section {
-  const measured = stored?.measured
+function sectionOf(scenario: Scenario, stored: StoredResult): Section {
+  const measured = stored.measured
   if (measured === undefined) return { body: '' }
   try {
     return scenario.section(measured.result, measured.params)
   } catch {
     return {
-      body: `**Not shown:** the stored result has an incompatible format. Run ${commandFor(scenario.name)}.`,
+      body: `**Not shown:** the stored result has an incompatible format. Run \`npm run bench -- --only ${scenario.name}\`.`,
     }
   }
 }
 
-/** Says if a result is missing, failed or comes from a smoke test. */
-function warningsOf(name: string, stored: StoredResult | undefined): string {
-  if (stored === undefined) return `**Not run.** ${commandFor(name)} measures it.`
-  const { outcome, measured } = stored
+/** Says if a scenario failed or was skipped, or if its result comes from a smoke test. */
+function warningsOf({ outcome, measured }: StoredResult): string {
   const status = outcome.kind === 'failed' ? 'Failed' : 'Not run'
   return blocks(
     outcome.kind === 'ok'
@@ -203,7 +202,5 @@ function machineFacts({ run }: Measured): readonly string[] {
     `Node ${node}`,
   ]
 }
-
-const commandFor = (name: string): string => `\`npm run bench -- --only ${name}\``
 
 const dateOf = ({ begun }: Run): string => begun.slice(0, 10)

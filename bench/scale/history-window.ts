@@ -285,7 +285,7 @@ function section({ off, on, spaces, restores }: Result, p: Params): Section {
   return {
     body: blocks(
       `One broker with default settings, and keyed records of 200 B in ${p.partitions} partitions. At full speed, it ` +
-        `writes ${timesSpread(ratioOf(on, off))} as many records with a [window](../reference/history.md) as without ` +
+        `writes ${timesSpread(ratioOf(on, off))} as many records with a [window](../../operate/undo.md) as without ` +
         `one (${count(Math.round(medianOf(off)))} per second, ${p.rounds} alternating rounds).`,
       `The space is the mean size of the data directory under ${count(p.perSecond)} short-lived records per second, ` +
         `with a window of ${p.windowSeconds} s. The cleaner relocates the records that never expire.`,

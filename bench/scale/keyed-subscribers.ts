@@ -151,7 +151,7 @@ function section(rows: readonly Row[], { perSecond, seconds, subscribers }: Para
   return {
     body: blocks(
       `The SDK sends ${count(perSecond)} records of 200 B per second to one topic, each with a random user's key, in
-      rounds of ${seconds} s. Each user has a WebSocket with a [key filter](../reference/sdk.md#filters) on all partitions,
+      rounds of ${seconds} s. Each user has a WebSocket with a [key filter](../../develop/read.md#filters) on all partitions,
       and checks that it gets exactly its records, in order. Core NATS has a subject for each user; unlike Logloom, it
       stores and acknowledges nothing. The ratio is to ${count(subscribers[0] ?? 0)} subscribers.`,
       table(

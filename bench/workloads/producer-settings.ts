@@ -120,7 +120,7 @@ function section({ versions, rows, baseline = [] }: Result, p: Params): Section 
       `${versions}. One Java producer sends keyed ${recordBytes} B records to ${count(p.partitions)} partitions, and
       waits only when its buffer is full. *Blocked* is the share of the time that it waits. The brokers have default
       settings, so Logloom syncs before the ack and Kafka does not. See
-      [producer settings](../reference/kafka.md#producer-settings-for-many-partitions).`,
+      [producer settings](../../develop/kafka.md#producer-settings-for-many-partitions).`,
       table(
         [
           'producer',

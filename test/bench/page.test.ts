@@ -1,4 +1,4 @@
-// The report is deterministic and shows which results are missing or failed, and where the others come from.
+// The report is deterministic and shows which results have failed, and where the others come from.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -88,9 +88,10 @@ describe('the page', () => {
       expect(markdown).toContain(words)
   })
 
-  it('names a scenario that was not run, and its command', () => {
+  it('leaves out a scenario without a result', () => {
     const { markdown } = benchmarksPage([fake('a'), fake('b')], new Map([ok('a', late)]))
-    expect(markdown).toContain('**Not run.** `npm run bench -- --only b` measures it.')
+    expect(markdown).toContain('## Title of a')
+    expect(markdown).not.toContain('Title of b')
   })
 
   it('lists the commit, date and differing machine details of each run', () => {
@@ -138,7 +139,6 @@ describe('the page', () => {
   it('can be generated without results', () => {
     const { markdown, plots } = benchmarksPage(scenarios, new Map())
     expect(markdown).toContain('Nothing has been measured yet')
-    for (const { title } of scenarios) expect(markdown).toContain(`## ${title}`)
     expect(plots.size).toBe(0)
   })
 })
@@ -216,7 +216,7 @@ describe('the comparisons with other brokers', () => {
 })
 
 describe('docs/internals/benchmarks.md', () => {
-  const docs = join(rootDirectory, 'docs')
+  const docs = join(rootDirectory, 'docs/internals')
   const { markdown, files } = benchmarksReport(
     scenarios,
     readResults(join(rootDirectory, 'bench/results')),
