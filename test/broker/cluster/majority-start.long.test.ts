@@ -107,7 +107,7 @@ it('the remaining node reports that the other two votes are lost, and refers to 
   const client = await connect(first.url)
   await expect(client.admin().removeNode('n2')).rejects.toMatchObject({
     code: 'TOO_FEW_NODES',
-    hint: expect.stringContaining('docs/operate/cluster.md'),
+    hint: expect.stringContaining('docs/operate/recover-cluster.md'),
   })
   await client.close()
   for (const each of waiting) {

@@ -1,5 +1,4 @@
-// The procedures of docs/operate/recover-cluster.md, "Failures": nodes lose their directories, and start empty or
-// restored.
+// The procedures of docs/operate/recover-cluster.md: nodes lose their directories, and start empty or restored.
 //
 // A majority of empty nodes never starts while the others are down. It cannot tell that from a new cluster, and would
 // outnumber the intact nodes when they return, so the manual forbids it.

@@ -50,10 +50,10 @@ class Shell {
 /** The lines of each section's `sh` blocks, by its title. */
 function parseGuide(guide: string): Map<string, readonly string[]> {
   const sections = guide.split('\n## ').map(section => {
-    const blocks = [...section.matchAll(/```sh\n(.*?)\n```/gs)]
+    const blocks = [...section.matchAll(/```sh\n(.*?)\n *```/gs)]
     return [
       section.split('\n')[0] ?? '',
-      blocks.flatMap(([, block = '']) => block.split('\n')),
+      blocks.flatMap(([, block = '']) => block.split('\n').map(line => line.trim())),
     ] as const
   })
   return new Map(sections.filter(([, lines]) => lines.length > 0))
@@ -68,7 +68,11 @@ it('the guide keeps records and tokens, and the lost machine stays fenced', asyn
   const broker = { url: `ws://127.0.0.1:${port}` }
   const guide = readFileSync(join(rootDirectory, 'docs/operate/mirror.md'), 'utf8')
     .replaceAll('5650', String(drillPort))
-    .replace(/s3:\/\/standby\/([\w-]+)/g, (_, prefix: string) => `'s3://${minio.address(prefix)}'`)
+    .replace(
+      /'?s3:\/\/standby\/([\w-]+)(?:\?(\S+)')?/g,
+      (_, prefix: string, options?: string) =>
+        `'s3://${minio.address(prefix)}${options === undefined ? '' : `&${options}`}'`,
+    )
   const sections = parseGuide(guide)
   const shell = new Shell()
   onTestFinished(() => shell.stopAll('SIGKILL'))
@@ -104,6 +108,7 @@ it('the guide keeps records and tokens, and the lost machine stays fenced', asyn
   await type('Save the secrets')
   await writeAndMint('primary')
   await type('Start a mirror')
+  await type('Requests and cost')
   await type('Rehearse')
   await shell.stopAll('SIGKILL')
   renameSync(path('logloom-data'), path('lost'))
@@ -112,6 +117,9 @@ it('the guide keeps records and tokens, and the lost machine stays fenced', asyn
   await shell.stopAll('SIGTERM')
   await type('Return to local disks')
   await type('Retire the old prefix')
+  await type('History')
+  await type('Checks and repair')
+  await type('Outages')
   expect([...sections.keys()]).toEqual([])
   for (const token of tokens) expect(await readAll(broker, token)).toEqual(['primary', 'promoted'])
   await expect(shell.run('logloom start --data lost --port 0')).rejects.toThrow('was promoted')
