@@ -70,7 +70,7 @@ export class Dispatcher {
       'crashed',
       originalOf(held.raw),
       `has lost its worker ${expiredLocks} times. Such records run one at a time, and may pause the others: see ` +
-        '"Crashes" in docs/reference/sdk.md',
+        '"Poison records" in docs/develop/failures.md',
     )
     // It may crash this process too.
     reporter.flush()

@@ -19,16 +19,16 @@ const internal =
 const pages = readPages()
 
 it.each([
-  { type: Producer, page: 'sdk' },
-  { type: Reader, page: 'sdk' },
-  { type: Consumer, page: 'sdk' },
-  { type: Queue, page: 'sdk' },
+  { type: Producer, page: 'produce' },
+  { type: Reader, page: 'read' },
+  { type: Consumer, page: 'groups' },
+  { type: Queue, page: 'queues' },
   { type: Jobs, page: 'jobs' },
   { type: Stream, page: 'streams' },
   { type: Table, page: 'tables' },
 ])('each method of $type.name is called by a sample in $page', ({ type, page }) => {
   const code = pages
-    .filter(({ name }) => name === `docs/reference/${page}.md`)
+    .filter(({ name }) => name === `docs/develop/${page}.md`)
     .flatMap(samplesOf)
     .filter(({ language, file }) => /^[jt]s$/.test(language) && file === undefined)
     .map(({ text }) => text.replaceAll(/ \/\/ .*/g, ''))

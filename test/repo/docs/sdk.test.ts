@@ -41,8 +41,7 @@ const page = readFileSync(`${root}docs/reference/sdk.md`, 'utf8')
 
 /** The text below a heading of the reference, up to the next one. */
 function section(heading: string): string {
-  const reference = page.slice(page.indexOf('\n# Options and methods'))
-  const [, text] = reference.split(new RegExp(`^#+ ${heading.replace('.', '\\.')}$`, 'm'))
+  const [, text] = page.split(new RegExp(`^#+ ${heading.replace('.', '\\.')}$`, 'm'))
   return text?.split(/^#+ /m)[0] ?? ''
 }
 

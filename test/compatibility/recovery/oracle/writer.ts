@@ -26,7 +26,7 @@ export interface Writer extends Omit<RecoveryClient, 'start'> {
 
 type Expectation = 'stored' | 'absent' | 'either'
 
-/** As in the table of errors in docs/reference/sdk.md. */
+/** As in the table of errors in docs/develop/client.md. */
 const unknownOutcomes = ['OUTCOME_UNKNOWN', 'TIMEOUT', 'CONNECTION_CLOSED', 'UNKNOWN_PRODUCER']
 
 export function writerClients(writer: Writer): readonly RecoveryClient[] {
