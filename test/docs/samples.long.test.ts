@@ -19,7 +19,7 @@ import { build, transform } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { readPages } from '../support/docs/pages.ts'
-import { sampleCompilerOptions, sampleFileName, samplesOf } from '../support/docs/samples.ts'
+import { sampleCompilerOptions, samplesOf, saveSamples } from '../support/docs/samples.ts'
 import { suiteDirectory } from '../support/test-directory.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -137,11 +137,7 @@ it('all samples type-check', async () => {
   const typed = pages.flatMap(({ samples }) =>
     samples.filter(({ language }) => language !== 'html'),
   )
-  const files = typed.map(sample => {
-    const file = sampleFileName(sample)
-    writeFileSync(join(project, file), sample.text)
-    return file
-  })
+  const files = saveSamples(project, typed)
   const compilerOptions = {
     ...sampleCompilerOptions,
     types: [`${root}node_modules/@types/node`],

@@ -16,7 +16,9 @@ import { rootDirectory } from '../repo/sources.ts'
 import { startBrokerProcess } from '../support/broker-process.ts'
 import { hasChromium, openBrowser } from '../support/browser/chromium.ts'
 import { type Page, readPages } from '../support/docs/pages.ts'
+import { nestPathOf } from '../support/docs/samples.ts'
 import { temporaryDirectory } from '../support/test-directory.ts'
+import { createNestProject, hasNest } from './nest-project.ts'
 import { Shell } from './shell.ts'
 
 interface Command {
@@ -94,9 +96,13 @@ async function typePage({ blocks }: Page, test: TestContext): Promise<{ port: nu
   const sessions = blocks.filter(({ language }) => language === 'console').map(({ text }) => text)
   const needsKcat = sessions.some(text => text.includes('kcat '))
   test.skip(needsKcat && spawnSync('kcat', ['-V']).status !== 0, 'needs kcat')
+  const needsNest = blocks.some(({ text }) => nestPathOf(text) !== undefined)
+  test.skip(needsNest && !hasNest, 'needs LOGLOOM_TEST_DOCS')
   const startsBroker = sessions.some(text => /^\$ (npx )?logloom (start|dev)\b/m.test(text))
   const { shell, port } = await shellFor(test, startsBroker)
-  for (const { file, text } of blocks) if (file !== undefined) shell.save(file, portsOf(text, port))
+  if (needsNest) createNestProject(shell.cwd)
+  for (const { text, file = nestPathOf(text) } of blocks)
+    if (file !== undefined) shell.save(file, portsOf(text, port))
   const background: TypedCommand[] = []
   for (const session of sessions) await check(session, shell, port, background)
   return { port }

@@ -44,9 +44,14 @@ export class Shell {
     this.#bash.stdin?.write('trap : TERM\n')
   }
 
+  /** The working directory. */
+  get cwd(): string {
+    return join(this.#folder, '../work')
+  }
+
   /** Writes a file into the working directory. */
   save(name: string, text: string): void {
-    writeFileSync(join(this.#folder, '../work', name), text)
+    writeFileSync(join(this.cwd, name), text)
   }
 
   /** Runs a command and resolves with a function that reads its output. */

@@ -1,5 +1,7 @@
 // The code samples of the manual, as complete modules.
 
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Page } from './pages.ts'
 
 export interface Sample {
@@ -29,11 +31,16 @@ export function projectPathOf(text: string): string | undefined {
   return /^\/\/ ((?:app|lib)\/\S+)\n/.exec(text)?.[1]
 }
 
+/** The path of a NestJS sample, from its first line. test/docs/sessions.long.test.ts compiles and runs those. */
+export function nestPathOf(text: string): string | undefined {
+  return /^\/\/ (src\/\S+)\n/.exec(text)?.[1]
+}
+
 /** A sample that imports neither logloom nor kafkajs continues the first sample of its page. */
 export function samplesOf({ name, blocks }: Page): readonly Sample[] {
   const samples = blocks.filter(
     ({ language, text }) =>
-      /^(js|ts|jsx|tsx|html)$/.test(language) && projectPathOf(text) === undefined,
+      /^(js|ts|jsx|tsx|html)$/.test(language) && (projectPathOf(text) ?? nestPathOf(text)) === undefined,
   )
   const first = samples[0]?.text ?? ''
   return samples.map(({ language, text, line, file }) => {
@@ -48,6 +55,17 @@ export function samplesOf({ name, blocks }: Page): readonly Sample[] {
   })
 }
 
-export function sampleFileName({ name, language, file }: Sample): string {
-  return file ?? `${name.replaceAll(/\W/g, '-')}.${language}`
+/**
+ * Saves samples for a type check. Each page gets a folder, because samples of different pages may have the same name.
+ * @returns their paths from `project`
+ * @throws EEXIST if two samples of a page have the same name
+ */
+export function saveSamples(project: string, samples: readonly Sample[]): readonly string[] {
+  return samples.map(({ name, language, text, file }) => {
+    const [page = '', line] = name.split(':')
+    const path = `${page}/${file ?? `${line}.${language}`}`
+    mkdirSync(join(project, page), { recursive: true })
+    writeFileSync(join(project, path), text, { flag: 'wx' })
+    return path
+  })
 }

@@ -1,9 +1,9 @@
 // Type-checks the samples of a release's manual, and its examples, against the declarations of another build.
 
-import { cpSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { readPages } from '../../../support/docs/pages.ts'
-import { sampleFileName, samplesOf } from '../../../support/docs/samples.ts'
+import { samplesOf, saveSamples } from '../../../support/docs/samples.ts'
 import { type Folders, type Result, toResults } from './results.ts'
 import { createProject, type Diagnostic, typeCheck } from './type-check.ts'
 
@@ -35,8 +35,7 @@ function compileSamples(release: string, project: string): Compilation {
   const samples = readPages(release)
     .flatMap(samplesOf)
     .filter(({ language }) => language !== 'html')
-  for (const sample of samples) writeFileSync(join(project, sampleFileName(sample)), sample.text)
-  const files = samples.map(sampleFileName)
+  const files = saveSamples(project, samples)
   return { files, diagnostics: typeCheck(project, files) }
 }
 
