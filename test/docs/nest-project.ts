@@ -6,7 +6,7 @@ import { join } from 'node:path'
 const tools = process.env['LOGLOOM_TEST_DOCS']
 export const hasNest = tools !== undefined
 
-/** The options of `nest new` that affect the samples. */
+/** NestJS needs the legacy decorators and their metadata. */
 const compilerOptions = {
   module: 'nodenext',
   target: 'es2023',

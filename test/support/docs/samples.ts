@@ -40,7 +40,8 @@ export function nestPathOf(text: string): string | undefined {
 export function samplesOf({ name, blocks }: Page): readonly Sample[] {
   const samples = blocks.filter(
     ({ language, text }) =>
-      /^(js|ts|jsx|tsx|html)$/.test(language) && (projectPathOf(text) ?? nestPathOf(text)) === undefined,
+      /^(js|ts|jsx|tsx|html)$/.test(language) &&
+      (projectPathOf(text) ?? nestPathOf(text)) === undefined,
   )
   const first = samples[0]?.text ?? ''
   return samples.map(({ language, text, line, file }) => {
