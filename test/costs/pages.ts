@@ -1,4 +1,4 @@
-// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/reference/sdk.md and
+// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/develop/browsers.md and
 // docs/develop/react.md state the sizes.
 
 import { execFileSync } from 'node:child_process'

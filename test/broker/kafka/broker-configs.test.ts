@@ -15,7 +15,7 @@ it('describes the identity and the limits of a broker', async () => {
     'advertised.listeners': expect.stringMatching(/^PLAINTEXT:\/\/127\.0\.0\.1:\d+$/) as string,
     'transaction.max.timeout.ms': '900000',
   })
-  // The number in docs/develop/kafka.md.
+  // The number in docs/reference/kafka.md.
   expect(Object.keys(configs)).toHaveLength(24)
 })
 

@@ -1,5 +1,5 @@
 // The differences from Kafka that generated sequences may show. Each has a sentence in "What differs" of
-// docs/develop/kafka.md, which test/repo/docs/kafka.test.ts checks.
+// docs/reference/kafka.md, which test/repo/docs/kafka.test.ts checks.
 
 import { absent, type FieldDifference } from '../compare/differences.ts'
 import type { Flat } from '../compare/normalize.ts'
