@@ -36,6 +36,11 @@ const versions: Readonly<Record<string, Formats>> = {
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 const headings = read('CHANGELOG.md').match(/^##+ .*/gm)
+const releaseHeadings = (headings ?? []).filter(heading => /^## (?!\[Unreleased\]$)/.test(heading))
+const releases = releaseHeadings.map(heading => {
+  const [, name, date] = /^## \[(\d+\.\d+\.\d+)\] - (\d{4}-\d\d-\d\d)$/.exec(heading) ?? []
+  return { heading, name, date }
+})
 const { version } = JSON.parse(read('package.json')) as { readonly version: string }
 
 it('a new feature level or format is not part of a released version', () => {
@@ -51,15 +56,25 @@ it('a new feature level or format is not part of a released version', () => {
 
 it('the upgrade notes name the first version of each feature level', () => {
   const rows = [...read('UPGRADING.md').matchAll(/^\| (\d+) \| ([^|]*) \|/gm)]
-  for (const [, , release] of rows) expect(headings).toContain(`## [${release}]`)
+  const sections = headings?.map(heading => heading.split(' - ')[0])
+  for (const [, , release] of rows) expect(sections).toContain(`## [${release}]`)
   const first = Object.keys(versions).find(each => versions[each]?.featureLevel === featureLevel)
   expect(rows.at(-1)?.slice(1)).toEqual([String(featureLevel), first])
 })
 
 it('the release notes start with this version or the unreleased changes, and with what to do before an upgrade', () => {
-  const releases = headings?.filter(heading => /^## (?!\[Unreleased\])/.test(heading))
-  expect(releases?.[0]).toBe(`## [${version}]`)
+  expect(releases[0]?.name).toBe(version)
   expect(headings?.[1]).toBe('### Before you upgrade')
+})
+
+it('each release in the changelog has a date, and the newest release is first', () => {
+  const isDate = (date = ''): boolean => new Date(date).toJSON()?.slice(0, 10) === date
+  expect(releases.filter(({ date }) => !isDate(date)).map(({ heading }) => heading)).toEqual([])
+  const dates = releases.map(({ date }) => date)
+  expect(dates).toEqual(dates.toSorted().toReversed())
+  const names = releases.map(({ name = '' }) => name)
+  const byVersion = new Intl.Collator('en', { numeric: true }).compare
+  expect(names).toEqual([...new Set(names)].toSorted(byVersion).toReversed())
 })
 
 function countFormatConstants(): Formats['constants'] {
