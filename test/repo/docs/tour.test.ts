@@ -10,10 +10,10 @@ import { codeOf, rootDirectory } from '../sources.ts'
 
 const tour = readFileSync(join(rootDirectory, 'docs/internals/tour.md'), 'utf8')
 
-/** The links to TypeScript files in a page of docs/, with their paths from the root. */
+/** The links to TypeScript files in a page of docs/internals/, with their paths from the root. */
 function sourceLinks(page: string): readonly { readonly text: string; readonly file: string }[] {
   const links = [...page.matchAll(/\[([^\]]*)\]\(([^)\s]+\.ts\b[^)\s]*)\)/g)]
-  return links.map(([, text = '', target = '']) => ({ text, file: join('docs', target) }))
+  return links.map(([, text = '', target = '']) => ({ text, file: join('docs/internals', target) }))
 }
 
 /** Whether `code` defines the `function`, `Class` or `Class.method` that a link's text names in code font. */
@@ -47,15 +47,15 @@ it('links each name to the file that defines it', () => {
 })
 
 it.each([
-  ['a misspelled method', '[`Producer.sen`](../client/producer/producer.ts)'],
-  ['a misspelled class', '[`Produce.send`](../client/producer/producer.ts)'],
-  ['a private method without its #', '[`Producer.accept`](../client/producer/producer.ts)'],
-  ['a method that is only called', '[`Producer.pump`](../client/producer/producer.ts)'],
-  ['a method of another class in the file', '[`Link.route`](../client/connection/link.ts)'],
-  ['a function that is only imported', '[`proposeRecords`](../broker/service/write/produce.ts)'],
-  ['a missing file', '[`Producer.send`](../client/producer.ts)'],
-  ['a line number', '[`Producer.send`](../client/producer/producer.ts#L10)'],
-  ['a text that is no name', '[the producer](../client/producer/producer.ts)'],
+  ['a misspelled method', '[`Producer.sen`](../../client/producer/producer.ts)'],
+  ['a misspelled class', '[`Produce.send`](../../client/producer/producer.ts)'],
+  ['a private method without its #', '[`Producer.accept`](../../client/producer/producer.ts)'],
+  ['a method that is only called', '[`Producer.pump`](../../client/producer/producer.ts)'],
+  ['a method of another class in the file', '[`Link.route`](../../client/connection/link.ts)'],
+  ['a function that is only imported', '[`proposeRecords`](../../broker/service/write/produce.ts)'],
+  ['a missing file', '[`Producer.send`](../../client/producer.ts)'],
+  ['a line number', '[`Producer.send`](../../client/producer/producer.ts#L10)'],
+  ['a text that is no name', '[the producer](../../client/producer/producer.ts)'],
 ])('rejects a link with %s', (_, link) => {
   expect(wrongLinks(link)).toHaveLength(1)
 })

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { connect as connectTcp, createServer as createTcpServer } from 'node:net'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import type { FrameSocket } from '../../../wire/index.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
@@ -17,20 +17,7 @@ import {
 } from '../../support/wire/transport/loopback.ts'
 
 let loopback: Loopback | undefined
-const globals = globalThis as { WebSocket?: unknown }
-const { WebSocket: before } = globals
-/** Node 20 has no global WebSocket. The one from ws has the browser's interface but requires an error listener. */
-class BrowserWebSocket extends WebSocket {
-  constructor(url: string) {
-    super(url)
-    this.on('error', () => {})
-  }
-}
-beforeEach(() => {
-  globals.WebSocket = BrowserWebSocket
-})
 afterEach(async () => {
-  globals.WebSocket = before
   await loopback?.close()
   loopback = undefined
 })

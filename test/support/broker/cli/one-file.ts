@@ -1,5 +1,5 @@
-// Joins the chunks of the shipped CLI into one file with a V8 code cache, which Node 20 does not create by itself. The
-// long tests start thousands of brokers, and this saves a third of the CPU time of each start.
+// Joins the chunks of the shipped CLI and its dependencies into one file with a V8 code cache. The long tests start
+// thousands of brokers, and this saves CPU time in each start.
 //
 // Guarantees: the file is rebuilt from `dist/` for each run, keeps the modules' paths, and runs with the usual flags.
 // Tests of the launcher or of module loading use `broker/cli/logloom.cjs` itself.

@@ -96,7 +96,7 @@ export function uvarint(value: number): number[] {
 
 const zstdBlockBytes = 128 << 10
 
-/** Node 20 has no zstd encoder, so this one compresses only blocks of one repeated byte. */
+/** Compresses the blocks that repeat one byte, and stores the others raw. */
 export function zstdCompress(bytes: Buffer): Buffer {
   const blocks: ZstdBlock[] = []
   for (let at = 0; at < bytes.length; at += zstdBlockBytes) {
