@@ -49,7 +49,7 @@ it('messages, comments, alerts and dashboards name only pages and sections that 
     ),
   )
   expect(links).toContain('docs/operate/alerts.md#logloombrokerdown')
-  expect(links).toContain('docs/operate/switch.md')
+  expect(links).toContain('docs/operate/switch.md#choose-a-loglet')
   expect(links.filter(link => !isAlive(rootDirectory, link))).toEqual([])
 })
 

@@ -62,7 +62,7 @@ export const hints = {
     'reduce usage, or raise the quota with `logloom quota set` or the default quota… settings',
   SHUTTING_DOWN: 'reconnect; the broker is shutting down',
   INVALID_SPEC:
-    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/operate/switch.md, "Switching the log"',
+    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/operate/switch.md, "Choose a loglet"',
   RECONFIGURE_CONFLICT:
     'a concurrent reconfiguration won; check `logloom log describe` before retrying',
   TRIM_BLOCKED:
@@ -74,7 +74,7 @@ export const hints = {
     'and restart it to rebuild its state from another broker and the log',
   STATE_BEHIND: 'restart the broker: it copies the state from a node that has a newer checkpoint',
   SNAPSHOT_EXPIRED:
-    'create the snapshot again; docs/operate/backup.md, "Backup and restore", lists what can interrupt one',
+    'create the snapshot again; docs/operate/backup.md, "Creating a snapshot", lists what can interrupt one',
   HISTORY_UNAVAILABLE:
     '`logloom history` shows the oldest restorable time; `logloom history set 24h` keeps a window from now on',
   SNAPSHOT_CORRUPT: 'use another copy of the file; nothing was written to the cluster',

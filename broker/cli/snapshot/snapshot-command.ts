@@ -1,5 +1,4 @@
-// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operate/deploy.md, "Backup and
-// restore").
+// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operate/backup.md).
 
 import type { Command } from 'commander'
 import { pluralize } from '../../../wire/text/plural.ts'

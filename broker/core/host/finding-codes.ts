@@ -122,14 +122,14 @@ export const findingCodes = {
       'A segment of the log is gone, and consumers see a gap. Restore a [backup](../operate/backup.md), ' +
       'or accept the gap. The finding ends when the log is trimmed past the segment. If it says that a disk was ' +
       'rolled back, offsets were reused: follow [these ' +
-      'steps](../operate/recover-cluster.md#a-restored-replica-cannot-end-the-segment).',
+      'steps](../operate/recover-cluster.md#a-disk-was-rolled-back).',
   },
   SEGMENT_TRUNCATED: {
     level: 'note',
     runbook:
       'A segment was sealed using only half of its replicas, and the other replicas hold later entries that are not ' +
       'part of the log. Normally those entries were never acknowledged, and no action is needed. If a [disk was ' +
-      'rolled back](../operate/recover-cluster.md#a-restored-replica-cannot-end-the-segment), they may be ' +
+      'rolled back](../operate/recover-cluster.md#a-disk-was-rolled-back), they may be ' +
       'acknowledged records, so back up the directories of the nodes that the finding names. The finding ends when ' +
       'the segment is trimmed or moved.',
   },
@@ -223,7 +223,7 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'The mirror has entries that this log lacks, for example because the log was restored from a backup. [Promote ' +
-      'the mirror](../operate/mirror.md#promotion), or run `logloom log mirror remove` and start a new mirror.',
+      'the mirror](../operate/mirror.md#promote), or run `logloom log mirror remove` and start a new mirror.',
   },
   MIRROR_PAUSED: {
     level: 'degraded',
@@ -327,17 +327,17 @@ export const findingCodes = {
   DISK_SLOW: {
     level: 'degraded',
     runbook:
-      "A disk is [much slower](../operate/network-faults.md#disks) than the other nodes' disks, and the log's load " +
-      "does not explain that. Check it with `iostat -x` for other users, and check the volume's limits and the " +
-      'kernel log. If the finding says that it limits the log, repair or replace it, or add a node that can take its ' +
-      'replicas.',
+      "A disk is [much slower](../operate/disks.md#faulty-disks-in-a-cluster) than the other nodes' disks, and the " +
+      "log's load does not explain that. Check it with `iostat -x` for other users, and check the volume's limits " +
+      'and the kernel log. If the finding says that it limits the log, repair or replace it, or add a node that can ' +
+      'take its replicas.',
   },
   DISK_SUSPECT: {
     level: 'note',
     runbook:
       'A disk was hung, slow or full, and works again. New segments prefer other disks until its ' +
-      '[probation](../operate/network-faults.md#disks) has ended, which needs no action. If the note keeps ' +
-      "returning, check the node's kernel log, or replace the disk.",
+      '[probation](../operate/disks.md#faulty-disks-in-a-cluster) has ended, which needs no action. If the note ' +
+      "keeps returning, check the node's kernel log, or replace the disk.",
   },
   MEMBERSHIP_CHANGING: {
     level: 'note',

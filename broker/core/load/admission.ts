@@ -1,4 +1,4 @@
-// Admission control: sheds writes when more arrive than the broker can handle (docs/operate/deploy.md, "Under
+// Admission control: sheds writes when more arrive than the broker can handle (docs/operate/capacity.md, "Under
 // load").
 //
 //   offered ──► [ admitted and in flight ≤ window ] ──► completed at the broker's rate

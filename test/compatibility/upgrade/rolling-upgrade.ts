@@ -1,4 +1,4 @@
-// Rolling upgrades from earlier releases, as in docs/operate/cluster.md, with clients of both releases. No acked
+// Rolling upgrades from earlier releases, as in UPGRADING.md, with clients of both releases. No acked
 // record is lost, duplicated or reordered, and the brokers' states agree. test/broker/core/state tests the feature
 // levels.
 
