@@ -18,6 +18,7 @@ import { addTokenCommand } from './admin/token-command.ts'
 import { addTopicCommand } from './admin/topic-command.ts'
 import { addTransactionCommand } from './admin/transaction-command.ts'
 import { UsageError } from './base/exit-codes.ts'
+import { globalOptionsHelp, helpLayout } from './base/help.ts'
 import { addIdentityOptions } from './base/identity.ts'
 import { brokerUrls, choiceOption, examples } from './base/options.ts'
 import { type Format, print, printStderr } from './base/output.ts'
@@ -37,6 +38,46 @@ import { addStreamCommand } from './stream/stream-command.ts'
 import { addTableCommand } from './table/table-command.ts'
 import { addHistoryCommand } from './undo/history-command.ts'
 import { addRestoreCommand } from './undo/restore-command.ts'
+
+/** The headings of `logloom --help` and of docs/reference/cli.md, with their commands in order. */
+const commandsByTask: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
+  'Run brokers': [addStartCommand, addDevCommand, addDemoCommand],
+  'Write and read data': [
+    addTopicCommand,
+    addProduceCommand,
+    addConsumeCommand,
+    addTableCommand,
+    addStreamCommand,
+    addSqlCommand,
+  ],
+  'Inspect and repair applications': [
+    addGroupCommand,
+    addDeadLetterCommand,
+    addJobCommand,
+    addTransactionCommand,
+    addConnectionCommand,
+  ],
+  'Operate the log and the cluster': [
+    addHealthCommand,
+    addLogCommand,
+    addClusterCommand,
+    addBenchCommand,
+  ],
+  'Undo, back up and migrate': [
+    addHistoryCommand,
+    addRestoreCommand,
+    addSnapshotCommand,
+    addImportCommand,
+  ],
+  'Control access and audit': [
+    addTokenCommand,
+    addAclCommand,
+    addQuotaCommand,
+    addScramCommand,
+    addProofCommand,
+  ],
+  'Set up the CLI': [addProfileCommand, addCompletionCommand],
+}
 
 export function buildProgram(version: string, format: Format): Command {
   const program = new Command('logloom')
@@ -60,35 +101,13 @@ export function buildProgram(version: string, format: Format): Command {
       'logloom consume greetings -e',
     ),
   )
-  addStartCommand(program)
-  addDevCommand(program)
-  addDemoCommand(program)
-  addTopicCommand(program)
-  addProduceCommand(program)
-  addConsumeCommand(program)
-  addTableCommand(program)
-  addJobCommand(program)
-  addStreamCommand(program)
-  addSqlCommand(program)
-  addProofCommand(program)
-  addLogCommand(program)
-  addGroupCommand(program)
-  addHistoryCommand(program)
-  addRestoreCommand(program)
-  addSnapshotCommand(program)
-  addImportCommand(program)
-  addClusterCommand(program)
-  addConnectionCommand(program)
-  addDeadLetterCommand(program)
-  addTransactionCommand(program)
-  addTokenCommand(program)
-  addAclCommand(program)
-  addQuotaCommand(program)
-  addScramCommand(program)
-  addHealthCommand(program)
-  addProfileCommand(program)
-  addBenchCommand(program)
-  addCompletionCommand(program)
+  program.addHelpText('afterAll', () => globalOptionsHelp(program))
+  for (const [heading, adders] of Object.entries(commandsByTask)) {
+    program.commandsGroup(`${heading}:`)
+    for (const add of adders) add(program)
+  }
+  // Puts `help` under the last heading.
+  program.helpCommand(true)
   configure(program, format)
   return program
 }
@@ -104,12 +123,10 @@ function configure(command: Command, format: Format): void {
     },
     outputError: () => {},
     // Help output must not depend on the terminal.
-    getOutHelpWidth: () => 100,
-    getErrHelpWidth: () => 100,
     getOutHasColors: () => false,
     getErrHasColors: () => false,
   })
-  command.configureHelp({ showGlobalOptions: true })
+  command.configureHelp(helpLayout)
   if (command.commands.length > 0) command.on('beforeHelp', () => rejectUnknownSubcommand(command))
   for (const child of command.commands) configure(child, format)
 }

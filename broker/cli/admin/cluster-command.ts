@@ -41,8 +41,9 @@ export function addClusterCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-A running node is drained first, and stops by itself at the end. A node that is down is removed
-at once. After an interruption the drain continues; run the command again to complete it.
+A running node is drained first, and stops by itself at the end. A node that is
+down is removed at once. After an interruption the drain continues; run the
+command again to complete it.
 ${examples('logloom cluster remove n4', 'logloom cluster remove n4 --cancel')}`,
     )
     .action((node: string, o: { cancel?: true; force?: true }, command: Command) =>

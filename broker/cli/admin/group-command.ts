@@ -42,7 +42,9 @@ interface ResetOptions extends GuardOptions {
 }
 
 export function addGroupCommand(program: Command): void {
-  const group = program.command('group').description('manage consumer groups')
+  const group = program
+    .command('group')
+    .description('show the lag of consumer groups and queues; reset or delete them')
   const add = subcommandFactory(group)
   add('list', 'list groups with their member count and lag', 'list', 'list --format json').action(
     (_, command: Command) => list(globalsOf(command)),

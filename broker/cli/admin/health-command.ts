@@ -29,9 +29,10 @@ export function addHealthCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-Statuses: ok, degraded (serving, but needs attention), unavailable (rejects writes or cannot
-determine the log tail), unreachable. With several addresses in --url, each broker is reported
-and the worst status determines the exit code. Each code has a runbook in docs/reference/health.md.
+Statuses: ok, degraded (serving, but needs attention), unavailable (rejects
+writes or cannot determine the log tail), unreachable. With several addresses in
+--url, each broker is reported and the worst status determines the exit code.
+Each finding's code has a runbook in docs/reference/health.md.
 ${examples(
   'logloom health',
   'logloom health --wait 30 --serving && ./start-consumers',

@@ -46,7 +46,9 @@ interface VerifyOptions {
 }
 
 export function addLogCommand(program: Command): void {
-  const log = program.command('log').description('inspect and reconfigure the shared log')
+  const log = program
+    .command('log')
+    .description('switch the shared log to other storage; inspect, move, mirror or verify it')
   const add = subcommandFactory(log)
   add('describe', 'show the segment chain', 'describe', 'describe --format json').action(
     (_, command: Command) => describe(globalsOf(command)),

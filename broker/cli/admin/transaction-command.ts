@@ -8,7 +8,9 @@ import { printStderr, writeJson, writeResult, writeText } from '../base/output.t
 import { formatTable } from '../base/table.ts'
 
 export function addTransactionCommand(program: Command): void {
-  const transaction = program.command('transaction').description('list and abort open transactions')
+  const transaction = program
+    .command('transaction')
+    .description("list and abort producers' open transactions")
   const add = subcommandFactory(transaction)
   add(
     'list',

@@ -65,9 +65,12 @@ export function addCompletionCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-bash, in ~/.bashrc:                source <(logloom completion bash)
-zsh, in ~/.zshrc after compinit:   source <(logloom completion zsh)
-fish, once:                        logloom completion fish > ~/.config/fish/completions/logloom.fish
+bash, in ~/.bashrc:
+  source <(logloom completion bash)
+zsh, in ~/.zshrc after compinit:
+  source <(logloom completion zsh)
+fish, once:
+  logloom completion fish > ~/.config/fish/completions/logloom.fish
 ${examples('source <(logloom completion bash)')}`,
     )
     .action((shell: Shell) => writeText(scripts[shell]))

@@ -42,9 +42,11 @@ export function addConsumeCommand(program: Command): void {
       'after',
       String.raw`
 Format:
-  %t topic, %p partition, %o offset, %k key, %v or %s value, %h headers, %T timestamp in ms,
-  %K key length, %S value length (-1 for null), %% percent; \n \r \t \0 \\ \xNN
-  --format json prints one object per line: topic, partition, offset, timestamp, key, value, headers
+  %t topic, %p partition, %o offset, %k key, %v or %s value, %h headers,
+  %T timestamp in ms, %K key length, %S value length (-1 for null), %% percent;
+  \n \r \t \0 \\ \xNN
+  --format json prints one object per line: topic, partition, offset, timestamp,
+  key, value, headers
 ${examples(
   'logloom consume orders -e',
   'logloom consume orders -g billing',

@@ -32,8 +32,9 @@ export function addDemoCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-The demo runs three nodes on emulated disks. It ignores --url, logloom.json and broker settings in the environment.
-Its data is in a temporary directory, which is deleted when it stops.
+The demo runs three nodes on emulated disks. It ignores --url, logloom.json and
+broker settings in the environment. Its data is in a temporary directory, which
+is deleted when it stops.
 ${examples('logloom demo', 'logloom demo --for 5s --linger 0', 'logloom demo --repeat')}`,
     )
     .action(async (flags: DemoOptions, command: Command) =>

@@ -83,7 +83,7 @@ export function addSnapshotCommand(program: Command): void {
     .option(
       '--offset-jump <n>',
       'skip n offsets in each partition to avoid reusing offsets; choose more than any partition has advanced ' +
-        'since the snapshot',
+        'since the snapshot; see docs/operate/recover.md',
       integer(1, 2 ** 32),
     )
     .option('--dry-run', 'check the file and the cluster without restoring')

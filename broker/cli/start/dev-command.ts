@@ -31,9 +31,10 @@ export function addDevCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-Prints one line per node when the cluster is ready; Ctrl-C stops all nodes. A three-node cluster
-survives the loss of any one node, and the command to restart it is printed. Peer ports start at
---port plus 100 (5740, 5741, …); free ports are used if one of those is taken.
+Prints one line per node when the cluster is ready; Ctrl-C stops all nodes. A
+three-node cluster survives the loss of any one node, and the command to restart
+it is printed. Peer ports start at --port plus 100 (5740, 5741, …); free ports
+are used if one of those is taken.
 ${examples(
   'logloom dev --nodes 3',
   'logloom dev --nodes 3 --data /tmp/cluster --port 6000 --format json',

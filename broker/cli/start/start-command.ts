@@ -36,9 +36,9 @@ export function addStartCommand(program: Command): void {
       'after',
       () => `
 ${isAllShown ? 'See docs/reference/configuration.md.' : 'Run `logloom start --help-all` to list all settings.'}
-Settings can also come from the environment (LOGLOOM_PORT, LOGLOOM_NUM_PARTITIONS, …) or from
-./logloom.json ({ "port": 5640, "logRetentionMs": "7d" }). Flags override the environment, which
-overrides the file.
+Settings can also come from the environment (LOGLOOM_NUM_PARTITIONS, …) or from
+./logloom.json ({ "port": 5640, "logRetentionMs": "7d" }). Flags override the
+environment, which overrides the file.
 ${examples(
   'logloom start',
   'logloom start --data /var/lib/logloom --log-dirs /mnt/a,/mnt/b --format json',

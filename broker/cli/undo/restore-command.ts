@@ -31,7 +31,9 @@ interface RestoreFlags extends GlobalOptions, AsOfFlags {
 export function addRestoreCommand(program: Command): void {
   const command = program
     .command('restore')
-    .description('bring back topics, tables, queues or offsets as they were at a past moment')
+    .description(
+      'bring back (undelete) topics, tables, queues or offsets as they were at a past moment',
+    )
     .option(
       '--topic <name>',
       'restore this topic, with the offsets of its groups; repeatable',

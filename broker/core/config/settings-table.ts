@@ -172,12 +172,12 @@ const storage = {
   assumeLoss: flag(
     false,
     'declare that a restored copy or a promoted mirror lacks acknowledged writes, so that partitions skip ' +
-      '`offsetJump` offsets; remove it after one start',
+      '`offsetJump` offsets; remove it after one start; see docs/operate/recover.md',
   ),
   offsetJump: count(
     2 ** 32,
     'number of offsets that each partition skips after data loss; a partition that has lost more records ' +
-      'reuses offsets',
+      'reuses offsets; see docs/operate/recover.md',
     { max: 2 ** 32 },
   ),
   loglet: text(

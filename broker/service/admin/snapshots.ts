@@ -414,7 +414,7 @@ export function restoredTopic(context: ServiceContext, restore: string, index: n
     'UNKNOWN_TOPIC',
     `restore ${restore} has no topic ${index} on this broker`,
     { topic: '', autoCreate: false },
-    { retriable: true, hint: 'call restoreTopic first' },
+    { retriable: true, hint: 'run the restore or import again; it creates the topic first' },
   )
 }
 

@@ -1,4 +1,5 @@
-// The help screens of the built CLI. reference.test.ts compares their content with docs/reference/cli.md.
+// The help screens of the built CLI. help.test.ts checks their layout, and reference.test.ts compares their content
+// with docs/reference/cli.md.
 //
 // Areas: broker/core/config
 
@@ -7,8 +8,9 @@ import { run } from '../../support/broker/cli/cli-process.ts'
 
 /** The subcommands that a help screen lists. */
 function commandsIn(help: string): readonly string[] {
-  const section = /^Commands:\n((?: .*\n)+)/m.exec(help)?.[1] ?? ''
-  const names = [...section.matchAll(/^ {2}(\S+)/gm)].map(match => match[1] ?? '')
+  if (!/^Usage: .* \[command\]$/m.test(help)) return []
+  // The other rows of such a screen are options and examples.
+  const names = [...help.matchAll(/^ {2}([a-z]\S*)/gm)].map(match => match[1] ?? '')
   return names.filter(name => name !== 'help')
 }
 

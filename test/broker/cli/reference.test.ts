@@ -4,11 +4,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Command, Help } from 'commander'
 import { describe, expect, it } from 'vitest'
+import { isCommandGroup } from '../../../broker/cli/base/help.ts'
 import { buildProgram } from '../../../broker/cli/program.ts'
 import { rootDirectory } from '../../support/broker/cli/cli-process.ts'
 
 const path = join(rootDirectory, 'docs/reference/cli.md')
-const listing = /^```text\n[\s\S]*?^```$/m
+const listing = /^### Global options\n[\s\S]*?(?=\n\n## )/m
 const help = new Help()
 
 /** Formats `term: description`, wrapped at 120 characters. */
@@ -32,16 +33,36 @@ function parametersOf(command: Command): readonly string[] {
 }
 
 function linesOf(command: Command): readonly string[] {
-  if (command.commands.length > 0) return command.commands.flatMap(linesOf)
-  const usage = help.commandUsage(command).replace('logloom ', '').replace(' [options]', '')
-  return [entry(usage, command.description()), ...parametersOf(command)]
+  const usage = help
+    .commandUsage(command)
+    .replace('logloom ', '')
+    .replace(' [options]', '')
+    .replace(' [command]', isCommandGroup(command) ? ' <command>' : '')
+  return [
+    entry(usage, command.description()),
+    ...parametersOf(command),
+    ...command.commands.flatMap(linesOf),
+  ]
+}
+
+const block = (lines: readonly string[]): string => `\`\`\`text\n${lines.join('\n')}\n\`\`\``
+
+/** The commands under the headings of `logloom --help`. */
+function listingOf(program: Command): string {
+  const tasks = Map.groupBy(program.commands, command => command.helpGroup().replace(/:$/, ''))
+  return [
+    '### Global options',
+    block(parametersOf(program).map(line => line.slice(2))),
+    ...[...tasks].flatMap(([heading, commands]) => [
+      `### ${heading}`,
+      ...commands.flatMap(command => [`#### logloom ${command.name()}`, block(linesOf(command))]),
+    ]),
+  ].join('\n\n')
 }
 
 describe('docs/reference/cli.md', () => {
   it('lists all commands with their arguments and options', () => {
-    const program = buildProgram('0', 'table')
-    const blocks = [['logloom', ...parametersOf(program)], ...program.commands.map(linesOf)]
-    const expected = `\`\`\`text\n${blocks.map(lines => lines.join('\n')).join('\n\n')}\n\`\`\``
+    const expected = listingOf(buildProgram('0', 'table'))
     const page = readFileSync(path, 'utf8')
     if (process.env['UPDATE_DOCS'])
       writeFileSync(
