@@ -40,7 +40,11 @@ export function commit(): string {
   try {
     const git = (...args: readonly string[]): string =>
       execFileSync('git', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
-    const written = [':!bench/results', ':!docs/internals/benchmarks', ':!docs/internals/benchmarks.md']
+    const written = [
+      ':!bench/results',
+      ':!docs/internals/benchmarks',
+      ':!docs/internals/benchmarks.md',
+    ]
     const changed = git('status', '--porcelain', '--', '.', ...written)
     return git('rev-parse', '--short=8', 'HEAD') + (changed === '' ? '' : '+')
   } catch {

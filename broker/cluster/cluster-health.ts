@@ -59,7 +59,8 @@ export interface PeerRejection {
 const segmentsShown = 5
 
 /** The manual section for failures that no command can repair. */
-export const recoverySection = 'docs/operate/recover-cluster.md, "Two of three data directories are lost"'
+export const recoverySection =
+  'docs/operate/recover-cluster.md, "Two of three data directories are lost"'
 
 /** All findings; none for a healthy cluster. */
 export function clusterFindings(view: ClusterView): readonly Finding[] {

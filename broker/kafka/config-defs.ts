@@ -1,5 +1,5 @@
 // Topic and broker configs as Kafka clients see them: Kafka's config names with the values in effect here.
-// docs/develop/kafka.md lists which can be changed.
+// docs/reference/kafka.md lists which can be changed.
 
 import { configSources } from '../../wire/kafka/messages/configs.ts'
 import type { Settings } from '../core/config/settings.ts'

@@ -98,7 +98,10 @@ async function typePage({ blocks }: Page, test: TestContext): Promise<{ port: nu
   const needsKcat = sessions.some(text => text.includes('kcat '))
   test.skip(needsKcat && spawnSync('kcat', ['-V']).status !== 0, 'needs kcat')
   const needsPrometheus = sessions.some(text => text.includes('promtool '))
-  test.skip(needsPrometheus && spawnSync('promtool', ['--version']).status !== 0, 'needs Prometheus')
+  test.skip(
+    needsPrometheus && spawnSync('promtool', ['--version']).status !== 0,
+    'needs Prometheus',
+  )
   const needsNest = blocks.some(({ text }) => nestPathOf(text) !== undefined)
   test.skip(needsNest && !hasNest, 'needs LOGLOOM_TEST_DOCS')
   const startsBroker = sessions.some(text => /^\$ (npx )?logloom (start|dev)\b/m.test(text))

@@ -75,7 +75,14 @@ describe('error codes', () => {
       'LOGLOOM_CA_FILE',
       'LOGLOOM_PROFILE',
       'XDG_CONFIG_HOME',
+      'LOGLOOM_INSECURE_PUBLIC',
       'NODE_EXTRA_CA_CERTS',
+      // The SDK's warnings and Kafka's errors after a recovery.
+      'LOGLOOM_RECORDS_LOST',
+      'LOGLOOM_HISTORY_CHANGED',
+      'INVALID_PRODUCER_ID_MAPPING',
+      'TRANSACTION_ABORTABLE',
+      'UNKNOWN_PRODUCER_ID',
     ])
     const unknown = handbook.flatMap(page => {
       const text = readFileSync(join(rootDirectory, page), 'utf8')

@@ -12,7 +12,10 @@ import { LogletRegistry } from '../../../../loglets/registry.ts'
 import { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 
-const page = readFileSync(new URL('../../../../docs/internals/design/clock.md', import.meta.url), 'utf8')
+const page = readFileSync(
+  new URL('../../../../docs/internals/design/clock.md', import.meta.url),
+  'utf8',
+)
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
 const weekdays = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri']
