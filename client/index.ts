@@ -30,6 +30,7 @@ export type {
 } from '../wire/jobs.ts'
 export type {
   LoadDescription,
+  LoadEvent,
   LoadPoint,
   LoadWindow,
   SwitchComparison,

@@ -65,6 +65,19 @@ export interface NodeLoad extends Pick<LoadPoint, 'records' | 'bytes' | 'fetchRe
   readonly node: string
 }
 
+/** An event other than a switch that may explain a change of the load. */
+export interface LoadEvent {
+  /** Unix time in ms. */
+  readonly at: number
+  /**
+   * - `failover`: the open segment failed, and the log continued in a new one
+   * - `placement`: the log continued on other nodes or disks, although its open segment still worked
+   * - `unreachable`, `reachable`: `node` stopped or resumed responding to this broker
+   */
+  readonly type: 'failover' | 'placement' | 'unreachable' | 'reachable'
+  readonly node?: string
+}
+
 export interface LoadDescription {
   /** What has limited throughput in the last ten seconds. Absent before broker 0.19.0. */
   readonly bottleneck?: Bottleneck
@@ -74,6 +87,8 @@ export interface LoadDescription {
   readonly points: readonly LoadPoint[]
   /** Up to 20 switches since the broker started, oldest first. */
   readonly switches: readonly SwitchComparison[]
+  /** The last 100, oldest first. Absent before broker 0.24.0. */
+  readonly events?: readonly LoadEvent[]
   /** Brokers that do not report their load at the moment. */
   readonly missing: readonly { readonly node: string; readonly reason: string }[]
 }

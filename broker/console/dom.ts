@@ -128,10 +128,16 @@ export function tiles(rows: readonly Tile[]): HTMLElement {
         'div',
         { class: 'tile' },
         h('dt', {}, name),
-        h('dd', { class: color ?? (value.length > 14 ? 'small' : '') }, value),
+        h('dd', { class: color ?? sizeOf(value) }, value),
       ),
     ),
   )
+}
+
+/** The classes with which a value such as `striped:4:file` fits on one line of its tile. */
+function sizeOf({ length }: string): string {
+  if (length > 14) return 'small long'
+  return length > 10 ? 'small' : ''
 }
 
 /**

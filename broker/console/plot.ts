@@ -1,9 +1,11 @@
-// A time series plot that marks log switches with vertical lines.
+// A time series plot that marks switches and failures with vertical lines.
 
 import UPlot from 'uplot'
-import type { LoadPoint, SwitchComparison } from '../../client/index.ts'
+import type { LoadPoint } from '../../client/index.ts'
 import { clockTime } from './format.ts'
+import { drawMarks } from './plot-marks.ts'
 import type { Stats } from './stats.ts'
+import { colorOf } from './theme.ts'
 
 export interface Line {
   readonly name: string
@@ -13,12 +15,13 @@ export interface Line {
 }
 
 const height = 220
-/** Rows available for the labels of nearby marks. Labels that do not fit are omitted. */
-const labelLines = 5
+/** The time between two points. */
+const stepMs = 1000
 
 export class Plot {
   readonly element = document.createElement('div')
   private readonly stats: Stats
+  private readonly title: string
   private readonly lines: readonly Line[]
   private readonly plot: UPlot
   private readonly resizes: ResizeObserver
@@ -31,12 +34,12 @@ export class Plot {
     { show, yMaxFloor }: { readonly show: (value: number) => string; readonly yMaxFloor: number },
   ) {
     this.stats = stats
+    this.title = title
     this.lines = lines
     this.element.setAttribute('role', 'img')
-    this.element.setAttribute('aria-label', title)
-    const grid = { stroke: colorOf('--line'), width: 1 }
-    const axis = { stroke: colorOf('--dim'), grid, ticks: grid }
-    const accent = colorOf('--accent')
+    // Colors are functions, so that they follow a change of the color scheme.
+    const grid = { stroke: () => colorOf('--line'), width: 1 }
+    const axis = { stroke: () => colorOf('--dim'), grid, ticks: grid }
     this.plot = new UPlot(
       {
         // A placeholder until the observer reports the real width; small enough not to overflow any screen.
@@ -48,9 +51,9 @@ export class Plot {
           {},
           ...lines.map(({ name, color }) => ({
             label: name,
-            stroke: colorOf(color),
+            stroke: () => colorOf(color),
             width: 2,
-            points: { show: false, size: 7, fill: colorOf(color), filter: isolatedPoints },
+            points: { show: false, size: 7, fill: () => colorOf(color), filter: isolatedPoints },
             value: (_: UPlot, value: number | null) => (value === null ? '–' : show(value)),
           })),
         ],
@@ -61,7 +64,7 @@ export class Plot {
         // Leave room for the last time label, and for the labels of marks above the lines.
         padding: [null, 30, null, null],
         scales: { y: { range: (_, __, max) => [0, Math.max(max, yMaxFloor) * 1.25] } },
-        hooks: { draw: [plot => drawMarks(plot, stats.switches, accent)] },
+        hooks: { draw: [plot => drawMarks(plot, stats.timeline.marks)] },
       },
       this.data(),
       this.element,
@@ -75,6 +78,8 @@ export class Plot {
 
   update(): void {
     this.plot.setData(this.data())
+    const marks = this.stats.timeline.marks.map(({ at, label }) => `${label} at ${clockTime(at)}`)
+    this.element.setAttribute('aria-label', [this.title, ...marks].join('; '))
   }
 
   close(): void {
@@ -83,8 +88,17 @@ export class Plot {
   }
 
   private data(): UPlot.AlignedData {
-    const { points } = this.stats
-    return [points.map(({ at }) => at), ...this.lines.map(({ value }) => points.map(value))]
+    const { points } = this.stats.timeline
+    // A row without a point interrupts the lines where seconds are missing.
+    const rows = points.flatMap((point, i): { at: number; point?: LoadPoint }[] => {
+      const { at } = point
+      const isLastBeforeGap = (points[i + 1]?.at ?? at) > at + stepMs
+      return [{ at, point }, ...(isLastBeforeGap ? [{ at: at + stepMs }] : [])]
+    })
+    return [
+      rows.map(({ at }) => at),
+      ...this.lines.map(({ value }) => rows.map(({ point }) => (point ? value(point) : null))),
+    ]
   }
 }
 
@@ -93,40 +107,4 @@ function isolatedPoints(plot: UPlot, series: number): number[] {
   const values = Array.from(plot.data[series] ?? [], value => value ?? undefined)
   const isMissing = (i: number): boolean => values[i] === undefined
   return [...values.keys()].filter(i => !isMissing(i) && isMissing(i - 1) && isMissing(i + 1))
-}
-
-/** Resolves a CSS color for the current theme, because canvas does not support `light-dark()`. */
-function colorOf(property: string): string {
-  const probe = document.createElement('span')
-  probe.style.color = `var(${property})`
-  document.body.append(probe)
-  const { color } = getComputedStyle(probe)
-  probe.remove()
-  return color
-}
-
-function drawMarks(plot: UPlot, switches: readonly SwitchComparison[], color: string): void {
-  const { ctx, bbox } = plot
-  ctx.save()
-  ctx.strokeStyle = color
-  ctx.fillStyle = color
-  ctx.textAlign = 'left'
-  ctx.font = `${11 * devicePixelRatio}px system-ui, sans-serif`
-  /** The right end of the last label in each row. */
-  const ends: number[] = []
-  for (const { at, to: spec } of switches) {
-    const x = plot.valToPos(at, 'x', true)
-    if (x < bbox.left || x > bbox.left + bbox.width) continue
-    ctx.setLineDash([4, 4])
-    ctx.beginPath()
-    ctx.moveTo(x, bbox.top)
-    ctx.lineTo(x, bbox.top + bbox.height)
-    ctx.stroke()
-    // Use the first row in which the label overlaps no other.
-    const line = [...ends, 0].findIndex(end => end < x)
-    if (line >= labelLines) continue
-    ends[line] = x + ctx.measureText(spec).width + 8
-    ctx.fillText(spec, x + 4, bbox.top + 12 * (line + 1) * devicePixelRatio)
-  }
-  ctx.restore()
 }

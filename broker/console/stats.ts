@@ -6,21 +6,18 @@ import type {
   BrokerDescription,
   BrokerHealth,
   LoadDescription,
-  LoadPoint,
   LogDescription,
   SwitchComparison,
 } from '../../client/index.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { Timeline } from './timeline.ts'
 
 export type ClusterOperation = NonNullable<BrokerHealth['caller']>['clusterOperations'][number]
 
 const pollIntervalMs = 1000
-/** The time span of the plots. */
-const historyMs = 300_000
 
 export class Stats {
-  /** One per second, oldest first. */
-  points: readonly LoadPoint[] = []
+  readonly timeline = new Timeline()
   /** Oldest first. */
   switches: readonly SwitchComparison[] = []
   /** Why the history is incomplete or unavailable. */
@@ -94,8 +91,7 @@ export class Stats {
   /** Does not wait for the log, which responds late while it is unavailable. */
   private async pollBroker(): Promise<BrokerDescription> {
     const broker = await this.admin.describeBroker()
-    // After a restart or a failover, the history is another process's.
-    if (broker.serverId !== this.broker?.serverId) this.points = []
+    if (broker.serverId !== this.broker?.serverId) this.timeline.onNewProcess()
     this.broker = broker
     return broker
   }
@@ -103,12 +99,9 @@ export class Stats {
   private async pollCluster(): Promise<void> {
     const [broker, log] = await Promise.all([this.pollBroker(), this.admin.describeLog()])
     this.log = log
-    const since = this.points.at(-1)?.at ?? 0
+    const since = this.timeline.since
     const history = await ifSupported(this.admin.describeLoad({ since }))
-    const points = [...this.points, ...(history?.points ?? [])]
-    // Use the broker's clock, because the browser's may differ.
-    const from = (points.at(-1)?.at ?? 0) - historyMs
-    this.points = points.filter(({ at }) => at > from)
+    if (history !== undefined) this.timeline.add(history)
     this.nodes = history?.nodes ?? []
     this.bottleneck = history?.bottleneck
     this.switches = history?.switches ?? []

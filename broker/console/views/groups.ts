@@ -65,10 +65,16 @@ const partitionColumns: readonly Column<{ readonly topic: string; readonly parti
   [linkColumn('Topic', 'topics', p => p.topic), numberColumn('Partition', p => p.partition, String)]
 
 const memberColumns: readonly Column<Omit<ShareMember, 'records'>>[] = [
-  textColumn('Member', m => m.memberId),
+  { title: 'Member', value: m => m.memberId, cell: m => memberCell(m.memberId) },
   textColumn('Client id', m => m.clientId),
   textColumn('Host', m => m.host),
 ]
+
+/** Cuts a generated id after the first part of its UUID. The tooltip and the filter have the whole id. */
+function memberCell(id: string, isRevoking = false): HTMLElement {
+  const short = id.replace(/([0-9a-f]{8})(-[0-9a-f]{4}){3}-[0-9a-f]{12}(@.*)?$/, '$1…')
+  return h('span', { title: id }, short, isRevoking && ' (revoking)')
+}
 
 function groupDetails(context: ViewContext, name: string): HTMLElement {
   const admin = context.client.admin()
@@ -115,7 +121,11 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
       numberColumn('Replaying', p => p.replaying ?? 0),
       numberColumn('Expired', p => p.expired ?? 0),
       numberColumn('Time lag', p => p.lagMs && p.lagMs / 1000, seconds),
-      textColumn('Member', p => p.memberId && `${p.memberId}${p.revoking ? ' (revoking)' : ''}`),
+      {
+        title: 'Member',
+        value: p => p.memberId && `${p.memberId}${p.revoking ? ' (revoking)' : ''}`,
+        cell: p => (p.memberId === null ? '–' : memberCell(p.memberId, p.revoking)),
+      },
     ],
     'No partitions are assigned or have a committed offset.',
   )

@@ -5,7 +5,7 @@ import { type Bottleneck, formatBottleneck } from '../../../wire/bottleneck.ts'
 import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { card, fill, h, heading, note, refill } from '../dom.ts'
-import { count } from '../format.ts'
+import { count, truncate } from '../format.ts'
 import { locationOf } from '../segment-location.ts'
 import { clusterDenial, showError, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
@@ -16,6 +16,7 @@ import { switchesCard } from './switches.ts'
 const colors = 6
 /** Maximum number of segments to draw. The table lists all of them. */
 const drawnMax = 40
+const reasonLengthMax = 40
 
 export const logView: View = context => {
   const { main, signal, stats } = context
@@ -112,5 +113,11 @@ const segmentColumns: readonly Column<LogSegment & { readonly color: string }>[]
   numberColumn('From', s => s.start),
   numberColumn('To', s => s.end),
   textColumn('State', s => s.state),
+  {
+    title: 'Reason',
+    value: s => s.reason,
+    // The details of a failure can fill several lines.
+    cell: ({ reason = '–' }) => h('span', { title: reason }, truncate(reason, reasonLengthMax)),
+  },
   { title: 'Stored in', cell: s => h('div', {}, ...locationOf(s).map(line => h('div', {}, line))) },
 ]

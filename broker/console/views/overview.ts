@@ -25,8 +25,8 @@ export const overviewView: View = context => {
   let queues: readonly JobQueueListing[] = []
   let nodes: readonly ClusterNodeStatus[] = []
   const render = (): void => {
-    const { broker, health, log, points } = stats
-    const last = points.at(-1)
+    const { broker, health, log, timeline } = stats
+    const last = timeline.points.at(-1)
     const open = log?.segments.at(-1)
     const visible = [['Total lag', lag], ['Topics', topics], ...failedJobsTile(queues)] as const
     refill(

@@ -140,6 +140,11 @@ describe.skipIf(isSkipped)(
       await rows('Groups').toEqual(['report|consumer|empty|0|2,000', `${name}|consumer|stable|1|0`])
       await page.getByRole('link', { name }).click()
       await rows('Members').toEqual([like(/\|127\.0\.0\.1\|pod-1\|.*\|flights\|flights 0–3$/)])
+      const [member] = (await admin.describeGroup(name)).members
+      const short = `${member?.memberId.slice(0, 8)}…`
+      await expect
+        .poll(() => page.getByTitle(member?.memberId ?? '').allInnerTexts())
+        .toEqual(Array(5).fill(short))
       await page.reload()
       await page.getByRole('heading', { name: `Group ${name}` }).waitFor()
       await ui.go('groups/%E0%A4%A')

@@ -185,8 +185,28 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
     expect(await comparison.getByText(/^[\d.]+ m?s → [\d.]+ m?s$/).count()).toBe(2)
     // A mark is drawn only if the plot reaches back to it.
-    await expect.poll(() => page.evaluate('[...labels]')).toContain('striped:auto:file')
+    await expect.poll(() => page.evaluate('[...labels]')).toContain('switch to striped:auto:file')
   })
+
+  it.each(['striped:4:file', 'striped:auto:file'])(
+    'keeps %s on one line of its tile',
+    async spec => {
+      const { page } = browser
+      await client.admin().switchLog(spec)
+      await open('overview')
+      await page.locator('.tile dd').getByText(spec).waitFor()
+      const lines = (): Promise<number> =>
+        page.evaluate(`(() => {
+          const range = document.createRange()
+          range.selectNodeContents([...document.querySelectorAll('.tile dd')].find(dd => dd.innerText === '${spec}'))
+          return range.getClientRects().length
+        })()`)
+      for (const width of [390, 700, 1280, 900]) {
+        await page.setViewportSize({ width, height: 600 })
+        expect(await lines(), `${width} px`).toBe(1)
+      }
+    },
+  )
 
   it('lists the connections, including its own', async () => {
     await open('connections')

@@ -3,7 +3,7 @@
 //
 // Usage, after `npm run build:all`: node dist/test/broker/console/screenshots.js [DIRECTORY [VARIANT]]
 // DIRECTORY defaults to `screenshots`. VARIANT, a regular expression, selects from `desktop-light` to `phone-dark`, and
-// `demo`. docs/console.png is demo.png, and docs/reference/console-topic.png is topic-desktop-light.png.
+// `demo`. In docs/operate/, console.png is demo.png, and console-topic.png is topic-desktop-light.png.
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -46,7 +46,7 @@ try {
   for (const cleanUp of cleanUps.reverse()) await cleanUp()
 }
 
-/** The Log view after the switch of `logloom demo`. */
+/** The Log view after the switch and the failover of `logloom demo`, and the Overview in dark mode. */
 async function demo({ page }: Browser): Promise<void> {
   const args = [cliPath, 'demo', '--for', '10s', '--port', '0']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -57,8 +57,14 @@ async function demo({ page }: Browser): Promise<void> {
   try {
     await page.setViewportSize({ ...sizes.desktop, height: 850 })
     await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
-    await until(() => output.includes('Step 3'), 120_000)
+    await until(() => output.includes('is running again'), 180_000)
+    // Moves the marks away from the right edge.
+    await sleep(12_000)
     await page.screenshot({ path: join(folder, 'demo.png') })
+    await page.emulateMedia({ colorScheme: 'dark' })
+    await new ConsolePage(page).go('overview')
+    await sleep(500)
+    await shot(page, 'demo-overview-dark')
   } finally {
     await page.goto('about:blank')
     child.kill()

@@ -15,6 +15,7 @@ import {
 } from '../../../../wire/load-history.ts'
 import { type BottleneckMonitor, windowSeconds } from '../bottleneck/monitor.ts'
 import { type Comparison, compare } from './compare.ts'
+import { LoadEvents } from './events.ts'
 import { quantileMs } from './latencies.ts'
 import { PeerSamples, type SampleReport, serveSamples } from './peer-samples.ts'
 import { isSaturated, type LoadMeter, mergeSamples, type Sample } from './sample.ts'
@@ -59,6 +60,7 @@ export class LoadHistory {
   /** Consecutive, and ending before `current`. */
   private readonly seconds: Second[] = []
   private readonly switches: Switch[] = []
+  private readonly events = new LoadEvents()
   private readonly peers = new Map<NodeId, PeerSamples>()
   /** The second that the meter is counting, and the segment that was open at its start. */
   private current: number
@@ -75,6 +77,8 @@ export class LoadHistory {
     this.current = Math.floor(this.now() / 1000)
     this.open = lastSegment(chain)
     this.firstIndex = this.open.index
+    // A console that stayed open shows the failover that this broker's own crash has caused.
+    for (const segment of chain.segments) this.events.onSegment(segment)
   }
 
   /** Takes a sample each second and exchanges it with the other brokers, until `signal` aborts. */
@@ -97,13 +101,14 @@ export class LoadHistory {
     return serveSamples(this.cluster.net, count => this.report(count))
   }
 
-  /** Notes the switches in a new chain. Seals, failovers and tiering keep the spec, and are not switches. */
+  /** Notes the switches and events in a new chain. Seals, failovers and tiering keep the spec, and are not switches. */
   onChain({ segments }: Chain): void {
     this.advance()
     for (const segment of segments.filter(({ index }) => index > this.open.index)) {
       const { index, spec: to, reason, createdAt: at = this.clock.wall() } = segment
       const { spec: from } = this.open
       this.open = segment
+      this.events.onSegment(segment)
       if (to === from && reason !== 'operator') continue
       const previous = this.switches.at(-1)?.index ?? 0
       this.switches.push({ index, at, from, to, previous, second: this.current })
@@ -113,7 +118,7 @@ export class LoadHistory {
 
   /** With `since`, Unix time in ms, only the later points are returned. */
   describe(since = 0): LoadDescription {
-    const clockJumpSeconds = Math.round((this.clock.wall() - this.now()) / 1000)
+    const clockJumpSeconds = this.clockJumpSeconds()
     const atOf = ({ second }: Second): number => (second + clockJumpSeconds) * 1000
     return {
       points: this.reported()
@@ -122,6 +127,7 @@ export class LoadHistory {
       ...(this.cluster && { nodes: this.nodeLoads(this.cluster.net.self) }),
       ...(this.monitor && { bottleneck: this.monitor.assess().bottleneck }),
       switches: this.comparisons(),
+      events: this.events.list(),
       missing: [...this.peers].flatMap(([node, { problem: reason }]) =>
         reason === undefined ? [] : [{ node, reason }],
       ),
@@ -168,13 +174,14 @@ export class LoadHistory {
     const nodes = this.cluster.otherBrokers()
     for (const node of this.peers.keys()) if (!nodes.includes(node)) this.peers.delete(node)
     await Promise.all(
-      nodes.map(node => {
+      nodes.map(async node => {
         const peer = this.peers.get(node) ?? new PeerSamples(net, node, this.now, this.current - 1)
         this.peers.set(node, peer)
-        return peer.fetch((second, sample) => {
+        await peer.fetch((second, sample) => {
           const known = this.seconds[this.seconds.length - (this.current - second)]
           if (known?.missing.delete(node)) known.sample = mergeSamples(known.sample, sample)
         })
+        this.noteReachability(node, peer)
       }),
     )
   }
@@ -186,6 +193,18 @@ export class LoadHistory {
     await this.monitor.collect(this.reported().slice(-windowSeconds))
     const { bottleneck, isWarmingUp } = this.monitor.assess()
     if (!isWarmingUp) latest.bottleneck = bottleneck
+  }
+
+  private clockJumpSeconds(): number {
+    return Math.round((this.clock.wall() - this.now()) / 1000)
+  }
+
+  private noteReachability(node: NodeId, { hasResponded, problem, end }: PeerSamples): void {
+    // Otherwise each start of a cluster would look like an outage.
+    if (!hasResponded) return
+    // An outage begins with the first second that was not reported, however late the request failed.
+    const at = problem === undefined ? this.clock.wall() : (end + this.clockJumpSeconds()) * 1000
+    this.events.setReachable(node, problem === undefined, Math.round(at))
   }
 
   private nodeLoads(self: NodeId): readonly NodeLoad[] {

@@ -36,6 +36,8 @@ export class PeerSamples {
   end: number
   /** Why the last request failed. */
   problem: string | undefined
+  /** Whether any request has succeeded. */
+  hasResponded = false
   /** Its newest sample, unless the last request failed. */
   latest: Sample | undefined
   private readonly net: Net
@@ -64,6 +66,7 @@ export class PeerSamples {
       for (const [i, sample] of samples.entries()) add(this.end - samples.length + i, sample)
       this.latest = samples.at(-1)
       this.problem = undefined
+      this.hasResponded = true
     } catch (error) {
       this.latest = undefined
       this.problem = describePollError(error)

@@ -1,6 +1,7 @@
 // The load history on a manual clock: its windows, its verdicts, and the exchange between brokers.
 
 import { describe, expect, it } from 'vitest'
+import { eventsKept } from '../../../../../broker/core/load/history/events.ts'
 import {
   LoadHistory,
   secondsKept,
@@ -72,7 +73,12 @@ class Cluster {
 
   reconfigure(spec: string, reason = 'operator'): void {
     const { index } = lastSegment(this.chain)
-    this.chain = extend(this.chain, index, lsn(0), { id: `l${index + 1}`, spec, reason })
+    this.chain = extend(this.chain, index, lsn(0), {
+      id: `l${index + 1}`,
+      spec,
+      reason,
+      createdAt: this.nowMs,
+    })
     for (const { history } of this.brokers.values()) history.onChain(this.chain)
   }
 
@@ -208,6 +214,50 @@ describe('notes', () => {
   ])('explain %s', async (_, before, after, notes) => {
     const expected = notes.map(note => expect.stringContaining(note))
     expect((await compared(before, after)).notes).toEqual(expected)
+  })
+})
+
+describe('events', () => {
+  it('tell failovers and new placements from switches and maintenance', () => {
+    const cluster = new Cluster()
+    for (const reason of [
+      'operator',
+      'failure: n1 is down',
+      'tiering',
+      'placement: x',
+      'seal',
+      'takeover',
+    ])
+      cluster.reconfigure('file', reason)
+    expect(cluster.history().describe().events).toEqual(
+      ['failover', 'placement', 'failover'].map(type => ({ at: 1_000_100, type })),
+    )
+  })
+
+  it('include the last failovers before the broker started', () => {
+    let chain = firstChain({ id: 'l0', spec: 'native' })
+    for (let i = 1; i <= eventsKept + 1; i++)
+      chain = extend(chain, i - 1, lsn(0), {
+        id: `l${i}`,
+        spec: 'native',
+        reason: 'failure: x',
+        createdAt: i,
+      })
+    const { events = [] } = new LoadHistory(new LoadMeter(), { chain }, nodeClock).describe()
+    expect([events.length, events[0]]).toEqual([eventsKept, { at: 2, type: 'failover' }])
+  })
+
+  it("note each outage of a broker once, on this broker's clock, but not a late start", async () => {
+    const cluster = new Cluster({ a: 0, b: 42_000 })
+    for (const isUp of [false, true, false, true]) {
+      if (isUp) cluster.unreachable.clear()
+      else cluster.unreachable.add('b')
+      await cluster.run(3)
+    }
+    expect(cluster.history().describe().events).toEqual([
+      { at: 1_006_000, type: 'unreachable', node: 'b' },
+      { at: 1_010_100, type: 'reachable', node: 'b' },
+    ])
   })
 })
 
