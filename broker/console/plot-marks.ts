@@ -1,8 +1,14 @@
 // Draws the marks of a plot as vertical lines with labels. The kinds differ in their dashes as well as their color.
 
-import type UPlot from 'uplot'
 import { colorOf } from './theme.ts'
 import type { Mark } from './timeline.ts'
+
+/** The part of a uPlot instance that is needed here. Positions are in device pixels. */
+interface Canvas {
+  readonly ctx: CanvasRenderingContext2D
+  readonly bbox: Readonly<Record<'left' | 'top' | 'width' | 'height', number>>
+  valToPos(value: number, scale: string, inDevicePixels: boolean): number
+}
 
 const styles = {
   switch: { color: '--accent', dashes: [4, 4] },
@@ -13,7 +19,7 @@ const styles = {
 const labelRows = 5
 
 /** Marks outside the plot's time range are skipped. */
-export function drawMarks(plot: UPlot, marks: readonly Mark[]): void {
+export function drawMarks(plot: Canvas, marks: readonly Mark[]): void {
   const { ctx, bbox } = plot
   const px = devicePixelRatio
   const right = bbox.left + bbox.width

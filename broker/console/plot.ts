@@ -63,7 +63,7 @@ export class Plot {
         ],
         // Leave room for the last time label, and for the labels of marks above the lines.
         padding: [null, 30, null, null],
-        scales: { y: { range: (_, __, max) => [0, Math.max(max, yMaxFloor) * 1.25] } },
+        scales: { y: { range: (_, __, max) => [0, Math.max(max, yMaxFloor) * 1.4] } },
         hooks: { draw: [plot => drawMarks(plot, stats.timeline.marks)] },
       },
       this.data(),

@@ -165,7 +165,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
       .getByRole('row', { name: /striped:auto:file/ })
       .getByText(broker.data)
       .waitFor()
-    await page.getByLabel('Switch to').fill('nonsense')
+    await page.getByRole('textbox', { name: 'Switch to' }).fill('nonsense')
     await page.getByRole('button', { name: 'Switch…' }).click()
     await page.getByRole('alert').getByText('INVALID_SPEC').waitFor()
   })

@@ -90,14 +90,17 @@ describe.skipIf(isSkipped)(`the console after a node is killed (needs ${chromium
     await open(browser, survivor, 'log')
     await open(victimBrowser, victim, 'overview')
     await until(async () => (await client.admin().describeLoad()).nodes?.length === 3)
-    // The node that makes a switch becomes the sequencer.
+    // On a busy machine, the switch may choose another sequencer.
     const operator = await connect(cluster.urls[victim] as string, {
       balance: false,
       brokerTimeoutMs: 60_000,
     })
-    await operator.admin().switchLog('native')
+    await until(async () => {
+      await operator.admin().switchLog('native')
+      const { segments } = await operator.admin().describeLog()
+      return segments.at(-1)?.placement?.[0]?.startsWith('n1@')
+    })
     await operator.close()
-    expect((await client.admin().describeLog()).segments.at(-1)?.placement?.[0]).toMatch(/^n1@/)
     await expectMarks(victimBrowser, [switchLabel])
     await cluster.kill(victim)
     await expectMarks(browser, [switchLabel, ...failureLabels])

@@ -98,7 +98,9 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
       .getByRole('button', { name: 'striped:auto:file' })
       .click()
     await page.getByText(/^Gain: .* then limited by/).waitFor()
-    expect(await page.getByLabel('Switch to').inputValue()).toBe('striped:auto:file')
+    expect(await page.getByRole('textbox', { name: 'Switch to' }).inputValue()).toBe(
+      'striped:auto:file',
+    )
     await load.stop()
     await client.close()
     await page.getByText(/^Advice: /).waitFor({ state: 'detached' })

@@ -58,9 +58,19 @@ async function demo({ page }: Browser): Promise<void> {
     await page.setViewportSize({ ...sizes.desktop, height: 850 })
     await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
     await until(() => output.includes('is running again'), 180_000)
-    // Moves the marks away from the right edge.
-    await sleep(12_000)
-    await page.screenshot({ path: join(folder, 'demo.png') })
+    await page.getByRole('img', { name: /^Records .* n3 back/ }).waitFor()
+    // The plots are up to three seconds behind.
+    await sleep(3000)
+    const card = await page
+      .locator('.card', { hasText: 'Before and after each switch' })
+      .boundingBox()
+    const clip = {
+      x: 0,
+      y: 0,
+      width: sizes.desktop.width,
+      height: (card?.y ?? 0) + (card?.height ?? 0) + 12,
+    }
+    await page.screenshot({ path: join(folder, 'demo.png'), fullPage: true, clip })
     await page.emulateMedia({ colorScheme: 'dark' })
     await new ConsolePage(page).go('overview')
     await sleep(500)
