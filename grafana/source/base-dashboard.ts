@@ -1,7 +1,6 @@
-// What all dashboards have in common: the job and instance variables, the marks for log switches, and the links.
+// What all dashboards have in common: the job and instance variables, the annotations, and the links.
 
 import {
-  AnnotationQueryBuilder,
   DashboardBuilder,
   DashboardCursorSync,
   DashboardLinkBuilder,
@@ -11,8 +10,9 @@ import {
   VariableRefresh,
   VariableSort,
 } from '@grafana/grafana-foundation-sdk/dashboard'
+import { annotations } from './annotations.ts'
 import { datasource } from './presets.ts'
-import { indexBefore, ofCluster, openSegmentIndex, recentBrokers } from './queries.ts'
+import { ofCluster, recentBrokers } from './queries.ts'
 
 const tags = ['logloom']
 
@@ -28,7 +28,7 @@ export function baseDashboard(uid: string, title: string, description: string): 
     .refresh('10s')
     .time({ from: 'now-30m', to: 'now' })
     .link(withoutPlacement(links.asDropdown(true).includeVars(true).keepTime(true).build()))
-    .annotation(withoutPlacement(switchMarks().build()))
+    .annotations(annotations().map(each => withoutPlacement(each.build())))
     .withVariable(
       new DatasourceVariableBuilder('datasource').label('Data source').type('prometheus'),
     )
@@ -64,16 +64,4 @@ function variable(name: string, query: string): QueryVariableBuilder {
     .definition(query)
     .refresh(VariableRefresh.OnTimeRangeChanged)
     .sort(VariableSort.AlphabeticalAsc)
-}
-
-/** Marks the intervals in which the index of the open segment grew. */
-function switchMarks(): AnnotationQueryBuilder {
-  const before = indexBefore('$__interval')
-  return new AnnotationQueryBuilder()
-    .name('Reconfigurations')
-    .datasource(datasource)
-    .iconColor('purple')
-    .expr(`max by (loglet_kind) (${openSegmentIndex}) > on () group_left () ${before}`)
-    .titleFormat('Switched to {{loglet_kind}}')
-    .step('10s')
 }

@@ -56,7 +56,9 @@ export function graph(
   unit: Unit,
   series: Series,
 ): GraphBuilder {
-  return new GraphBuilder()
+  // An axis of counts would otherwise have ticks such as 0.2.
+  const panel = unit === 'locale' ? new GraphBuilder().decimals(0) : new GraphBuilder()
+  return panel
     .title(title)
     .description(description)
     .datasource(datasource)
@@ -176,6 +178,13 @@ export function table(
       ...(widthPx === undefined ? [] : [{ id: 'custom.width', value: widthPx }]),
     ])
   return panel
+}
+
+/** A table's initial order. Prometheus returns the rows in any order. */
+export function ascending(...headers: readonly string[]): common.TableSortByFieldStateBuilder[] {
+  return headers.map(header =>
+    new common.TableSortByFieldStateBuilder().displayName(header).desc(false),
+  )
 }
 
 export function queries(series: Series): DataqueryBuilder[] {

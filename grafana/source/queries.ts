@@ -20,6 +20,12 @@ export function recentBrokers(buildInfo = 'logloom_build_info'): string {
   return `present_over_time(${buildInfo}[7d])`
 }
 
+/** 1 or 0 for each broker. In a job named `logloom`, a target counts even if it has never responded. */
+export const brokerUp = onlyBrokers(
+  ofCluster('up'),
+  `(${recentBrokers(ofCluster('logloom_build_info'))} or up{job="logloom"})`,
+)
+
 /** 0 where `expr` has no value although a broker is up. Unlike `or vector(0)`, it does not hide an outage. */
 export function orZero(expr: string): string {
   return `${expr} or 0 * max(${ofCluster('logloom_build_info')})`
@@ -73,7 +79,7 @@ export function mean(metric: string, select = ofCluster): string {
   return `${rate(select(`${metric}_sum`))} / ${rate(select(`${metric}_count`))}`
 }
 
-export const openSegmentIndex = ofCluster('logloom_log_open_segment_index')
+const openSegmentIndex = ofCluster('logloom_log_open_segment_index')
 
 /**
  * The number of reconfigurations within `window`, per job. Each adds 1 to the index of the open segment, which all
@@ -84,7 +90,7 @@ export function reconfigurations(window: string, index = openSegmentIndex): stri
 }
 
 /** The index of the open segment `window` ago. If no broker was up then, the last one before or the first one after. */
-export function indexBefore(window: string, index = openSegmentIndex): string {
+function indexBefore(window: string, index = openSegmentIndex): string {
   const candidates = [
     `max by (job) (${index} offset ${window})`,
     `max by (job) (max_over_time(${index}[1h] offset ${window}))`,

@@ -30,6 +30,10 @@ export function targetsOf({ targets = [] }: model.Panel): readonly Dataquery[] {
   return targets as Dataquery[]
 }
 
+function withLabels(format: string, metric: Sample['metric']): string {
+  return format.replace(/{{(\w+)}}/g, (_, label: string) => metric[label] ?? '')
+}
+
 export class DashboardView {
   private readonly prometheus: Prometheus
   private readonly dashboard: model.Dashboard
@@ -80,16 +84,27 @@ export class DashboardView {
     const values: Record<string, number> = {}
     for (const { expr, legendFormat = '' } of targetsOf(this.panel(title)))
       for (const { metric, value } of await this.query(expr, sinceMs))
-        values[legendFormat.replace(/{{(\w+)}}/g, (_, label: string) => metric[label] ?? '')] =
-          Number(value[1])
+        values[withLabels(legendFormat, metric)] = Number(value[1])
     return values
   }
 
   /** The sum of a graph's bars since a Unix time. */
   async total(title: string, sinceMs: number): Promise<number> {
     const [{ expr }] = targetsOf(this.panel(title)) as [Dataquery]
-    const points = await this.prometheus.points(await this.interpolate(expr), sinceMs, stepMs)
-    return points.reduce((sum, value) => sum + value, 0)
+    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, stepMs)
+    return series.flatMap(({ values }) => values).reduce((sum, [, value]) => sum + Number(value), 0)
+  }
+
+  /** The title of each step that an annotation has marked since a Unix time. */
+  async marks(name: string, sinceMs: number): Promise<readonly string[]> {
+    const annotation = this.dashboard.annotations?.list?.find(each => each.name === name)
+    if (annotation === undefined)
+      throw new Error(`${this.dashboard.title} has no annotation "${name}"`)
+    const { expr = '', titleFormat = '' } = annotation
+    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, stepMs)
+    return series.flatMap(({ metric, values }) =>
+      values.filter(([, value]) => Number(value) !== 0).map(() => withLabels(titleFormat, metric)),
+    )
   }
 
   /** The rows of a table, by column header. */

@@ -33,6 +33,11 @@ const read = (path: string): string => readFileSync(join(rootDirectory, path), '
 /** Queries that return no data on a healthy cluster, with the fault that each needs. */
 const needsFault: Readonly<Record<string, string>> = {
   'alert LogloomCertExpiring': 'nodes with certificates',
+  // See the tests that kill a node.
+  'annotation Failovers': 'a failed sequencer',
+  'annotation Brokers down': 'a stopped broker',
+  // See values.long.test.ts.
+  'annotation New placements': 'a log directory that fails or returns',
   // See mirror.long.test.ts.
   'alert LogloomMirrorLagHigh': 'a mirror',
   'alert LogloomMirrorFailing': 'a mirror',
@@ -111,6 +116,8 @@ describe.skipIf(!hasPrometheus)(
     let cluster: ClusterOfProcesses
     let prometheus: Prometheus
     let stopLoad: () => Promise<void>
+    let victim: number
+    let killedAtMs: number
     let finish: () => void
     let over: Promise<void>
 
@@ -245,12 +252,28 @@ describe.skipIf(!hasPrometheus)(
 
     it('turns red for one stopped node, while the log stays available', async () => {
       await stopLoad()
-      await cluster.kill(2)
+      // Without its sequencer, the log must fail over.
+      const client = await connect(cluster.urls)
+      const [placement = ''] = (await client.admin().describeLog()).segments.at(-1)?.placement ?? []
+      await client.close()
+      victim = cluster.names.indexOf(placement.split('@')[0] ?? '')
+      killedAtMs = Date.now()
+      await cluster.kill(victim)
       const overview = new DashboardView(prometheus, 'overview')
       await eventually(() => overview.stat('Brokers down')).toEqual({ value: 1, color: 'red' })
       await eventually(async () => (await overview.stat('Problems')).value).toBeGreaterThan(0)
       await eventually(() => overview.stat('Brokers up')).toEqual({ value: 2, color: 'green' })
       await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
+    })
+
+    it('marks the stopped node and the failover, which is no switch', async () => {
+      const overview = new DashboardView(prometheus, 'overview')
+      const instance = new URL(cluster.urls[victim] as string).host
+      await eventually(() => overview.marks('Brokers down', killedAtMs)).toContain(
+        `${instance} was down`,
+      )
+      await eventually(() => overview.marks('Failovers', killedAtMs)).toContain('Log failover')
+      expect(await overview.marks('Switches', killedAtMs)).toEqual([])
     })
   },
 )

@@ -29,6 +29,10 @@ export interface Sample {
   readonly value: readonly [number, string]
 }
 
+export interface Series extends Pick<Sample, 'metric'> {
+  readonly values: readonly Sample['value'][]
+}
+
 export class Prometheus {
   private readonly child: ChildProcess
   private readonly url: string
@@ -76,14 +80,14 @@ export class Prometheus {
       .result
   }
 
-  /** Runs a range query up to now. @returns the values of all series */
-  async points(expr: string, sinceMs: number, stepMs: number): Promise<readonly number[]> {
+  /** Runs a range query up to now. */
+  async range(expr: string, sinceMs: number, stepMs: number): Promise<readonly Series[]> {
     const range = { start: seconds(sinceMs), end: seconds(Date.now()), step: seconds(stepMs) }
-    const { result } = await this.get<{ result: { values: Sample['value'][] }[] }>('query_range', {
+    const { result } = await this.get<{ result: Series[] }>('query_range', {
       query: expr,
       ...range,
     })
-    return result.flatMap(({ values }) => values.map(([, value]) => Number(value)))
+    return result
   }
 
   labelValues(label: string, series: string): Promise<readonly string[]> {

@@ -16,8 +16,8 @@ export const dashboardNames: readonly string[] = Object.keys(dashboards)
 export function panelQueries(name: string): readonly NamedQuery[] {
   const dashboard = readDashboard(name)
   // An annotation matches for only one interval, so check whether it matched at any time.
-  const annotations = (dashboard.annotations?.list ?? []).map(({ expr }) => ({
-    by: `${name}: annotation`,
+  const annotations = (dashboard.annotations?.list ?? []).map(({ name: title, expr }) => ({
+    by: `annotation ${title}`,
     expr: `count_over_time((${expr})[3m:1s])`,
   }))
   const panels = panelsOf(dashboard).flatMap(panel =>

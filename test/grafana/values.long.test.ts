@@ -73,7 +73,7 @@ describe.skipIf(!hasPrometheus)(
 
     it('show neither another program nor another cluster', async () => {
       const process = view('process')
-      for (const title of ['CPU', 'Resident memory', 'Open files'])
+      for (const title of ['CPU (100% is one core)', 'Resident memory', 'Open files (% of limit)'])
         await eventually(async () => Object.keys(await process.graph(title))).toEqual([instance])
       expect(await process.options('job')).toEqual(['production', 'staging'])
       expect(await process.options('instance')).toEqual([instance])
@@ -94,6 +94,15 @@ describe.skipIf(!hasPrometheus)(
         value: 4,
       })
       await eventually(() => view('log').total('Reconfigurations', sinceMs)).toBe(4)
+      await eventually(async () =>
+        (await view('log').marks('Switches', sinceMs)).toSorted(),
+      ).toEqual([
+        'Switch to file',
+        'Switch to file,sync=1000ms',
+        'Switch to striped:3:file',
+        'Switch to striped:auto:file',
+      ])
+      expect(await view('log').marks('Failovers', sinceMs)).toEqual([])
       await eventually(() => view('log').table('Reconfigurations by reason')).toContainEqual({
         Reason: 'operator',
         From: 'file',
@@ -119,7 +128,9 @@ describe.skipIf(!hasPrometheus)(
       await eventually(() => groups.table('Highest lag')).toEqual([
         { Group: 'billing', Topic: 'orders', 'Lag in records': 1234 },
       ])
-      await eventually(() => view('topic').graph('Consumer lag')).toEqual({ orders: 1234 })
+      await eventually(() => view('topic').graph('Consumer lag (records)')).toEqual({
+        orders: 1234,
+      })
     })
 
     it('show the rates, batch sizes and latency of a known load', async () => {
@@ -218,7 +229,7 @@ describe.skipIf(!hasPrometheus)(
       const reader = client.read('idle')[Symbol.asyncIterator]()
       // Rejects when the client closes.
       void Promise.allSettled([reader.next()])
-      await eventually(() => view('overview').graph('Subscriptions')).toEqual({
+      await eventually(() => view('overview').graph('Subscriptions (% of limit)')).toEqual({
         [instance]: 2 / Number(limit?.value[1]),
       })
     })
@@ -311,7 +322,7 @@ describe.skipIf(!hasPrometheus)(
             before: before.bytesPerSecond,
             after: after.bytesPerSecond,
           })
-          expect(await log.graph('p50')).toEqual({
+          expect(await log.graph('Latency p50')).toEqual({
             before: ms(before.p50Ms),
             after: ms(after.p50Ms),
           })
@@ -329,14 +340,14 @@ describe.skipIf(!hasPrometheus)(
 
     it('turn red for an offline log directory', async () => {
       const overview = view('overview')
-      await eventually(() => overview.stat('Directories offline')).toEqual({
+      await eventually(() => overview.stat('Log dirs offline')).toEqual({
         value: 0,
         color: 'green',
       })
       await client.admin().switchLog('memory')
       const [, path] = logDirs()
       await rename(path, `${path}-unmounted`)
-      await eventually(() => overview.stat('Directories offline')).toEqual({
+      await eventually(() => overview.stat('Log dirs offline')).toEqual({
         value: 1,
         color: 'red',
       })
@@ -344,6 +355,20 @@ describe.skipIf(!hasPrometheus)(
       await eventually(() => view('log').table('Log directories')).toContainEqual(
         expect.objectContaining({ Path: path, Online: 0 }),
       )
+    })
+
+    it('mark the restart and the new placement when the directory is back', async () => {
+      await client.admin().switchLog('striped:2:file')
+      await client.close()
+      const sinceMs = Date.now()
+      await broker.kill('SIGTERM')
+      const [, path] = logDirs()
+      await rename(`${path}-unmounted`, path)
+      broker = await start(Number(new URL(broker.url).port))
+      client = await connect(broker.url, patient)
+      const log = view('log')
+      await eventually(() => log.marks('Brokers down', sinceMs)).toContain(`${instance} was down`)
+      await eventually(() => log.marks('New placements', sinceMs)).toHaveLength(1)
     })
   },
 )

@@ -9,6 +9,7 @@ import { aggregate, ofBrokers, ofCluster, rate, rateFromZero } from '../queries.
 const state = (metric: string, label = 'topic'): string =>
   aggregate('max', ofCluster(metric, `${label}=~"$topic"`), label)
 const ofTables = (metric: string): string => state(metric, 'table')
+const needsZooKeeper = 'Requires --zookeeper-port'
 
 export const applications = baseDashboard(
   'logloom-applications',
@@ -32,7 +33,7 @@ export const applications = baseDashboard(
       .span(6),
   )
   .withPanel(
-    usageGraph('Table capacity', 'All tables as a fraction of tablesBytesMax.', 0.9, {
+    usageGraph('Table capacity used', 'All tables as a fraction of tablesBytesMax.', 0.9, {
       '{{instance}}': ofBrokers('logloom_tables_usage_ratio'),
     }).span(6),
   )
@@ -40,7 +41,7 @@ export const applications = baseDashboard(
     graph('Operations', 'Successful table, lease, job, stream and SQL requests.', 'reqps', {
       '{{op}}': `${rate(ofBrokers('logloom_operations_total', 'code="ok"'), 'op')} > 0`,
     })
-      .noValue('None reported')
+      .noValue('No table, job, stream or SQL requests')
       .span(6),
   )
   .withPanel(
@@ -62,7 +63,7 @@ export const applications = baseDashboard(
     }).span(6),
   )
   .withPanel(
-    graph('Watchers and leases', 'Open watches, and live leases in the cluster.', 'short', {
+    graph('Watchers and leases', 'Open watches, and live leases in the cluster.', 'locale', {
       watchers: `sum(${ofBrokers('logloom_table_watchers')})`,
       leases: `max(${ofCluster('logloom_leases')})`,
     }).span(6),
@@ -81,9 +82,9 @@ export const applications = baseDashboard(
   .withRow(
     collapsedRow('Streams')
       .withPanel(
-        graph('Streams', 'Open or closed. Their traffic is that of the topic "/".', 'short', {
+        graph('Streams', 'Open or closed. Their traffic is that of the topic "/".', 'locale', {
           streams: `max(${ofCluster('logloom_streams')})`,
-        }),
+        }).span(12),
       )
       .withPanel(
         graph(
@@ -93,21 +94,23 @@ export const applications = baseDashboard(
           {
             expired: rate(ofBrokers('logloom_streams_expired_total')),
           },
-        ),
+        ).span(12),
       ),
   )
 
   .withRow(
     collapsedRow('Verifiable topics')
       .withPanel(
-        graph('Hashing lag', 'Records that no signed checkpoint covers yet.', 'short', {
+        graph('Hashing lag (records)', 'Records that no signed checkpoint covers yet.', 'short', {
           '{{topic}}': state('logloom_verifiable_lag_records'),
-        }).noValue('No verifiable topics'),
+        })
+          .span(12)
+          .noValue('No verifiable topics'),
       )
       .withPanel(
         graph('Hashed records', 'Records added to the Merkle trees.', 'recps', {
           hashed: rate(ofBrokers('logloom_verifiable_hashed_records_total')),
-        }),
+        }).span(12),
       ),
   )
 
@@ -116,18 +119,18 @@ export const applications = baseDashboard(
       .withPanel(
         graph('SQL executions', 'Runs of statements in an engine, by result.', 'ops', {
           '{{result}}': rate(ofBrokers('logloom_sql_executions_total'), 'result'),
-        }),
+        }).span(12),
       )
       .withPanel(
         graph(
           'SQL engines',
           'Each broker has up to 4 processes; further statements queue.',
-          'short',
+          'locale',
           {
             '{{state}}': aggregate('sum', ofBrokers('logloom_sql_engines'), 'state'),
             queued: `sum(${ofBrokers('logloom_sql_queued')})`,
           },
-        ),
+        ).span(12),
       ),
   )
 
@@ -135,14 +138,14 @@ export const applications = baseDashboard(
     collapsedRow('ZooKeeper (requires --zookeeper-port)')
       .withPanel(
         graph('ZooKeeper requests', 'Completed requests, and watch events sent.', 'reqps', {
-          '{{op}}': rate(ofBrokers('logloom_zookeeper_requests_total'), 'op'),
+          '{{op}}': `${rate(ofBrokers('logloom_zookeeper_requests_total'), 'op')} > 0`,
           events: rate(ofBrokers('logloom_zookeeper_watch_events_total')),
-        }),
+        }).noValue(needsZooKeeper),
       )
       .withPanel(
         graph('ZooKeeper latency', 'Mean time from arrival to response.', 's', {
           mean: `${rate(ofBrokers('logloom_zookeeper_request_seconds_total'))} / ${rate(ofBrokers('logloom_zookeeper_requests_total'))}`,
-        }),
+        }).noValue(needsZooKeeper),
       )
       .withPanel(
         eventGraph('ZooKeeper errors', 'NoNode and NodeExists are often normal.', 'reqps', {
@@ -153,23 +156,28 @@ export const applications = baseDashboard(
         graph(
           'Sessions and watches',
           'A session without a connection is moving or will expire.',
-          'short',
+          'locale',
           {
             sessions: `max(${ofBrokers('logloom_zookeeper_sessions')})`,
             connections: `sum(${ofBrokers('logloom_zookeeper_connections')})`,
             watches: `sum(${ofBrokers('logloom_zookeeper_watches')})`,
           },
-        ),
+        ).noValue(needsZooKeeper),
       )
       .withPanel(
         graph('Znodes', 'Each broker stores a copy.', 'short', {
           all: `max(${ofBrokers('logloom_zookeeper_nodes')})`,
           ephemeral: `max(${ofBrokers('logloom_zookeeper_ephemeral_nodes')})`,
-        }),
+        }).noValue(needsZooKeeper),
       )
       .withPanel(
-        usageGraph('ZooKeeper capacity', 'All znodes as a fraction of zookeeperBytesMax.', 0.9, {
-          '{{instance}}': ofBrokers('logloom_zookeeper_usage_ratio'),
-        }),
+        usageGraph(
+          'ZooKeeper capacity used',
+          'All znodes as a fraction of zookeeperBytesMax.',
+          0.9,
+          {
+            '{{instance}}': ofBrokers('logloom_zookeeper_usage_ratio'),
+          },
+        ).noValue(needsZooKeeper),
       ),
   )

@@ -65,7 +65,7 @@ export const groups = baseDashboard(
           expr: `sort_desc(topk(20, ${partitionLag} or on (group, topic) ${lagRecords}))`,
         },
       ],
-    ),
+    ).noValue(noGroups),
   )
 
   .withRow(new RowBuilder('Failures'))
@@ -98,7 +98,7 @@ export const groups = baseDashboard(
   .withRow(
     collapsedRow('Members')
       .withPanel(
-        graph('Members', 'Includes disconnected members in their grace period.', 'short', {
+        graph('Members', 'Includes disconnected members in their grace period.', 'locale', {
           '{{group}}': byGroup('logloom_consumer_group_members'),
         })
           .noValue(noGroups)
@@ -108,7 +108,7 @@ export const groups = baseDashboard(
         eventGraph(
           'Stalled members',
           'Connected members that have lag but have not committed for 5 minutes.',
-          'short',
+          'locale',
           {
             '{{group}}': byGroup('logloom_consumer_group_stalled_members'),
           },
@@ -134,7 +134,7 @@ export const groups = baseDashboard(
   .withRow(
     collapsedRow('Transactions')
       .withPanel(
-        graph('Open transactions', 'Started, but not yet committed or aborted.', 'short', {
+        graph('Open transactions', 'Started, but not yet committed or aborted.', 'locale', {
           open: `max(${ofCluster('logloom_transactions_open')})`,
         }).span(12),
       )
@@ -176,7 +176,7 @@ export const groups = baseDashboard(
         }).noValue(noQueues),
       )
       .withPanel(
-        graph('Active members', 'Members with records in flight.', 'short', {
+        graph('Active members', 'Members with records in flight.', 'locale', {
           '{{group}}': byGroup('logloom_share_group_members'),
         }).noValue(noQueues),
       )

@@ -26,21 +26,21 @@ export const jobQueues = table(
 export const unfinishedJobs = graph(
   'Waiting and running jobs',
   'Waiting includes the backoff between two attempts.',
-  'short',
+  'locale',
   { '{{topic}} waiting': inState('waiting'), '{{topic}} running': inState('running') },
 ).noValue(noJobs)
 
 export const failedJobs = graph(
   'Failed jobs',
   'Jobs that failed their last attempt, until they are retried or discarded.',
-  'short',
+  'locale',
   { '{{topic}}': inState('failed') },
 ).noValue(noJobs)
 
 export const scheduledJobs = graph(
   'Scheduled jobs',
   'Not yet in the queue. A repeating job counts once.',
-  'short',
+  'locale',
   { '{{topic}}': inState('scheduled') },
 ).noValue(noJobs)
 

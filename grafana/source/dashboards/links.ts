@@ -1,6 +1,6 @@
 // Panels for the links between the nodes of a cluster. Each node reports its own links.
 
-import { collapsedRow, graph, table } from '../presets.ts'
+import { ascending, collapsedRow, graph, table } from '../presets.ts'
 import { aggregate, ofCluster, rate } from '../queries.ts'
 
 const by = 'node, peer'
@@ -37,19 +37,26 @@ export const linksRow = collapsedRow('Links between nodes')
         { header: 'Latency', unit: 's', expr: withState(latency) },
         { header: 'Queued', unit: 'bytes', expr: withState(perLink('logloom_peer_queued_bytes')) },
       ],
-    ).noValue('–'),
+    )
+      .sortBy(ascending('From', 'To'))
+      .noValue('–'),
   )
   .withPanel(
-    graph('Bad links', '1 while a link is slow, one-way or down.', 'short', {
+    graph('Bad links', '1 while a link is slow, one-way or down.', 'locale', {
       [legend]: perLink('logloom_peer_link_state', 'state!="up"'),
     })
       .noValue(noValue)
       .span(12),
   )
   .withPanel(
-    graph('Link latency', 'Round trip of requests that wait behind data.', 's', {
-      [legend]: latency,
-    })
+    graph(
+      'Link latency (without event loop delays)',
+      'Round trip of requests that wait behind data. On a fast link it can be 0.',
+      's',
+      {
+        [legend]: latency,
+      },
+    )
       .noValue(noValue)
       .span(12),
   )
@@ -63,6 +70,7 @@ export const linksRow = collapsedRow('Links between nodes')
         '{{node}} ← {{peer}}': rate(ofCluster('logloom_peer_received_bytes_total'), by),
       },
     )
+      .fillOpacity(0)
       .noValue(noValue)
       .span(12),
   )
@@ -70,7 +78,7 @@ export const linksRow = collapsedRow('Links between nodes')
     graph(
       'Unhealthy nodes',
       'How many brokers see the node as suspect, partitioned, slow, isolated or down.',
-      'short',
+      'locale',
       {
         '{{peer}}': aggregate(
           'sum',
@@ -86,7 +94,7 @@ export const linksRow = collapsedRow('Links between nodes')
     graph(
       'Unhealthy disks',
       "1 while a node's disks are suspect, slow, full or failed, compared with those of the other nodes.",
-      'short',
+      'locale',
       {
         '{{node}}': aggregate(
           'max',

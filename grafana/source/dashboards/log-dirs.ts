@@ -1,6 +1,6 @@
 // Panels for log directories. They group by node, because one broker also reports the nodes that run no broker.
 
-import { graph, stackedGraph, table, usageGraph } from '../presets.ts'
+import { ascending, graph, stackedGraph, table, usageGraph } from '../presets.ts'
 import { aggregate, ofCluster, rate } from '../queries.ts'
 
 const by = 'node, path'
@@ -28,7 +28,7 @@ export const sortBacklog = graph(
   'Log files that are yet to be sorted by partition. It grows while a node has no spare disk or CPU.',
   'bytes',
   { [legend]: perDirectory('logloom_sort_backlog_bytes') },
-)
+).fillOpacity(0)
 
 export const sortWrites = graph(
   'Bytes written by sorting',
@@ -49,19 +49,22 @@ export const directoryUsage = usageGraph(
   'Includes the files of other programs on the same disk.',
   diskUsedMax,
   { [legend]: directoryDiskUsed },
-)
+).fillOpacity(0)
 
 export const directoryTable = table(
   'Log directories',
   'The data directory is always listed. An offline directory has no sizes.',
   { node: 'Node', path: 'Path' },
   [
-    { header: 'Online', unit: 'bool_yes_no', expr: directoryOnline },
+    { header: 'Online', unit: 'bool_yes_no', expr: directoryOnline, widthPx: 80 },
     { header: 'Log files', unit: 'bytes', expr: perDirectory('logloom_log_dir_used_bytes') },
-    { header: 'Free', unit: 'bytes', expr: free },
-    { header: 'Disk size', unit: 'bytes', expr: total },
-    { header: 'Writes', unit: 'Bps', expr: written },
+    { header: 'Free', unit: 'bytes', expr: free, widthPx: 100 },
+    { header: 'Disk size', unit: 'bytes', expr: total, widthPx: 100 },
+    { header: 'Writes', unit: 'Bps', expr: written, widthPx: 110 },
     { header: 'Pending I/O', unit: 's', expr: perDirectory('logloom_log_dir_io_pending_seconds') },
     { header: 'I/O errors', unit: 'short', expr: perDirectory('logloom_log_dir_io_errors_total') },
   ],
-).overrideByName('path', [{ id: 'custom.width', value: 400 }])
+)
+  .sortBy(ascending('Node', 'Path'))
+  .overrideByName('node', [{ id: 'custom.width', value: 90 }])
+  .overrideByName('path', [{ id: 'custom.width', value: 400 }])

@@ -50,6 +50,8 @@ import {
   switchTable,
 } from './switches.ts'
 
+const needsMirror = 'Requires a mirror: logloom log mirror'
+
 /** Each broker reports the counters of all log servers. */
 const serverRate = (metric: string): string =>
   `max by (server) (${rate(ofCluster(metric), 'instance, server')})`
@@ -104,9 +106,14 @@ export const log = baseDashboard(
   .withPanel(lastP99().span(3))
   .withPanel(lastSaturated())
   .withPanel(
-    stackedGraph('Bytes appended by loglet', 'Purple lines mark switches.', 'Bps', {
-      '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_bytes_total'), 'loglet_kind'),
-    })
+    stackedGraph(
+      'Bytes appended by loglet',
+      'Purple lines mark switches, and red ones failovers.',
+      'Bps',
+      {
+        '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_bytes_total'), 'loglet_kind'),
+      },
+    )
       .span(12)
       .height(8),
   )
@@ -162,9 +169,14 @@ export const log = baseDashboard(
     collapsedRow('Segment chain')
       .withPanel(openSegment)
       .withPanel(
-        eventGraph('Reconfigurations', 'Log switches, requested or automatic.', 'short', {
-          reconfigurations: reconfigurations('$__interval'),
-        })
+        eventGraph(
+          'Reconfigurations',
+          'New segments of the log: switches, failovers and maintenance.',
+          'short',
+          {
+            reconfigurations: reconfigurations('$__interval'),
+          },
+        )
           .decimals(0)
           .interval('10s'),
       )
@@ -185,7 +197,7 @@ export const log = baseDashboard(
           .span(16),
       )
       .withPanel(
-        graph('Segments', 'By loglet and state.', 'short', {
+        stackedGraph('Segments', 'By loglet and state.', 'locale', {
           '{{loglet_kind}} {{state}}': max('logloom_log_segments', 'loglet_kind, state'),
         }).span(6),
       )
@@ -198,10 +210,11 @@ export const log = baseDashboard(
           .span(6),
       )
       .withPanel(
-        graph('Replicas', 'Replication factor and in-sync replicas.', 'short', {
+        graph('Replicas', 'Replication factor and in-sync replicas.', 'locale', {
           '{{loglet_kind}} {{state}}': max('logloom_loglet_replicas', 'loglet_kind, state'),
           '{{loglet_kind}} {{state}} in sync': `min by (loglet_kind, state) (${ofCluster('logloom_loglet_replicas_in_sync')})`,
         })
+          .fillOpacity(0)
           .noValue('Requires a cluster')
           .span(6),
       )
@@ -235,7 +248,7 @@ export const log = baseDashboard(
         graph(
           'Scrub results',
           'Passes and corrupt replicas since each log server started.',
-          'short',
+          'locale',
           {
             '{{server}} passes': max('logloom_scrub_passes_total', 'server'),
             '{{server}} corrupt': max('logloom_replica_corruptions_total', 'server'),
@@ -256,7 +269,7 @@ export const log = baseDashboard(
         }),
       )
       .withPanel(
-        graph('Apply lag', 'Log tail minus the applied position.', 'short', {
+        graph('Apply lag (entries)', 'Log tail minus the applied position.', 'locale', {
           '{{instance}}': `${ofBrokers('logloom_log_tail_position')} - ${ofBrokers('logloom_log_applied_position')}`,
         }),
       )
@@ -290,18 +303,25 @@ export const log = baseDashboard(
       )
       .withPanel(
         graph('Key index size', 'For the topics with logloom.key.index.', 'bytes', {
-          '{{instance}}': ofBrokers('logloom_key_index_bytes'),
-        }),
+          '{{instance}}': `${ofBrokers('logloom_key_index_bytes')} > 0`,
+        })
+          .span(12)
+          .noValue('No topic has logloom.key.index'),
       )
       .withPanel(
-        graph('Key index lag', 'Records that a read of one key may have to scan.', 'short', {
-          '{{instance}}': ofBrokers('logloom_key_index_lag_records'),
-        }),
+        graph(
+          'Key index lag (records)',
+          'Records that a read of one key may have to scan.',
+          'short',
+          {
+            '{{instance}}': ofBrokers('logloom_key_index_lag_records'),
+          },
+        ).span(12),
       ),
   )
 
   .withRow(
-    collapsedRow('Storage backends and tiered storage')
+    collapsedRow('Storage backends (S3, Kafka, ZooKeeper, etcd)')
       .withPanel(
         graph('Size by loglet', 'Untrimmed segment bytes.', 'bytes', {
           '{{loglet_kind}}': max('logloom_log_segment_bytes', 'loglet_kind'),
@@ -337,31 +357,35 @@ export const log = baseDashboard(
         graph('Checkpoint uploads', 'Checkpoint files sent to the storage backend.', 'Bps', {
           uploaded: orZero(rate(ofCluster('logloom_checkpoint_uploaded_bytes_total'))),
         }),
-      )
-      .withPanel(
-        graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
-          moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
-        }),
-      )
-      .withPanel(
-        graph('Tiering backlog', 'Grows if tiered storage is down or too slow.', 'bytes', {
-          waiting: orZero(max('logloom_tier_waiting_bytes')),
-        }),
-      )
-      .withPanel(
-        graph('Tiering lag', 'How long the oldest segment has been overdue.', 's', {
-          wait: orZero(max('logloom_tier_oldest_wait_seconds')),
-        }),
-      )
-      .withPanel(
-        graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
-          failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
-        }),
       ),
   )
 
   .withRow(
-    collapsedRow('History')
+    collapsedRow('Tiered storage (requires --tier-to)')
+      .withPanel(
+        graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
+          moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
+        }).span(6),
+      )
+      .withPanel(
+        graph('Tiering backlog', 'Grows if tiered storage is down or too slow.', 'bytes', {
+          waiting: orZero(max('logloom_tier_waiting_bytes')),
+        }).span(6),
+      )
+      .withPanel(
+        graph('Tiering lag', 'How long the oldest segment has been overdue.', 's', {
+          wait: orZero(max('logloom_tier_oldest_wait_seconds')),
+        }).span(6),
+      )
+      .withPanel(
+        graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
+          failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
+        }).span(6),
+      ),
+  )
+
+  .withRow(
+    collapsedRow('History window (see logloom history set)')
       .withPanel(
         graph(
           'Restorable history',
@@ -375,25 +399,29 @@ export const log = baseDashboard(
               'place',
             ),
           },
-        ),
+        ).span(12),
       )
       .withPanel(
         graph('Size of the history', 'Log bytes that only the history window keeps.', 'bytes', {
           '{{place}}': aggregate('max', ofCluster('logloom_history_bytes'), 'place'),
-        }),
+        }).span(12),
       ),
   )
 
   .withRow(
-    collapsedRow('Mirror')
+    collapsedRow('Mirror (requires logloom log mirror)')
       .withPanel(
         graph('Mirror lag', 'Age of the oldest write that a promotion would lose.', 's', {
           lag: max('logloom_mirror_lag_seconds'),
-        }),
+        })
+          .span(12)
+          .noValue(needsMirror),
       )
       .withPanel(
         graph('Mirror backlog', 'Log bytes that are not in the bucket yet.', 'bytes', {
           lag: max('logloom_mirror_lag_bytes'),
-        }),
+        })
+          .span(12)
+          .noValue(needsMirror),
       ),
   )

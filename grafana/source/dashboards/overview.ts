@@ -15,24 +15,21 @@ import {
   usageGraph,
 } from '../presets.ts'
 import {
+  brokerUp,
   mean,
   ofBrokers,
   ofCluster,
-  onlyBrokers,
   orZero,
   produceLatency,
   quantile,
   rate,
   rateFromZero,
-  recentBrokers,
   reconfigurations,
 } from '../queries.ts'
 import { directoryDiskUsed, directoryOnline, diskUsedMax } from './log-dirs.ts'
 import { lastGain, lastP50, lastP99, lastSwitch, lastThroughput } from './switches.ts'
 
 const buildInfo = ofCluster('logloom_build_info')
-/** 1 or 0 for each broker. In a job named `logloom`, a target counts even if it has never responded. */
-const up = onlyBrokers(ofCluster('up'), `(${recentBrokers(buildInfo)} or up{job="logloom"})`)
 const dataDiskUsed = `1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${ofCluster('logloom_storage_disk_total_bytes')}`
 const recordsIn = rateFromZero(ofBrokers('logloom_produce_records_total'))
 const recordsOut = rateFromZero(ofBrokers('logloom_fetch_records_total'))
@@ -68,7 +65,7 @@ export const overview = baseDashboard(
       'Brokers up',
       'Brokers that Prometheus can scrape.',
       'short',
-      `sum(${up}) or vector(0)`,
+      `sum(${brokerUp}) or vector(0)`,
       redBelow(1),
     ).span(3),
   )
@@ -77,7 +74,7 @@ export const overview = baseDashboard(
       'Brokers down',
       'Brokers that Prometheus cannot scrape.',
       'short',
-      `sum(1 - ${up})`,
+      `sum(1 - ${brokerUp})`,
       redFrom(1),
     ).span(3),
   )
@@ -103,7 +100,7 @@ export const overview = baseDashboard(
   )
   .withPanel(
     healthStat(
-      'Directories offline',
+      'Log dirs offline',
       'Log directories that are missing or have failed.',
       'short',
       orZero(`sum(1 - ${directoryOnline})`),
@@ -185,7 +182,7 @@ export const overview = baseDashboard(
   .withPanel(
     stat(
       'Reconfigurations (1 h)',
-      'Log switches, requested or automatic.',
+      'New segments of the log: switches, failovers and maintenance.',
       'short',
       reconfigurations('1h'),
     ).height(4),
@@ -196,7 +193,7 @@ export const overview = baseDashboard(
       eventGraph(
         'Health findings',
         'Each code has a runbook in docs/reference/health.md.',
-        'short',
+        'locale',
         {
           '{{code}} ({{level}}) on {{instance}}': ofBrokers('logloom_health_finding'),
         },
@@ -209,24 +206,26 @@ export const overview = baseDashboard(
       .withPanel(
         graph('Bytes in by topic', 'The 15 busiest topics.', 'Bps', {
           '{{topic}}': `topk(15, ${rateFromZero(ofBrokers('logloom_produce_bytes_total'), 'topic')})`,
-        }),
+        }).span(6),
       )
       .withPanel(
         graph('Requests', 'Completed requests, by API.', 'reqps', {
           '{{api}}': rateFromZero(ofBrokers('logloom_requests_total'), 'api'),
-        }),
+        }).span(6),
       )
       .withPanel(
         graph('Kafka requests', 'Completed requests, by Kafka API.', 'reqps', {
           '{{api}}': rateFromZero(ofBrokers('logloom_kafka_request_duration_seconds_count'), 'api'),
-        }).noValue('No Kafka clients'),
+        })
+          .span(6)
+          .noValue('No Kafka clients'),
       )
       .withPanel(
         graph('Kafka fetch sessions', 'Evictions mean that the session cache is full.', 'short', {
           '{{instance}} sessions': ofBrokers('logloom_kafka_fetch_sessions'),
           '{{instance}} partitions': ofBrokers('logloom_kafka_fetch_session_partitions'),
           'evictions/s': rate(ofBrokers('logloom_kafka_fetch_session_evictions_total')),
-        }),
+        }).span(6),
       )
       .withPanel(
         eventGraph('Request errors', 'By error code; see docs/reference/errors.md.', 'reqps', {
@@ -269,13 +268,17 @@ export const overview = baseDashboard(
       .withPanel(
         graph('Canary latency', 'Time to write a canary record and read it back.', 's', {
           '{{instance}} p99': quantile(0.99, 'logloom_canary_roundtrip_seconds', 'instance'),
-        }).noValue(needsCanary),
+        })
+          .span(12)
+          .noValue(needsCanary),
       )
       .withPanel(
         graph('Canary errors', 'Canary records that were lost (must be 0) or failed.', 'ops', {
           '{{instance}} lost': rate(ofBrokers('logloom_canary_lost_total'), 'instance'),
           '{{instance}} failed': rate(ofBrokers('logloom_canary_failed_total'), 'instance'),
-        }).noValue(needsCanary),
+        })
+          .span(12)
+          .noValue(needsCanary),
       ),
   )
 
@@ -283,7 +286,7 @@ export const overview = baseDashboard(
     collapsedRow('Memory and backpressure')
       .withPanel(
         usageGraph(
-          'Client memory',
+          'Client memory (% of budget)',
           'Memory for requests and responses. Reads wait from 50% of the budget, and writes are throttled from 75%.',
           0.75,
           {
@@ -302,9 +305,14 @@ export const overview = baseDashboard(
         ),
       )
       .withPanel(
-        graph('Waiting for memory', 'Requests that wait to be received or responded to.', 'short', {
-          '{{instance}}': ofBrokers('logloom_memory_waiting_requests'),
-        }),
+        graph(
+          'Waiting for memory',
+          'Requests that wait to be received or responded to.',
+          'locale',
+          {
+            '{{instance}}': ofBrokers('logloom_memory_waiting_requests'),
+          },
+        ),
       )
       .withPanel(
         eventGraph(
@@ -319,7 +327,7 @@ export const overview = baseDashboard(
       )
       .withPanel(
         usageGraph(
-          'State memory',
+          'State memory (% of limit)',
           'Estimated heap of the state. At 100%, new topics and groups are rejected.',
           0.8,
           {
@@ -333,19 +341,24 @@ export const overview = baseDashboard(
         }),
       )
       .withPanel(
-        usageGraph('Subscriptions', 'Open subscriptions, as a percentage of their limit.', 0.9, {
-          '{{instance}}': `${ofBrokers('logloom_subscriptions')} / ${ofBrokers('logloom_subscriptions_limit')}`,
-        }),
+        usageGraph(
+          'Subscriptions (% of limit)',
+          'Open subscriptions, as a percentage of their limit.',
+          0.9,
+          {
+            '{{instance}}': `${ofBrokers('logloom_subscriptions')} / ${ofBrokers('logloom_subscriptions_limit')}`,
+          },
+        ).span(6),
       )
       .withPanel(
         usageGraph(
-          'In-flight writes',
+          'In-flight writes (% of limit)',
           '100% is what the broker can complete within queueTimeTargetMs.',
           1,
           {
             '{{instance}}': `${ofBrokers('logloom_writes_under_way_bytes')} / ${ofBrokers('logloom_write_window_bytes')}`,
           },
-        ),
+        ).span(6),
       )
       .withPanel(
         eventGraph(
@@ -355,19 +368,19 @@ export const overview = baseDashboard(
           {
             '{{reason}}': rate(ofBrokers('logloom_shed_total'), 'reason'),
           },
-        ),
+        ).span(6),
       )
       .withPanel(
         eventGraph('Quota throttle time', 'Seconds of throttling per second.', 'short', {
           '{{kind}}': rate(ofBrokers('logloom_quota_throttle_seconds_total'), 'kind'),
-        }),
+        }).span(6),
       ),
   )
 
   .withRow(
     collapsedRow('Connections')
       .withPanel(
-        graph('Connections', 'Open connections, by broker.', 'short', {
+        graph('Connections', 'Open connections, by broker.', 'locale', {
           '{{instance}}': ofBrokers('logloom_ws_connections'),
         }),
       )
@@ -391,7 +404,7 @@ export const overview = baseDashboard(
         graph(
           'Paused connections',
           'Paused by backpressure: too many requests in flight, or unread responses.',
-          'short',
+          'locale',
           {
             '{{instance}}': ofBrokers('logloom_ws_paused_connections'),
           },
@@ -406,7 +419,7 @@ export const overview = baseDashboard(
         graph(
           'Pending handshakes',
           'Includes the scrape itself. Many suggest a reconnect storm or an attack.',
-          'short',
+          'locale',
           {
             '{{instance}}': ofBrokers('logloom_ws_strangers'),
           },

@@ -2,8 +2,8 @@
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import { baseDashboard } from '../base-dashboard.ts'
-import { collapsedRow, eventGraph, graph, table, usageGraph } from '../presets.ts'
-import { ofBrokers, onlyBrokers, rate } from '../queries.ts'
+import { ascending, collapsedRow, eventGraph, graph, table, usageGraph } from '../presets.ts'
+import { aggregate, ofBrokers, onlyBrokers, rate } from '../queries.ts'
 
 const gauge = (metric: string): string => onlyBrokers(ofBrokers(metric))
 const counter = (metric: string): string =>
@@ -32,8 +32,8 @@ export const process = baseDashboard(
   )
   .withPanel(
     graph(
-      'CPU',
-      '100% is one core. The event loop uses at most one; fsync and zlib threads add to it.',
+      'CPU (100% is one core)',
+      'The event loop uses at most one core; fsync and zlib threads add to it.',
       'percentunit',
       {
         '{{instance}}': counter('process_cpu_seconds_total'),
@@ -42,7 +42,7 @@ export const process = baseDashboard(
   )
   .withPanel(
     graph('Garbage collection', 'Fraction of time spent in GC.', 'percentunit', {
-      '{{instance}} {{kind}}': counter('nodejs_gc_duration_seconds_sum'),
+      '{{instance}}': aggregate('sum', counter('nodejs_gc_duration_seconds_sum'), 'instance'),
     }).span(6),
   )
   .withPanel(
@@ -90,9 +90,14 @@ export const process = baseDashboard(
         }),
       )
       .withPanel(
-        usageGraph('Open files', 'Open file descriptors, as a percentage of their limit.', 0.9, {
-          '{{instance}}': `${gauge('process_open_fds')} / ${ofBrokers('process_max_fds')}`,
-        }),
+        usageGraph(
+          'Open files (% of limit)',
+          'Open file descriptors, as a percentage of their limit.',
+          0.9,
+          {
+            '{{instance}}': `${gauge('process_open_fds')} / ${ofBrokers('process_max_fds')}`,
+          },
+        ),
       )
       .withPanel(
         eventGraph('Log lines dropped', 'stderr was not read fast enough.', 'ops', {
@@ -117,6 +122,6 @@ export const process = baseDashboard(
               expr: `max by (node, instance, role, version, commit) (${uptime})`,
             },
           ],
-        ),
+        ).sortBy(ascending('Node')),
       ),
   )

@@ -1,7 +1,11 @@
 // Panels for the load before and after each switch. The broker computes the figures, so they equal those of `log try`
 // and the console; quantiles from Prometheus's histograms would be coarser.
 
-import { BigValueTextMode, VizOrientation } from '@grafana/grafana-foundation-sdk/common'
+import {
+  BigValueTextMode,
+  VizOrientation,
+  VizTextDisplayOptionsBuilder,
+} from '@grafana/grafana-foundation-sdk/common'
 import type { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat'
 import { type Column, stat, table, type Unit } from '../presets.ts'
 import { aggregate, ofCluster } from '../queries.ts'
@@ -43,9 +47,9 @@ export function lastGain(): StatBuilder {
 export const lastThroughput = (): StatBuilder =>
   beforeAndAfter('Throughput', 'Bytes produced per second.', 'Bps', bytes)
 export const lastP50 = (): StatBuilder =>
-  beforeAndAfter('p50', 'Median produce latency in the broker.', 's', p50)
+  beforeAndAfter('Latency p50', 'Median produce latency in the broker.', 's', p50)
 export const lastP99 = (): StatBuilder =>
-  beforeAndAfter('p99', '99th percentile of the produce latency in the broker.', 's', p99)
+  beforeAndAfter('Latency p99', '99th percentile of the produce latency in the broker.', 's', p99)
 export const lastSaturated = (): StatBuilder =>
   beforeAndAfter(
     'Log saturated',
@@ -78,6 +82,7 @@ export const switchTable = table(
   ],
 )
   .height(6)
+  .noValue(notMeasured)
   .overrideByName('segment', [{ id: 'custom.width', value: 90 }])
 
 function beforeAndAfter(
@@ -93,6 +98,7 @@ function beforeAndAfter(
     .height(4)
     .textMode(BigValueTextMode.ValueAndName)
     .orientation(VizOrientation.Horizontal)
+    .text(new VizTextDisplayOptionsBuilder().titleSize(14).valueSize(22))
     .noValue(notMeasured)
 }
 

@@ -15,6 +15,7 @@ import {
 } from '../presets.ts'
 import { aggregate, ofBrokers, ofCluster, rateFromZero } from '../queries.ts'
 
+const noTopics = 'No topics'
 const selected = 'topic=~"$topic"'
 const traffic = (metric: string): string => rateFromZero(ofBrokers(metric, selected), 'topic')
 /** Two brokers may report replicated state during a failover, so it is not summed. */
@@ -32,7 +33,7 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
   )
   .withPanel(
     healthStat(
-      'Overflow topics',
+      'Topics without their own metrics',
       'Topics beyond metricsTopicsMax, aggregated as _other.',
       'locale',
       `max(${ofCluster('logloom_metrics_overflow_topics')})`,
@@ -48,34 +49,34 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     ]).height(7),
   )
 
-  .withRow(new RowBuilder('Selected topics'))
+  .withRow(new RowBuilder('Selected topics ("/" stands for all streams)'))
   .withPanel(
     graph('Records in', 'Accepted from producers.', 'recps', {
       '{{topic}}': traffic('logloom_produce_records_total'),
-    }),
+    }).noValue(noTopics),
   )
   .withPanel(
     graph('Records out', 'Sent to consumers.', 'recps', {
       '{{topic}}': traffic('logloom_fetch_records_total'),
-    }),
+    }).noValue(noTopics),
   )
   .withPanel(
     graph('Bytes in', 'Batch bytes per second, as stored.', 'Bps', {
       '{{topic}}': traffic('logloom_produce_bytes_total'),
-    }),
+    }).noValue(noTopics),
   )
   .withPanel(
     graph('Bytes out', 'Batch bytes per second, as stored.', 'Bps', {
       '{{topic}}': traffic('logloom_fetch_bytes_total'),
-    }),
+    }).noValue(noTopics),
   )
   .withPanel(
     stackedGraph('Topic size', 'Stored batch bytes.', 'bytes', {
       '{{topic}}': state('logloom_topic_size_bytes'),
-    }),
+    }).noValue(noTopics),
   )
   .withPanel(
-    graph('Consumer lag', 'Uncommitted records, summed over all groups.', 'short', {
+    graph('Consumer lag (records)', 'Uncommitted records, summed over all groups.', 'short', {
       '{{topic}}': `sum by (topic) (${state('logloom_consumer_group_lag_records', 'topic, group')})`,
     }).noValue('No consumer groups'),
   )
@@ -92,7 +93,7 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
       )
       .withPanel(
         partitionGraph(
-          'Records',
+          'Retained records',
           'End offset minus start offset; includes compacted records.',
           'short',
           `${ofPartitions('logloom_partition_end_offset')} - ${ofPartitions('logloom_partition_start_offset')}`,
@@ -115,5 +116,5 @@ function partitionGraph(
   expr: string,
 ): PanelBuilder {
   const panel = graph(title, description, unit, { '{{topic}}-{{partition}}': expr })
-  return panel.noValue('Requires --metrics-per-partition')
+  return panel.fillOpacity(0).noValue('Requires --metrics-per-partition')
 }
