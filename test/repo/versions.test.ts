@@ -70,7 +70,7 @@ it('the release notes start with this version or the unreleased changes, and wit
 it('each release in the changelog has a date, and the newest release is first', () => {
   const isDate = (date = ''): boolean => new Date(date).toJSON()?.slice(0, 10) === date
   expect(releases.filter(({ date }) => !isDate(date)).map(({ heading }) => heading)).toEqual([])
-  const dates = releases.map(({ date }) => date)
+  const dates = releases.map(({ date = '' }) => date)
   expect(dates).toEqual(dates.toSorted().toReversed())
   const names = releases.map(({ name = '' }) => name)
   const byVersion = new Intl.Collator('en', { numeric: true }).compare
