@@ -50,8 +50,8 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'Topics, groups, producers and other state take 80% of the ' +
-      '[heap that they may use](limits.md#memory-for-the-state). At 100%, new ones are rejected. Delete unused ones ' +
-      'of the kind that the finding names, or give the broker more memory.',
+      '[heap that they may use](../operate/capacity.md#memory-for-the-state). At 100%, new ones are rejected. Delete ' +
+      'unused ones of the kind that the finding names, or give the broker more memory.',
   },
   UPGRADE_PENDING: {
     level: 'note',
@@ -469,7 +469,7 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'The certificate files cannot be loaded, or their chain is invalid. [Replace ' +
-      'them](../operate/security.md#1-tls) before the next restart.',
+      'them](../operate/security.md#renewing-the-certificate) before the next restart.',
   },
   PEER_TLS_FAILING: {
     level: 'degraded',

@@ -215,7 +215,7 @@ it('two lost directories out of three refer the operator to the manual', () => {
   expect(status).toBe('unavailable')
   expect(problems).toEqual([
     expect.stringMatching(
-      /docs\/reference\/cluster\.md, "Two of three .*: n2, n3 have new data directories/,
+      /docs\/operate\/recover-cluster\.md, "Two of three .*: n2, n3 have new data directories/,
     ),
   ])
   // The replicas are lost with the directories, even if the metastore has other members.
@@ -229,7 +229,7 @@ it('without a quorum, it does not advise removing a node or starting it with an 
   const { problems } = healthOf(view(['n1']))
   expect(problems.join()).not.toContain('cluster remove')
   expect(problems.join()).toMatch(
-    /do not start them with empty ones, but see docs\/reference\/cluster\.md/,
+    /do not start them with empty ones, but see docs\/operate\/recover-cluster\.md/,
   )
 })
 

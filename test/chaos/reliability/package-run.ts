@@ -17,7 +17,7 @@ const execute = promisify(execFile)
 const unwanted =
   /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.tsbuildinfo$|^(?!dist\/broker\/bundle\/).*\.map$|(^|\/)\.(npmrc|ci|git)|\.mjs$|^(broker|client)\/(.*\/)?README\.md$/
 /** The tour links to the sources, and says that only a clone has them. */
-const tourSourceLink = /^docs\/tour\.md: .*\.ts$/
+const tourSourceLink = /^docs\/internals\/tour\.md: .*\.ts$/
 
 export interface PackageReport {
   readonly files: number
