@@ -112,7 +112,8 @@ function section({ rows }: Result): Section {
   const labels = ['bare loop', '`file`', '`striped:auto:file` (default)', '`file`, SDK']
   return {
     body: blocks(
-      `One connection sends pre-encoded batches, ${shape.inFlight} in flight. The SDK row includes encoding.`,
+      `One connection sends pre-encoded batches, ${shape.inFlight} in flight. The SDK row includes encoding. The
+      *bare loop* is a minimal durable Node server: it appends WebSocket frames to a file, syncs them as a group and replies.`,
       table(
         ['server', ...sizes.flatMap(bytes => [`MB/s, ${bytesText(bytes)} records`, 'p99 ms'])],
         sideNames.map((side, i) => [

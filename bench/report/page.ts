@@ -29,11 +29,7 @@ const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: s
   verifiable: { title: 'Verifiable topics' },
   scale: { title: 'Scaling' },
   backends: { title: 'Storage backends' },
-  limits: {
-    title: 'Overhead',
-    intro: `The *bare loop* is a minimal durable Node server: it appends WebSocket frames to a file, syncs them as a
-      group and replies.`,
-  },
+  limits: { title: 'Overhead' },
   paper: {
     title: 'Comparison with Delos',
     intro:
