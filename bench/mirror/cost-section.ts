@@ -80,7 +80,7 @@ export function goalsTable(result: Result): string {
       'MB/s, or p99 ms',
       'ratio',
       'CPU per MB',
-      ...ifMain('main thread, ms per MB', 'main thread, ratio'),
+      ...ifMain('main thread ms/MB', 'its ratio'),
       'highest lag, s',
       'requests/s',
     ],
@@ -94,7 +94,7 @@ export function goalsTable(result: Result): string {
         ...own,
         timesSpread(ratio(result, row, figure)),
         `${number(ratio(result, row, figures.cpu).median)}×`,
-        ...ifMain(main, timesSpread(ratio(result, row, figures.main))),
+        ...ifMain(main, `${number(ratio(result, row, figures.main).median)}×`),
         number(Math.max(...samples.map(({ lagMs }) => lagMs)) / 1000),
         number(medianOf(samples.map(({ requests, seconds }) => requests / seconds))),
       ]
