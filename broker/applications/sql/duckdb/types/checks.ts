@@ -69,6 +69,12 @@ function typeCheck(shape: Shape, needs: Needs, inheritedDepth: number): Check | 
   const type = typeOf(shape)
   const isTyped = need !== 'inside' && need !== 'columns'
   if (isTyped && (isScalar(type) || type === 'null')) return scalarCheck(shape, type)
+  // A mix of scalars is text, and an object or an array turns it into JSON.
+  if (isTyped && type === 'mixed' && !shape.hasContainers)
+    return (_, bytes, from, to) =>
+      bytes[from] === openBrace || bytes[from] === openBracket
+        ? { shape, json: bytes.toString('utf8', from, to) }
+        : undefined
   const depth = needs.get(shape) === 'all' ? depthMax : Math.max(0, inheritedDepth - 1)
   const checkInside = (inner: Shape): Check | undefined =>
     checkOf(inner, needs, type === 'mixed' || shape.isMap ? 0 : depth)

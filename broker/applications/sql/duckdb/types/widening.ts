@@ -26,7 +26,7 @@ export class MisfitError extends Error {
   }
 }
 
-/** A field that the statement does not name can be left out, and a column of text can take any scalar. */
+/** A field that the statement does not name can be left out. A column of text takes any scalar, and a mix any value. */
 export function isTolerable(
   { watched }: Inference,
   { shape, member, json = '', isTime }: Misfit,
@@ -38,8 +38,9 @@ export function isTolerable(
       shape.spellingsOf(member).length === 0
     )
   }
-  const isText = shape.parent?.parent === undefined && /^(VARCHAR|null)$/.test(typeOf(shape))
-  return isText && !isTime && !/^[[{]/.test(json)
+  const type = typeOf(shape)
+  const isText = shape.parent?.parent === undefined && /^(VARCHAR|null)$/.test(type)
+  return !isTime && (type === 'mixed' || (isText && !/^[[{]/.test(json)))
 }
 
 export function misfitError(
@@ -64,7 +65,7 @@ export function misfitError(
     )
   }
   const type =
-    { null: 'null', object: 'an object', array: 'an array' }[typeOf(shape)] ?? typeOf(shape)
+    { mixed: 'text', object: 'an object', array: 'an array' }[typeOf(shape)] ?? typeOf(shape)
   const value = json.length > 100 ? `${json.slice(0, 100)}…` : json
   const message = `${nameOf([{ inference, shape }])} was inferred as ${type}, but has the value ${value} at ${location}`
   return sqlError('dataException', message, hint)

@@ -281,6 +281,24 @@ describe('a record outside the sample', () => {
     expect(await shown('select count(a.n) from rare')).toBe('1')
   })
 
+  it('has an object where the others mix strings and booleans', async () => {
+    const valueOf = (id: number): unknown => (id === 39_000 ? { n: 1 } : id % 2 === 0 && 'x')
+    await client.admin().createTopic('mix', { partitions: 1 })
+    const producer = client.producer()
+    await Promise.all(
+      Array.from({ length: lateCount }, (_, id) =>
+        producer.send('mix', { value: { id, pad: 'x'.repeat(300), a: valueOf(id) } }),
+      ),
+    )
+    expect(await shown('select count(a.n) from mix')).toBe('1')
+    expect(await shown('select a from mix where id between 38998 and 39000 order by id')).toBe(
+      '"x"; false; {"n":1}',
+    )
+    const { rowCount, warnings } = await sql.run('select pad, a from mix')
+    expect(rowCount).toBe(lateCount)
+    expect(warnings.join()).toMatch(/as text, but has the value {"n":1} at .* offset 39000/)
+  })
+
   it('has a field inside one that the sample lacks', async () => {
     const values = Array.from(
       { length: 1100 },
