@@ -10,7 +10,7 @@ import { openFiles } from './files.ts'
 import { surrogates } from './lone-surrogates.ts'
 import { withLiterals } from './parameters.ts'
 import { type Plan, planOf } from './plan.ts'
-import { parseAndCheckArrows, parseWithArrows } from './postgres/arrows.ts'
+import { parseWithArrows } from './postgres/arrows.ts'
 import { translateStrings } from './postgres/strings.ts'
 import { translateSyntax } from './postgres/translate.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
@@ -47,7 +47,7 @@ export async function prepare(
   statement: string,
   widening: Widening,
 ): Promise<Prepared | undefined> {
-  const parseDialect = execution.postgres === undefined ? parseAndCheckArrows : parseWithArrows
+  const parseDialect = execution.postgres === undefined ? parse : parseWithArrows
   const plain = await parseDialect(statement)
   const listed = plain === undefined ? withPivotLists(statement) : statement
   const tree = listed === statement ? plain : await parseDialect(listed)

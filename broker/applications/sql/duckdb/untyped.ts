@@ -199,6 +199,8 @@ function operandType(operator: string, other: string): string {
   if (operator === '||') return /^BLOB$|\]$/.test(other) ? other : 'VARCHAR'
   if (operator === '+' && other === 'DATE') return 'INTEGER'
   if (operator === '+' && other.startsWith('TIME')) return 'INTERVAL'
+  // The precision of one operand does not round the other.
+  if (/^TIMESTAMP_M?S$/.test(other)) return 'TIMESTAMP'
   return other === 'INTERVAL' && /[*/]/.test(operator) ? 'DOUBLE' : other
 }
 

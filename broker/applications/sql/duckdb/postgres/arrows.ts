@@ -1,7 +1,6 @@
-// In PostgreSQL, `->` has the precedence of `->>` and `||`. In DuckDB it has the lowest of all, because it was also the
-// syntax of lambdas. So it is parsed as an undefined operator, which has that precedence in both.
+// In PostgreSQL, `->` has the precedence of `->>` and `||`. In DuckDB its right operand extends over the rest of the
+// expression, as the body of a lambda did. So it is parsed as an undefined operator, which has that precedence in both.
 
-import { sqlError } from '../../session/errors.ts'
 import { tokenize } from '../../session/lexer.ts'
 import { argumentsOf, type Node, nodesOf, replace } from '../syntax/nodes.ts'
 import { parse, renderExpression } from '../syntax/tree.ts'
@@ -10,22 +9,7 @@ import { parse, renderExpression } from '../syntax/tree.ts'
 const placeholder = '+>'
 
 export const precedenceHint =
-  "-> has the lowest precedence, so put it in parentheses: (a->'b'->>'c') = 'x'"
-
-/** Parses with DuckDB's precedence. @throws SQL_ERROR for `a = b->'c'` and the like, which would always be null */
-export async function parseAndCheckArrows(text: string): Promise<Node | undefined> {
-  const tree = await parse(text)
-  for (const { syntax_type, lhs } of text.includes('->') ? nodesOf(tree) : []) {
-    const { type = '', function_name = '' } = syntax_type === 'SINGLE_ARROW' ? (lhs as Node) : {}
-    if (
-      /^(COMPARE_|CONJUNCTION_|OPERATOR_NOT)/.test(type) ||
-      /~~|regexp_(full_)?match/.test(function_name as string)
-    ) {
-      throw sqlError('syntaxError', 'the left operand of -> is a condition', precedenceHint)
-    }
-  }
-  return tree
-}
+  "-> takes the rest of the expression as its operand, so put it in parentheses: (a->'b') is null"
 
 /** The text with the undefined operator for each `->`. */
 export function maskArrows(text: string): string {

@@ -110,6 +110,13 @@ it('keeps a timestamp of lower precision without a time zone beside a string wit
   expect(await cells(text, [time])).toEqual([time, time])
 })
 
+it('does not round a string that is subtracted from a timestamp of lower precision', async () => {
+  const time = '2026-01-01 23:59:59.7504'
+  const text = `select ('2026-01-02'::timestamp(0) - '${time}')::text,
+    ($1 - '2026-01-01 23:59:59'::timestamp(3))::text`
+  expect(await cells(text, [time])).toEqual(['00:00:00.2496', '00:00:00.7504'])
+})
+
 it('translates a definition, or warns', async () => {
   await cells(String.raw`create table d ("é" float, b float(24), c bytea default '\x6869',
     l float[] default '{1.5}', s text default E'\u00e9' check (s not like 'a\_'))`)
@@ -188,12 +195,23 @@ describe('the operator ->', () => {
 
   it.each([
     "doc->'a'->>'b' = 'x' and true",
-    "doc->'a' is not null",
-    "doc->'a' = doc->'a'",
     "not 'y' = doc->'a'->>'b'",
     "'x' between doc->'a'->>'b' and 'z'",
     "doc->'a'->>'b' || '->' in ('x->')",
     "'{}' <> doc->'l'->-1",
+    "not doc->'a'->>'b' like 'y'",
+  ])('binds tightly in %s, on other protocols too', async condition => {
+    const text = `select ${condition} as holds ${from}`
+    expect(await cells(`select 1; ${text}`)).toEqual([true])
+    expect((await overHttp(broker, text)).rows).toEqual([{ holds: true }])
+  })
+
+  it.each([
+    "doc->'a' is not null",
+    "doc->'a' = doc->'a'",
+    "doc->'l'->0 = '1'",
+    "doc->'l'->0 in ('1')",
+    "doc->'l'->0 between '1' and '2'",
   ])('binds tightly in %s, which other protocols reject with a hint', async condition => {
     const text = `select ${condition} ${from}`
     expect(await cells(`select 1; ${text}`)).toEqual([true])
