@@ -50,10 +50,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     rows: [['ApiVersions: *', '*apiKeys[18].maxVersion', 5, 4]],
   },
   {
-    reason: 'A broker has one data directory, so replicas cannot move between directories.',
-    rows: notOffered(34),
-  },
-  {
     reason:
       'The leader epoch is always 0 and is not checked. A position with an epoch of another cluster is never truncated.',
     rows: [
