@@ -1,6 +1,8 @@
 // Generates CAs and certificates (X.509 v3, ECDSA on P-256), so that tests need no checked-in keys or external tools.
+// They have the extensions of RFC 5280 that strict verification requires, which is Python's default.
 
 import {
+  createHash,
   createPublicKey,
   generateKeyPairSync,
   type KeyObject,
@@ -28,6 +30,8 @@ interface Validity {
 }
 
 const usages = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
+/** A bit string with only bit 5, and two unused bits. */
+const keyCertSign = Buffer.from([0x03, 2, 2, 0x04])
 const day = 86_400_000
 
 export class TestCa {
@@ -48,8 +52,10 @@ export class TestCa {
 
   /** Another certificate for a CA's name and key. */
   certify({ name, privateKey }: TestCa, times: Validity, isCa = true): string {
-    const constraints = extension('2.5.29.19', seq(bool(isCa)))
-    return pem(this.certificate(name, createPublicKey(privateKey), [constraints], times))
+    const constraints = extension('2.5.29.19', seq(bool(isCa)), true)
+    const keyUsage = extension('2.5.29.15', keyCertSign, true)
+    const extensions = isCa ? [constraints, keyUsage] : [constraints]
+    return pem(this.certificate(name, createPublicKey(privateKey), extensions, times))
   }
 
   issue({ names, usage, ...times }: CertificateOptions): Issued {
@@ -76,6 +82,10 @@ export class TestCa {
     const { notBefore = new Date(Date.now() - day), notAfter = new Date(Date.now() + 30 * day) } =
       times
     const algorithm = seq(oid('1.2.840.10045.4.3.2'))
+    const keyIds = [
+      extension('2.5.29.14', tagged(0x04, keyId(publicKey))),
+      extension('2.5.29.35', seq(tagged(0x80, keyId(createPublicKey(this.privateKey))))),
+    ]
     const body = seq(
       tagged(0xa0, integer(Buffer.from([2]))),
       integer(Buffer.concat([Buffer.from([1]), randomBytes(8)])),
@@ -84,7 +94,7 @@ export class TestCa {
       seq(time(notBefore), time(notAfter)),
       distinguishedName(subject),
       publicKey.export({ type: 'spki', format: 'der' }),
-      tagged(0xa3, seq(...extensions)),
+      tagged(0xa3, seq(...extensions, ...keyIds)),
     )
     return seq(body, algorithm, bitString(sign('sha256', body, this.privateKey)))
   }
@@ -146,8 +156,13 @@ function time(date: Date): Buffer {
   return tagged(0x18, Buffer.from(date.toISOString().replace(/[-:T]|\.\d+/g, '')))
 }
 
-function extension(id: string, value: Buffer): Buffer {
-  return seq(oid(id), tagged(0x04, value))
+function extension(id: string, value: Buffer, isCritical = false): Buffer {
+  return seq(oid(id), ...(isCritical ? [bool(true)] : []), tagged(0x04, value))
+}
+
+function keyId(publicKey: KeyObject): Buffer {
+  const der = publicKey.export({ type: 'spki', format: 'der' })
+  return createHash('sha256').update(der).digest().subarray(0, 20)
 }
 
 function pem(der: Buffer): string {
