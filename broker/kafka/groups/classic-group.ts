@@ -419,6 +419,11 @@ export class ClassicGroup {
       this.delayInitialJoin(this.deps.now() + this.rebalanceTimeoutMs)
       return
     }
+    // Without members, the rebalance timeout is 0, so pending members are not waited for.
+    if (this.members.size === 0) {
+      this.completeJoin()
+      return
+    }
     this.cancelPhaseTimer = this.deps.after(this.rebalanceTimeoutMs, () => this.completeJoin())
     this.maybeCompleteJoin()
   }

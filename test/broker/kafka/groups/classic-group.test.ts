@@ -271,6 +271,17 @@ describe('a classic group', () => {
     expect(world.stored.at(-1)?.generation).toBe(2)
   })
 
+  it('is empty as soon as the last member leaves, although a member id is pending', async () => {
+    const world = new Fixture()
+    const [one] = (await world.stable(1)) as [JoinResponse]
+    const { memberId } = await world.join({ requiresMemberId: true })
+    expect(world.group.leave({ instanceId: null, memberId: one.memberId })).toBe(0)
+    expect(world.group.state).toBe('Empty')
+    const joined = world.join({ requiresMemberId: true, memberId })
+    await world.time.advance(initialDelayMs * 2)
+    expect(await joined).toMatchObject({ errorCode: 0, memberId, generationId: 3 })
+  })
+
   it('rejects new members beyond its limit, but accepts existing ones', async () => {
     const world = new Fixture()
     const all = await world.stable(3)

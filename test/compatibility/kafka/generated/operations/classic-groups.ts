@@ -15,7 +15,7 @@ import {
 import { groupBarrier } from '../barriers.ts'
 import type { Clients } from '../clients.ts'
 import { NoResponse, until } from '../connections.ts'
-import { hasMembers } from './group-admin.ts'
+import { hasMembers, withEmptyGroupBarrier } from './group-admin.ts'
 
 export interface ClassicMember {
   readonly group: number
@@ -135,7 +135,9 @@ export async function leave(
   const { groupId, instanceId, memberId } = senderOf(clients, member, step)
   clients.lastingFacts.add('a classic member has left')
   const members = [{ memberId: step.byInstanceId === true ? '' : memberId, instanceId }]
-  return clients.connections.request(leaveGroup, step.version, { groupId, memberId, members })
+  return withEmptyGroupBarrier(clients, step.group, () =>
+    clients.connections.request(leaveGroup, step.version, { groupId, memberId, members }),
+  )
 }
 
 /**

@@ -8,6 +8,7 @@ import {
 } from '../../../../../wire/kafka/messages/groups.ts'
 import { offsetFetch } from '../../../../../wire/kafka/messages/offsets.ts'
 import type { Clients } from '../clients.ts'
+import { until } from '../connections.ts'
 
 export interface GroupStep {
   readonly version: number
@@ -62,6 +63,22 @@ export async function noteGroupState(clients: Clients, group: number): Promise<v
   const { topics } = await clients.connections.request(offsetFetch, 7, request)
   if (topics.every(({ partitions }) => partitions.length === 0))
     clients.facts.add('a group has neither members nor offsets')
+}
+
+/**
+ * If `leave` starts a rebalance without members, but with a pending one, Kafka completes it from a timer of 0 ms. This
+ * waits for that timer.
+ */
+export async function withEmptyGroupBarrier<T>(
+  clients: Clients,
+  group: number,
+  leave: () => Promise<T>,
+): Promise<T> {
+  const describe = () => describeClassicGroup(clients, group, 5)
+  if (!clients.isKafka || (await describe())?.state === 'PreparingRebalance') return leave()
+  const response = await leave()
+  await until(describe, found => found?.state !== 'PreparingRebalance' || found.members.length > 0)
+  return response
 }
 
 /** Whether the group has members of this protocol. */
