@@ -157,9 +157,11 @@ export class SimClocks {
       for (const node of wrong) await deployment.powerOff(node)
       for (const node of wrong) deployment.start(node, nodes)
     }
+    // The only replica may be on the node that returns last.
+    const needed = deployment.operator.isReplicated ? majority(nodes.length) : nodes.length
     for (const [i, reconnect] of returns.entries()) {
       reconnect()
-      if (wrong.length + i + 1 !== majority(nodes.length)) continue
+      if (wrong.length + i + 1 !== needed) continue
       await clock.sleep(10_000)
       await this.checkLogTime(wrong)
     }

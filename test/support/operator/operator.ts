@@ -191,7 +191,7 @@ export class Operator {
   }
 
   /** With a single replica, the operator knows that no node may fail. */
-  private get isReplicated(): boolean {
+  get isReplicated(): boolean {
     return !this.deployment.specs.some(spec => spec.includes('replicas=1'))
   }
 
