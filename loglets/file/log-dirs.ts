@@ -6,7 +6,7 @@ import { LogletRefusedError, LogletUnavailableError } from '../contract.ts'
 import { leafKindOf } from '../spec.ts'
 import type { DiskGuard } from './file-loglet.ts'
 import { dataDirId, type LogDir } from './log-dir.ts'
-import { fileBytesMax, reserveBytes } from './watermarks.ts'
+import { fileBytesMax, reserveBytes, stateAvailableBytes } from './watermarks.ts'
 
 /** A single directory gets its reserve file once it has less than this much available. */
 const reserveWithinBytes = 16 * 2 ** 30
@@ -45,7 +45,8 @@ export class LogDirs {
 
   /** The online directories, those with the most free space first. */
   usable(): readonly LogDir[] {
-    return byFreeSpace(this.dirs.filter(({ state }) => state === 'online'))
+    const online = this.dirs.filter(({ state }) => state === 'online')
+    return online.sort((a, b) => freeBytes(b) - freeBytes(a))
   }
 
   /** Where new loglets go. If all disks are nearly full, the log uses the headroom of those that have the most. */
@@ -53,8 +54,12 @@ export class LogDirs {
     const usable = this.usable()
     const lowest = Math.min(...usable.map(({ penalty }) => penalty))
     if (usable.length > 0) return usable.filter(({ penalty }) => penalty === lowest)
-    const full = byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
-    return full.filter(({ space }) => (space?.free ?? 0) >= (full[0]?.space?.free ?? 0) / 2)
+    const full = this.dirs.filter(({ state }) => state === 'full')
+    // What the state needs is used last: without it, producers are rejected even after a trim has freed another disk.
+    const hasSpare = full.some(dir => spareBytes(dir) >= reserveBytes(dir.watermark))
+    const bytesOf = hasSpare ? spareBytes : freeBytes
+    const bytesMax = Math.max(...full.map(bytesOf))
+    return full.filter(dir => bytesOf(dir) >= bytesMax / 2).sort((a, b) => bytesOf(b) - bytesOf(a))
   }
 
   /** The bytes that one directory can take above its watermark. */
@@ -136,6 +141,13 @@ export function dirIdsOf({ spec, placement }: Pick<Segment, 'spec' | 'placement'
   return leafKindOf(spec) === 'file' ? [...new Set(placement ?? [dataDirId])] : []
 }
 
-function byFreeSpace(dirs: LogDir[]): readonly LogDir[] {
-  return dirs.sort((a, b) => (b.space?.free ?? 0) - (a.space?.free ?? 0))
+function freeBytes({ space }: LogDir): number {
+  return space?.free ?? 0
+}
+
+/** The free space that the state does not need. */
+function spareBytes(dir: LogDir): number {
+  const reservedBytes = dir.reservedBytes()
+  if (dir.space === undefined || reservedBytes === 0) return freeBytes(dir)
+  return stateAvailableBytes(dir.space, reservedBytes)
 }

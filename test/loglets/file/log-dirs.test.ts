@@ -67,6 +67,23 @@ describe('placement', () => {
     expect(dirs.capacity(3)).toBe(3 * (diskBytes / 4 - diskBytes / 8))
   })
 
+  it('uses the space that the state needs last, when all disks are nearly full', async () => {
+    const [data, other] = [new SizedDisk(), new SizedDisk()]
+    const dirs = await logDirsOn(data, { other })
+    dirs.data.isCordoned = false
+    dirs.data.reservedBytes = () => 25_000
+    const targetsAt = async (dataFree: number, otherFree: number): Promise<readonly string[]> => {
+      data.reportedFree = dataFree
+      other.reportedFree = otherFree
+      await dirs.refresh()
+      expect(dirs.usable()).toEqual([])
+      return dirs.targets().map(({ path }) => path)
+    }
+    expect(await targetsAt(70_000, 60_000)).toEqual(['/other'])
+    // Deletions and trims must still find space.
+    expect(await targetsAt(70_000, 10_000)).toEqual(['/data'])
+  })
+
   it('is not stored for a log in the data directory', async () => {
     const dirs = await logDirsOn(new SimDisk(), {})
     dirs.data.isCordoned = false
