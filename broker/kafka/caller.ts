@@ -40,6 +40,8 @@ export class KafkaCaller implements Caller {
   lastProduce: Promise<void> | undefined
   /** True while a request to close a fetch session is queued. The client wants no more records then. */
   isClosingSession = false
+  /** True once the connection has sent a Fetch or ShareFetch request. */
+  hasFetched = false
   /** Set while a fetch waits. */
   wakeFetch: (() => void) | undefined
   readonly firstBatches = new FirstBatches()
@@ -70,6 +72,11 @@ export class KafkaCaller implements Caller {
   /** Whether the client is Apache Kafka's own. */
   get isJava(): boolean {
     return this.software === 'apache-kafka-java'
+  }
+
+  /** Whether the client is librdkafka, or one of Confluent's libraries on top of it. */
+  get isLibrdkafka(): boolean {
+    return /^(librdkafka|confluent-kafka)/.test(this.software)
   }
 
   abort(): void {

@@ -7,7 +7,7 @@ import type { PartitionPlacement, PartitionReplicas } from './partition-placemen
 export type ReplicasAt = (slot: number) => PartitionReplicas
 
 /** From 2.1, librdkafka leaves a preferred replica that is down, and requests a later version of Metadata. */
-const oldLibrdkafka = { software: /^(librdkafka|confluent-kafka)/, metadataVersionMax: 4 } as const
+const oldLibrdkafkaVersionMax = 4
 const noLeader = -1
 
 /** The replicas of the partitions, for one Metadata response. */
@@ -15,11 +15,11 @@ export function replicasForClient(
   { caller, version }: RequestContext,
   placement: PartitionPlacement,
 ): ReplicasAt {
-  const { readReplicas, software } = caller
+  const { readReplicas } = caller
   const { rack } = readReplicas
   // Java's consumer ignores a preferred read replica that is not one of the partition's replicas.
   if (rack !== '' && caller.isJava) return slot => placement.replicasForRack(rack, slot)
-  const isOld = version <= oldLibrdkafka.metadataVersionMax && oldLibrdkafka.software.test(software)
+  const isOld = version <= oldLibrdkafkaVersionMax && caller.isLibrdkafka
   if (rack === '' || !isOld || !placement.hasStoppedBroker(rack))
     return slot => placement.replicas(slot)
   // The client waits five minutes for a preferred replica that is down, unless the leader changes. It requests metadata

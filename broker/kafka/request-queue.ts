@@ -241,6 +241,7 @@ export class RequestQueue {
     this.slots.push(slot)
     this.running++
     this.category = handler.category
+    this.caller.hasFetched ||= handler.category === 'fetch'
     this.caller.isClosingSession = false
     if (isProduce) this.producing++
     let parsed: unknown

@@ -9,6 +9,7 @@ import {
 } from '../../../wire/kafka/messages/cluster.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
+import { appendOrTimeout } from '../../service/read/fetch.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import type { BrokerNode } from '../cluster-metadata.ts'
@@ -123,6 +124,8 @@ export const findCoordinator = defineHandler({
     await context.broker
       .fresh()
       .catch(logUnexpected(context.logger, 'check the log tail', unavailableCodes))
+    if (version < batchedSince && keyType === groupKey && checkKey(ctx, keyType, key) === 0)
+      await awaitCoordinator(ctx, key)
     const brokers = metadata.brokers(localEndpoint)
     const find = (name: string): CoordinatorResult => {
       const errorCode = checkKey(ctx, keyType, name)
@@ -148,8 +151,27 @@ export const findCoordinator = defineHandler({
   }),
 })
 
-/** Key type of a transactional id; groups have key type 0. */
+const groupKey = 0
 const transactionKey = 1
+/** Three such waits outlast the session of a broker that has stopped responding. */
+const failoverWaitMs = 6000
+const failoverPollMs = 100
+
+/**
+ * Delays librdkafka's request during a failover. After three errors within half a second, its producer stops retrying,
+ * and `send_offsets_to_transaction` hangs. A consumer keeps retrying, and its fetches must not queue behind this.
+ */
+async function awaitCoordinator(ctx: RequestContext, group: string): Promise<void> {
+  const { call, caller, context, large, localEndpoint, metadata } = ctx
+  if (!caller.isLibrdkafka || caller.hasFetched) return
+  const { clock } = context.broker
+  const start = clock.now()
+  while (metadata.coordinator(metadata.brokers(localEndpoint), group) === undefined) {
+    if (caller.isClosing || !large.mayWait || clock.now() - start >= failoverWaitMs) break
+    await large.withoutPermit(appendOrTimeout(context, caller, [], failoverPollMs))
+  }
+  call.parkedMs += clock.now() - start
+}
 
 interface CoordinatorResult extends Omit<BrokerNode, 'rack'> {
   readonly errorCode: number
@@ -164,12 +186,12 @@ const noCoordinator = (errorCode: number): CoordinatorResult => ({
 
 /** Validates the key type and checks the describe permission. @returns an error code, or 0 */
 function checkKey({ caller }: RequestContext, keyType: number, name: string): number {
-  if (keyType !== 0 && keyType !== transactionKey) return kafkaError.invalidRequest
+  if (keyType !== groupKey && keyType !== transactionKey) return kafkaError.invalidRequest
   if (
     keyType === transactionKey &&
     caller.access?.may('transactionalId', name, 'describe') === false
   )
     return kafkaError.transactionalIdAuthorizationFailed
-  const isDenied = keyType === 0 && caller.access?.may('group', name, 'describe') === false
+  const isDenied = keyType === groupKey && caller.access?.may('group', name, 'describe') === false
   return isDenied ? kafkaError.groupAuthorizationFailed : 0
 }
