@@ -119,7 +119,12 @@ const pausedConsumer: RecoveryClient = {
         const stored = await readTopic(await inspector(), name)
         consumer.resume(name, 0)
         await receive(stored)
-        consumer.seek(name, 0, offsets.get(stored[0]) ?? assert.fail())
+        const first = offsets.get(stored[0]) ?? assert.fail()
+        const seek = (): void => consumer.seek(name, 0, first)
+        // The member may learn only now that its session has expired, and a seek ends with its assignment.
+        const mayExpire = context.event.isLong === true
+        if (mayExpire) consumer.on('assigned', seek)
+        if (!mayExpire || consumer.assignment.length > 0) seek()
         offsets.clear()
         await receive(stored)
       },
