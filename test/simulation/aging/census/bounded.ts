@@ -3,11 +3,13 @@
 export const boundedOwners: Readonly<Record<string, string>> = {
   'BatchConverter.cache': 'convertedBytesMax',
   'BatchSlicer.cache': 'indexedBytesMax',
+  'CrashLoops.disconnects': 'groupsMax',
   'FetchSessionCache.sessions': 'sessionsMax',
   'FetchSessionCache.detached': 'sessionsMax',
   'HashChecks.samples': 'samplesMax',
   'IdempotencyMarkers.partitions': 'keysPerPartitionMax',
   'Inventory.revised': 'removedMax',
+  'LoadEvents.events': 'eventsKept',
   'variable keyCache': 'the 4,096 slots of msgpackr',
   'variable compiled': 'compiledMax, for the patterns of groups',
 
