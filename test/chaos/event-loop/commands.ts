@@ -272,7 +272,8 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
     {
       fields: world => ({
         group: 'wide',
-        failures: wideRows(world, { kind: 'retried', count: 1, offset: 1 }),
+        // Each row has five elements.
+        failures: wideRows(world, { kind: 'retried', count: 1, offset: 1 }).slice(0, 1990),
       }),
     },
   ],

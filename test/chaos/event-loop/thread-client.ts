@@ -31,11 +31,16 @@ export interface Reply {
 export class ThreadClient {
   private readonly worker: Worker
   private nextId = 1
+  /** Says how the connection was closed. */
+  private closed: string | undefined
   private waiting: ((message: unknown) => void) | undefined
 
   private constructor(worker: Worker) {
     this.worker = worker
-    worker.on('message', message => this.waiting?.(message))
+    worker.on('message', message => {
+      if (typeof message === 'string' && message !== 'open') this.closed = message
+      this.waiting?.(message)
+    })
   }
 
   static async connect(url: string): Promise<ThreadClient> {
@@ -65,6 +70,7 @@ export class ThreadClient {
   }
 
   private next(): Promise<unknown> {
+    if (this.closed !== undefined) return Promise.resolve(this.closed)
     return new Promise(resolve => {
       this.waiting = resolve
     })
