@@ -272,8 +272,8 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
     {
       fields: world => ({
         group: 'wide',
-        // Each row has five elements.
-        failures: wideRows(world, { kind: 'retried', count: 1, offset: 1 }).slice(0, 1990),
+        // A row and its five fields count as six elements.
+        failures: wideRows(world, { kind: 'retried', count: 1, offset: 1 }).slice(0, 1660),
       }),
     },
   ],
