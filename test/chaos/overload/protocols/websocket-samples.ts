@@ -66,16 +66,14 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
   const binding = { name: 'x', principal: otherPrincipal, resource: 'topic', operation: 'read' }
   const secret = Buffer.alloc(32)
   const verifiable = { topic: verifiableTopic, level: 'entries', index: 0 }
+  const ranges = firstPartitions.map(partition => ({ partition, from: 0, to: 1000 }))
   const failedJobs = { all: true, from: undefined }
   return {
     publish: { records: [{ topic, key: 'k', value, headers: { a: 'b' } }] },
     publishIdempotent: { records: [{ topic, value, idempotencyKey: 'k', headers: [['a', 'b']] }] },
     produceMany: { topics: [{ topic, to: [0] }], batches: batch },
     fetch: { format: 'records' },
-    fetchMany: {
-      asOf: lsn,
-      partitions: firstPartitions.map(partition => ({ partition, from: 0, to: 1000 })),
-    },
+    fetchMany: { asOf: lsn, partitions: ranges },
     subscribeMany: {
       partitions: firstPartitions.map(slot => ({ slot, topic, partition: slot, from: 0 })),
     },
@@ -89,9 +87,13 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
     joinGroup: { group: 'members' },
     releasePartitions: { partitions: [{ partition: 0, topic, generation: 0 }] },
     commitOffsets: { group: scratch.group, memberId: undefined },
+    reportFailures: { failures: [{ ...location, kind: 'retried', count: 1 }] },
     resetOffsets: { to: 'end' },
     shareAcknowledge: { records: [{ ...location, type: 'release' }] },
     leaveShareGroup: { except: [location] },
+    openPastSnapshot: { asOf: { position: lsn } },
+    readPastBatches: { partitions: ranges },
+    restoreOffsets: { group: scratch.group, offsets: [{ ...location, topicId: 1, createdAt: 0 }] },
     finishRestore: { topics: 0 },
     changeMirror: { action: 'pause', spec: undefined },
     createToken: { tokenId: 'a'.repeat(16), hash: secret },
