@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../../bench/free-port.ts'
 import { withParent } from '../../../bench/processes.ts'
 import { nodeEnv } from '../../../broker/cli/start/node-flags.ts'
+import { DirectoryOrigin } from '../../../broker/core/host/directory-origin.ts'
 import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { removeDirectory } from '../../support/temp-directory.ts'
 import { createFixture, type Fixture } from './fixture.ts'
@@ -42,7 +43,11 @@ export class Deployment {
     const data = join(this.directory, 'data')
     await removeDirectory(data)
     cpSync(join(this.directory, 'template'), data, { recursive: true })
-    const processes = await this.launch(data, cluster.nodes.slice(0, -1), this.kind !== 'open')
+    const nodes = cluster.nodes.slice(0, -1)
+    // Nodes that notice that they are copies would wait for the third one.
+    for (const node of this.kind === 'cluster' ? nodes : [])
+      new DirectoryOrigin(join(data, node)).claim(false, { isCache: true })
+    const processes = await this.launch(data, nodes, this.kind !== 'open')
     return new SmallBroker(
       processes,
       { ...this.adminTarget(), ...this.fixture },
