@@ -167,7 +167,9 @@ if (
     if (report.failure === undefined) continue
     console.log(`FAILED seed ${report.failure.seed}: ${report.failure.error.stack}`)
     console.log(`It ran with --limits '${JSON.stringify(report.failure.limits)}'`)
-    process.exit(1)
+    process.exitCode = 1
+    break
   }
-  process.exit(0)
+  // An immediate exit would discard the lines that a slow reader has not taken yet.
+  process.stdout.write('', () => process.exit())
 }
