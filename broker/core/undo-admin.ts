@@ -66,6 +66,8 @@ interface Session {
   usedAt: number
 }
 
+/** Each needs a second copy of the state. */
+const pastSnapshotsMax = 1
 /** A client that has sent no request for this long loses its turn to the next one. It has probably been killed. */
 const replaceAfterMs = 5000
 const closeAfterMs = 60_000
@@ -142,8 +144,8 @@ export class UndoAdmin {
     if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
       throw new LogloomError(
         'LIMIT_EXCEEDED',
-        'this broker is already serving a snapshot of the past, and the limit is 1',
-        { limit: 1, actual: 2 },
+        `this broker is already serving a snapshot of the past, and the limit is ${pastSnapshotsMax} (pastSnapshotsMax)`,
+        { limit: pastSnapshotsMax, actual: pastSnapshotsMax + 1 },
         { retriable: true, hint: 'try again when that has ended, or on another broker' },
       )
     }
