@@ -144,7 +144,7 @@ export class UndoAdmin {
     if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
       throw new LogloomError(
         'LIMIT_EXCEEDED',
-        `this broker is already serving a snapshot of the past, and the limit is ${pastSnapshotsMax} (pastSnapshotsMax)`,
+        `this broker already serves a snapshot of the past, and the limit is ${pastSnapshotsMax} (pastSnapshotsMax)`,
         { limit: pastSnapshotsMax, actual: pastSnapshotsMax + 1 },
         { retriable: true, hint: 'try again when that has ended, or on another broker' },
       )
