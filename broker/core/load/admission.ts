@@ -53,8 +53,8 @@ export class Admission {
   private readonly options: AdmissionOptions
   private window: number
   /**
-   * Bytes in flight that an earlier, larger window admitted, or by which a write exceeds the window. They do not count
-   * against clients below their share.
+   * Bytes in flight that an earlier, larger window admitted, by which a write exceeds the window, or by which forced
+   * writes exceed the limit. They do not count against clients below their share.
    */
   private excess = 0
   /** Number of accounts with writes in flight. */
@@ -109,6 +109,7 @@ export class Admission {
     account.admittedBytes += bytes
     this.admittedBytes += bytes
     this.excess += Math.max(0, bytes - this.window)
+    if (isForced) this.excess = Math.max(this.excess, this.admittedBytes - 2 * this.window)
     return undefined
   }
 

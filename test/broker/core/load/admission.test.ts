@@ -87,6 +87,18 @@ describe('the admission window', () => {
     expect(admission.admit(new Account('next'), 10 * mib)).toMatchObject({ code: 'THROTTLED' })
   })
 
+  it('keeps admitting small writes, and no large ones, after forced writes have exceeded its limit', () => {
+    const world = new World()
+    const { admission } = world
+    world.offer(new Account('first'))
+    for (let t = 0; t < seconds(2); t++) world.tick(0, () => {})
+    expect(admission.windowBytes).toBe(mib)
+    for (let i = 0; i < 4; i++) admission.admit(new Account(`forced-${i}`), 0.9 * mib, true)
+    for (let t = 0; t < seconds(1); t++) world.tick(0, () => {})
+    expect(admission.admit(new Account('large'), 0.5 * mib)).toMatchObject({ code: 'THROTTLED' })
+    expect(world.offer(new Account('small'))).toBe(true)
+  })
+
   it('does not shrink when the broker is mostly idle', () => {
     const world = new World()
     const account = new Account('a')
