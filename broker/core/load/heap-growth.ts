@@ -8,6 +8,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { heapLimitBytes, memoryLimitBytes } from '../../../loglets/ports/node-memory-limit.ts'
+import { AllocatorTrimmer } from './allocator-trimmer.ts'
 import { defaultBudgetBytes } from './memory-budget.ts'
 
 /** How much the heap may grow before a major GC, if the process has enough memory. */
@@ -39,12 +40,14 @@ export function tuneHeapGrowth(): void {
   }
   adapt()
   const containerBytes = memoryLimitBytes()
+  const trimmer = new AllocatorTrimmer(containerBytes)
   let liveBufferBytes = 0
   new PerformanceObserver(list => {
     const bufferBytes = getHeapStatistics().external_memory
     if (list.getEntries().some(isMajorGc)) {
       liveBufferBytes = bufferBytes
       adapt()
+      trimmer.check()
       return
     }
     // V8 frees the buffers on another thread, so the first reading can be too high.
