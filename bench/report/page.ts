@@ -54,7 +54,9 @@ const method = [
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. *Machine* CPU is that of all processes and the
   kernel, in steps of 10 ms: it adds the client, the JVM's compiler, and the writeback of what a round left unsynced. At
   a fixed rate, latency counts from when a record was due.`,
-  `- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates these pages. With
+  `- Figures are measured just before a release, so a page may show the previous version number. Its commit
+  identifies the build.
+- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates these pages. With
   \`--set baseline=REV\`, some also measure another commit. To measure your own cluster, use [\`logloom bench\`](../reference/cli.md).`,
 ].join('\n')
 
