@@ -146,7 +146,7 @@ function selectionOf({
 
 function explainOldBroker(cause: unknown): never {
   if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
-  const hint = 'upgrade the broker to a release after 0.23.0'
+  const hint = 'upgrade the broker to 0.24.0 or later'
   throw new LogloomError(
     'UNKNOWN_OP',
     'this broker cannot replay dead letters',

@@ -6,7 +6,7 @@ import type { Group } from '../../core/state/groups/group.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 
-const needed = "only Logloom's SDK, from the release after 0.23.0 on, receives replays"
+const needed = "only Logloom's SDK, from 0.24.0 on, receives replays"
 
 /**
  * @returns a warning if the records will have to wait
