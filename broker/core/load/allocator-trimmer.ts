@@ -6,8 +6,6 @@
 /** Parts of the memory limit: if the RSS exceeds the first, and has grown by the second, the allocator is trimmed. */
 const rssFraction = 11 / 16
 const growthFraction = 1 / 32
-/** Only glibc has the function, and Node's permission model may forbid the call. */
-const unavailableCodes = /^(ERR_FFI_CALL_FAILED|ERR_ACCESS_DENIED)$/
 
 export interface Allocator {
   readonly rssBytes: () => number
@@ -49,12 +47,13 @@ function processAllocator(): Allocator {
 /** Undefined if this platform or Node release cannot call `malloc_trim`. The function returns 1 if it freed memory. */
 export function loadMallocTrim(): (() => number) | undefined {
   if (process.platform !== 'linux' || !process.arch.endsWith('64')) return undefined
-  const ffi = process.getBuiltinModule('node:ffi') as typeof import('node:ffi') | undefined
   try {
+    const ffi = process.getBuiltinModule('node:ffi') as typeof import('node:ffi') | undefined
     const library = ffi?.dlopen(null, { malloc_trim: { arguments: ['u64'], return: 'i32' } })
     return library && (() => library.functions.malloc_trim(0n))
   } catch (error) {
-    if (unavailableCodes.test((error as NodeJS.ErrnoException).code ?? '')) return undefined
-    throw error
+    // Only glibc has the function, Node's permission model may forbid the call, and the module's API may change.
+    process.emitWarning(`freed memory is not returned to the kernel: ${String(error)}`)
+    return undefined
   }
 }
