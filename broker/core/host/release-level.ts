@@ -3,4 +3,4 @@
 /** The level of versions from before feature levels. */
 export const firstFeatureLevel = 1
 /** The level of this version. */
-export const featureLevel = 34
+export const featureLevel = 35

@@ -86,6 +86,8 @@ export const sortedFilesLevel = 32
 export const consumerFailuresLevel = 33
 /** The history window, its events, restores of the past, and protection against deletion. */
 export const historyLevel = 34
+/** Defaults that lose nothing: UPGRADING.md lists what it adds. */
+export const safeDefaultsLevel = 35
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

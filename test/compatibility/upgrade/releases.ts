@@ -36,6 +36,7 @@ const commits = {
   '0.21.0': '60bbe43123957d1f40d1f72d31511381ea561524',
   '0.22.0': 'd1d4cfdcfd29233da6d2b292b28e70216ba64194',
   '0.23.0': 'dbcf8eb73215783981bbb6929d2499908c7eca76',
+  '0.24.0': '734024892b358fd7f94aeb92fa30744673ccc2cb',
 } as const
 
 export type ReleaseName = keyof typeof commits
