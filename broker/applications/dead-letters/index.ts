@@ -11,6 +11,7 @@ import type { ApplicationContext } from '../../service/application-context.ts'
 import { topic as mayUseTopic } from '../../service/permissions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
+import { lostMessage } from '../../service/read/selected-records.ts'
 import {
   failureField,
   type LetterSelection,
@@ -70,7 +71,7 @@ function describeLetter(partition: number, { origin, record }: PendingLetter): D
     origin: origin
       ? { topic: origin.target[1], partition: origin.partition, offset: origin.offset }
       : null,
-    error: failureField(record, 'message') ?? null,
+    error: record.omitted === 'lost' ? lostMessage : (failureField(record, 'message') ?? null),
   }
 }
 

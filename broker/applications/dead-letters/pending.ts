@@ -41,7 +41,7 @@ export interface Origin {
 
 export interface PendingLetter {
   readonly record: SelectedRecord
-  /** Undefined if its headers are missing or malformed. */
+  /** Undefined if its headers are missing, malformed or unreadable. */
   readonly origin: Origin | undefined
   /** True if one range can cover it and the previous selected letter of its target. */
   readonly extendsRange: boolean
@@ -107,6 +107,8 @@ export async function readPending(
     const { offset } = record
     if (offset < start) continue
     const origin = originOf(record)
+    // An unreadable letter may belong to any target, so no range may cover it.
+    if (record.omitted === 'lost') for (const each of targets.values()) each.previous = undefined
     if (origin === undefined) {
       if (matches(record, selection)) letters.push({ record, origin, extendsRange: false })
       continue
@@ -168,6 +170,7 @@ function originOf(record: SelectedRecord): Origin | undefined {
 
 function matches(record: SelectedRecord, selection: LetterSelection): boolean {
   const { error, group, key, since = 0, source, until = Infinity } = selection
+  if (record.omitted === 'lost') return true
   if (record.timestamp < since || record.timestamp >= until) return false
   if (key !== undefined && (record.key === null || Buffer.compare(key, record.key) !== 0))
     return false

@@ -15,6 +15,7 @@ import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
+import { lostError } from '../../service/read/selected-records.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import { appendRecords } from '../../service/write/append.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
@@ -59,11 +60,12 @@ export async function replayDeadLetters(
   const skip = (count: number, error: LogloomError) =>
     skipped.push({ count, error: error.toWire() })
   const byTarget = new Map<string, Replayable[]>()
-  const unfit = letters.filter(({ origin, record }) => origin === undefined || record.isTooLarge)
-  if (unfit[0] !== undefined) skip(unfit.length, unfitError(selection, unfit[0]))
+  const unfit = letters.filter(({ origin, record }) => origin === undefined || record.omitted)
+  for (const ofCause of Map.groupBy(unfit, ({ record }) => record.omitted).values())
+    skip(ofCause.length, unfitError(selection, ofCause[0] as PendingLetter))
   for (const letter of letters) {
     const { origin } = letter
-    if (origin === undefined || letter.record.isTooLarge) continue
+    if (origin === undefined || letter.record.omitted) continue
     getOrInsert(byTarget, JSON.stringify(origin.target), () => []).push({ ...letter, origin })
   }
   let replayed = 0
@@ -190,7 +192,10 @@ function unfitError(
   { partition, topic }: LetterSelection,
   { record }: PendingLetter,
 ): LogloomError {
-  const { isTooLarge, offset } = record
+  const { offset, omitted } = record
+  if (omitted === 'lost')
+    return lostError(topic, partition, offset, 'delete it with `logloom topic trim`')
+  const isTooLarge = omitted === 'too-large'
   const reason = isTooLarge
     ? 'decompresses to more than topicBatchBytesMax'
     : 'does not name its origin and its group in its headers'

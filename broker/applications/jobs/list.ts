@@ -20,6 +20,8 @@ import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationBroker, ApplicationContext } from '../../service/application-context.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import {
+  lostError,
+  lostMessage,
   readSelected,
   type SelectedPage,
   type SelectedRecord,
@@ -127,6 +129,19 @@ export const listJobsOperation: ApplicationOperation<ListJobsRequest> = {
     const cursor = startOf(context, topic, request)
     if (cursor === undefined) return { jobs: [] }
     const { jobs, next } = await list[request.state](context, topic, { ...request, cursor })
+    const [first] = jobs
+    // An unreadable job has no id, so the client would conclude that the requested one is gone.
+    if (
+      request.jobId !== undefined &&
+      first?.error?.message === lostMessage &&
+      first.offset === cursor[1]
+    )
+      throw lostError(
+        request.state === 'failed' ? failedTopicName(topic.name) : topic.name,
+        cursor[0],
+        cursor[1],
+        'discard the job',
+      )
     for (const { value } of jobs) call.readBytes += value?.length ?? 0
     return next === undefined ? { jobs } : { jobs, cursor: next.join('-') }
   },
@@ -274,9 +289,9 @@ async function listFailed(
     const message =
       failureField(record, 'message') ?? 'the record was too large to include its error'
     return {
+      error: stack === undefined ? { message } : { message, stack },
       ...entryOf(record, 0),
       ...(Number.isSafeInteger(attempts) && { attempts }),
-      error: stack === undefined ? { message } : { message, stack },
     }
   })
   return { jobs, next: page.next >= end ? undefined : [0, page.next] }
@@ -314,5 +329,6 @@ async function readNewestFailed(
 
 function entryOf(record: SelectedRecord, partition: number): JobEntry {
   const { timestamp: time, value, offset } = record
-  return { time, value, partition, offset, ...idOf(record) }
+  const error = record.omitted === 'lost' && { error: { message: lostMessage } }
+  return { time, value, partition, offset, ...idOf(record), ...error }
 }

@@ -18,7 +18,12 @@ import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
-import { headerOf, readSelected, type SelectedRecord } from '../../service/read/selected-records.ts'
+import {
+  headerOf,
+  lostError,
+  readSelected,
+  type SelectedRecord,
+} from '../../service/read/selected-records.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
@@ -40,6 +45,12 @@ interface ResolveRequest {
 interface FailedRecord extends SelectedRecord {
   /** The id of the repeating job, if this is a run that must not overlap another. */
   readonly runOf?: string
+}
+
+/** Failed jobs, and the batches that add them again. */
+interface Resolved {
+  readonly records: readonly FailedRecord[]
+  readonly batches: readonly PartitionBatch[]
 }
 
 export function resolveOperation(isRetry: boolean): ApplicationOperation<ResolveRequest> {
@@ -87,9 +98,11 @@ async function resolveJobs(
   const from = only ?? request.from ?? 0
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
   const recordBytesMax = context.settings.topicBatchBytesMax
+  /** The first job that cannot be retried because it is unreadable. It is reported once the others have been. */
+  let lost = Infinity
   const respond = (count: number, rest: number): Frame =>
-    rest === Infinity ? { count } : { count, from: rest, to }
-  for (;;) {
+    Math.min(rest, lost) === Infinity ? { count } : { count, from: Math.min(rest, lost), to }
+  for (let at = from; ; ) {
     const cursor = unresolvedCursor(store, failed.id)
     const next = (offset: number): number => {
       const unresolved = cursor(offset)
@@ -98,20 +111,32 @@ async function resolveJobs(
     const page = await readSelected(
       broker,
       { topicId: failed.id, partition: 0, next, recordBytesMax },
-      from,
+      at,
       batchJobsMax,
     )
     // The topic of failed jobs may have been deleted and created again.
-    const found: readonly FailedRecord[] = page.records.filter(
-      record => request.jobId === undefined || idOf(record).id === request.jobId,
+    const isRequested = (record: SelectedRecord): boolean =>
+      request.jobId === undefined ||
+      (record.omitted === 'lost'
+        ? view.row(topic.id, request.jobId)?.failedOffset === record.offset
+        : idOf(record).id === request.jobId)
+    const { unreadable = [], found = [] } = Object.groupBy(
+      page.records.filter(isRequested),
+      record => (isRetry && record.omitted === 'lost' ? 'unreadable' : 'found'),
     )
-    const { records, batches } = isRetry
+    lost = Math.min(lost, unreadable[0]?.offset ?? Infinity)
+    const { records, batches }: Resolved = isRetry
       ? await batchOf(context, topic, withoutOverlaps(view, topic.id, found))
       : { records: found, batches: [] }
-    if (records.length === 0) return respond(0, page.next)
+    if (records.length === 0) {
+      if (lost === Infinity) return respond(0, page.next)
+      if (page.next === Infinity) throw lostError(failed.name, 0, lost, 'discard the job')
+      at = page.next
+      continue
+    }
     const jobs = records.map(record => ({
       offset: record.offset,
-      ...idOf(record),
+      ...(request.jobId === undefined ? idOf(record) : { id: request.jobId }),
       ...(record.runOf !== undefined && { runOf: record.runOf }),
     }))
     const command = {
@@ -155,17 +180,14 @@ async function batchOf(
   context: ApplicationContext,
   topic: TopicState,
   letters: readonly FailedRecord[],
-): Promise<{
-  readonly records: readonly FailedRecord[]
-  readonly batches: readonly PartitionBatch[]
-}> {
+): Promise<Resolved> {
   const policy = new WritePolicy(context, topic)
   const builder = new JobBatch(context.broker, policy)
   const records: FailedRecord[] = []
   for (const letter of letters) {
-    if (letter.isTooLarge && records.length === 0) throw tooLarge(letter)
+    if (letter.omitted && records.length === 0) throw tooLarge(letter)
     const headers = letter.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
-    if (letter.isTooLarge || !builder.tryAppend({ key: letter.key, value: letter.value, headers }))
+    if (letter.omitted || !builder.tryAppend({ key: letter.key, value: letter.value, headers }))
       break
     records.push(letter)
   }
