@@ -55,8 +55,12 @@ export class PostgresSocket {
   /** A message without a type, including its length. @throws BAD_FRAME, CONNECTION_CLOSED */
   async readStartup(): Promise<Buffer> {
     const length = (await this.peek(4)).readInt32BE()
-    if (length < 8 || length > startupBytesMax)
-      throw protocolViolation(`invalid startup message length ${length}`)
+    if (length < 8) throw protocolViolation(`invalid startup message length ${length}`)
+    if (length > startupBytesMax)
+      throw protocolViolation(
+        `the startup message has ${length} bytes, the limit is ${startupBytesMax} (startupBytesMax)`,
+        'shorten application_name, options and the other connection parameters',
+      )
     return this.take(length)
   }
 

@@ -18,14 +18,15 @@ const flexibleMetadataVersion = 9
 const clientIdAt = 14
 
 export function detectPostgres(bytes: Buffer): Detection {
-  if ((bytes[0] ?? 0) !== 0 || (bytes[1] ?? 0) !== 0) return 'mismatch'
+  if ((bytes[0] ?? 0) !== 0) return 'mismatch'
   if (bytes.length < 8) return 'incomplete'
   const length = bytes.readInt32BE()
-  if (length < 8 || length > startupBytesMax) return 'mismatch'
+  if (length < 8) return 'mismatch'
   if (Object.values(requestCode).includes(bytes.readInt32BE(4))) return 'match'
   // No parameter name starts with NUL, but the first correlation id of a Kafka client does.
   if (bytes.readInt16BE(4) !== 3 || bytes[8] === 0) return 'mismatch'
-  if (bytes.length < length) return 'incomplete'
+  if (bytes.length < Math.min(length, startupBytesMax)) return 'incomplete'
+  if (length > startupBytesMax) return startsWithParameters(bytes) ? 'match' : 'mismatch'
   const message = bytes.subarray(0, length)
   if (startupParameters(message) === undefined) return 'mismatch'
   const bodyAt = clientIdAt + Math.max(0, message.readInt16BE(clientIdAt - 2))
@@ -44,6 +45,14 @@ export function startupParameters(message: Buffer): Map<string, string> | undefi
   for (let at = 0; at < strings.length; at += 2)
     parameters.set(strings[at] as string, strings[at + 1] as string)
   return parameters.has('') || !parameters.get('user') ? undefined : parameters
+}
+
+/** For a message that is too long, so that it gets PostgreSQL's error. A Kafka request has binary counts among them. */
+function startsWithParameters(bytes: Buffer): boolean {
+  const strings = bytes.toString('latin1', 8, startupBytesMax).split('\0').slice(0, -1)
+  const names = strings.filter((_, i) => i % 2 === 0)
+  const isKnownVersion = bytes.readInt16BE(6) < flexibleMetadataVersion
+  return isKnownVersion && names.length > 0 && names.every(name => /^[\w.]+$/.test(name))
 }
 
 /** False only if no four further bytes can make the message a Metadata request. */

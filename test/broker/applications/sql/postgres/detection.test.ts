@@ -86,6 +86,15 @@ describe('detection', () => {
     )
   })
 
+  it('declines a long Metadata request whose correlation id spells a parameter', () => {
+    const topics = Array.from({ length: 100 }, (_, i) => ({ name: `${i}`.padEnd(200, 'x') }))
+    for (let version = 0; version < 10; version++) {
+      const header = { version, correlationId: 0x75736572, clientId: 'app' }
+      const bytes = Buffer.concat(writeRequest(metadata, header, { topics }))
+      expect(detectPostgres(bytes)).toBe('mismatch')
+    }
+  })
+
   it('matches a startup message only if no Metadata request starts with it', () => {
     const tails = [zeros, i32(-1), i32(1), i32(0x01010101)]
     const seen = { match: 0, both: 0 }
@@ -118,6 +127,8 @@ describe('detection', () => {
     ['CancelRequest', cancelRequest(Buffer.alloc(8)), 'match'],
     ['version 3.2', startup({ user: 'ann' }, 2), 'match'],
     ['a startup message without a user', startup({ database: 'ann' }), 'mismatch'],
+    ['a message above the limit', startup({ user: 'ann', options: 'x'.repeat(10_000) }), 'match'],
+    ['a message of 100 kB', startup({ options: 'x'.repeat(100_000), user: 'ann' }), 'match'],
     ['HTTP', Buffer.from('G'), 'mismatch'],
     ['TLS', Buffer.of(22), 'mismatch'],
   ])('judges %s', (_, bytes, expected) => {
