@@ -273,7 +273,7 @@ export class Queries {
   }
 
   private async sync(): Promise<void> {
-    if (this.state.session.status !== 'idle') return this.state.session.sync(this.executor.signal)
+    if (this.state.session.status !== 'idle') return
     await this.closePortals()
     await this.executor.commitImplicit()
   }

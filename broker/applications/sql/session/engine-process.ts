@@ -259,7 +259,7 @@ function messagesOf(
       : sqlError(
           'internalError',
           `the SQL engine ended: ${reason}`,
-          'run the statement again, and report a bug if this recurs',
+          'run the statement again; report a bug if this recurs',
         )
   })()
 }

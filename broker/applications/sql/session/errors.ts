@@ -43,6 +43,7 @@ export const sqlStates = {
   tooManyConnections: '53300',
   programLimitExceeded: '54000',
   statementTooComplex: '54001',
+  objectNotInPrerequisiteState: '55000',
   queryCanceled: '57014',
   adminShutdown: '57P01',
   cannotConnectNow: '57P03',
@@ -60,6 +61,33 @@ export function sqlError(
   const details = { sqlState: sqlStates[state] }
   return new LogloomError('SQL_ERROR', message, details, hint === undefined ? {} : { hint })
 }
+
+/**
+ * An error that came after a part of a query had committed. A repeat would apply that part twice, so neither the hint,
+ * `retriable` nor the SQLSTATE of a serialization failure, on which drivers retry, may invite one.
+ * @param written what has taken effect, as a clause
+ */
+export function afterPartialWrite(
+  error: LogloomError,
+  written: string,
+  remedy: string,
+  details: Readonly<Record<string, unknown>> = {},
+): LogloomError {
+  const isConflict = error.code === 'CONFLICT' || error.code === 'OFFSET_CONFLICT'
+  const advice = error.hint.split('; ').filter(each => each !== '' && !repeatAdvice.test(each))
+  const message = error.message.replace('nothing was written', 'nothing more was written')
+  return LogloomError.fromWire({
+    ...error.toWire(),
+    ...details,
+    ...(isConflict && { sqlState: sqlStates.objectNotInPrerequisiteState }),
+    message: `${written} before this error: ${message}`,
+    hint: [...advice, `a repeat would apply those writes twice, so ${remedy}`].join('; '),
+    retriable: false,
+  })
+}
+
+/** Hints are written for a request that had no effect. */
+const repeatAdvice = /\b(again|retry|repeat|resend)\b/
 
 export function duplicateKey(table: string, key: string | null): LogloomError {
   const message = `duplicate key: ${table} already has a row with the key ${JSON.stringify(key)}`

@@ -14,6 +14,7 @@ export const engineFd = 3
 /** A topic or table at the position of the transaction. */
 export interface Relation {
   readonly name: string
+  /** Negative until it exists. */
   readonly topicId: number
   readonly isTable: boolean
   readonly partitions: number
@@ -25,6 +26,8 @@ export interface Relation {
   readonly isTypedByQuery?: boolean
   /** Which of `create`, `write` and `delete` the caller may not do. Brokers up to 0.9.1 do not say. */
   readonly denied?: readonly string[] | undefined
+  /** Whether it has deletion protection. */
+  readonly isProtected?: boolean
   /** For a JSON file, which the engine reads itself. With `isCopied`, its columns are the JSON of its fields. */
   readonly file?: { readonly copy: string; readonly isCopied: boolean }
 }
@@ -289,7 +292,16 @@ export interface ParentCalls {
     texts: readonly (string | null)[]
   }): Promise<(string | null)[]>
   /** At most about 1 MiB at a time. */
-  write(request: { relation: string; changes: readonly Change[] }): Promise<void>
+  write(request: {
+    relation: string
+    changes: readonly Change[]
+    isRetried: boolean
+  }): Promise<void>
+  /**
+   * In bulk mode: waits for the commits of all writes so far. Those with `isRetried` are skipped if their rows have
+   * changed. @returns the keys of the skipped changes, and whether the engine must evaluate those rows again
+   */
+  settle(request: { canRetry: boolean }): Promise<{ keys: string[]; isRetried: boolean }>
 }
 
 /** A statement with a result set sends its columns once, and then its rows in chunks of at most about 1 MiB. */

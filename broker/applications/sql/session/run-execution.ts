@@ -114,7 +114,12 @@ export async function* runExecution(
       transaction.isNew(request.relation)
         ? []
         : view.findSpellings(named(request.relation), request, signal),
-    write: async ({ relation, changes }) => (bulk ?? transaction).write(named(relation), changes),
+    write: async ({ relation, changes, isRetried }) =>
+      bulk === undefined
+        ? transaction.write(named(relation), changes)
+        : bulk.write(named(relation), changes, isRetried),
+    settle: async ({ canRetry }) =>
+      (await bulk?.settle(canRetry)) ?? { keys: [], isRetried: false },
     decode: request => view.decode(request, signal),
   }
   try {
@@ -132,7 +137,7 @@ export async function* runExecution(
       described: context.described,
     }
     const { parameters = [], ...result } = yield* context.engine.run(execution, calls, signal)
-    await bulk?.flush()
+    await bulk?.finish()
     const { recordsRead } = progress
     const warnings = [...result.warnings, ...scanWarnings]
     return { summary: { ...result, warnings, recordsRead, position: view.position }, parameters }

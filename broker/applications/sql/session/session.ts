@@ -5,9 +5,8 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlSummary } from '../../../../wire/sql.ts'
 import type { Control } from './control.ts'
 import type { Engine } from './engine-process.ts'
-import { sqlError, sqlStates } from './errors.ts'
+import { afterPartialWrite, sqlError, sqlStates } from './errors.ts'
 import type { Relation, ResultEvent } from './messages.ts'
-import { LogView } from './read/log-view.ts'
 import type { Requester } from './read/requester.ts'
 import {
   type Description,
@@ -59,6 +58,8 @@ export class SqlSession {
   private readonly committer: Committer
   /** Implicit while the status is `idle`. */
   private transaction: Transaction | undefined
+  /** For a fork: the transaction whose DDL it sees. */
+  private outer: Transaction | undefined
 
   constructor(request: Requester, engine: Engine, options: SessionOptions = {}) {
     this.request = request
@@ -73,6 +74,7 @@ export class SqlSession {
    * unless `isPipelined`.
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
+    let committed = 0
     try {
       const statements = await parseAll(
         text,
@@ -88,15 +90,18 @@ export class SqlSession {
         const isAlone = isBulk && group.length === 1 && statement.kind !== 'control'
         if (!isLast && !isAlone && !endsTransaction(statement)) continue
         const output = isLast ? options.output : undefined
+        const { succeeded } = this.committer
         yield* this.runWithRetries(group, { ...options, isBulk: isAlone, output })
+        if (this.committer.succeeded > succeeded) committed = i + 1
         group = []
       }
       if (options.isPipelined !== true) await this.sync(options.signal)
     } catch (error) {
       this.fail()
-      throw error
+      if (committed === 0 || !(error instanceof LogloomError)) throw error
+      const written = `the query had committed up to its statement ${committed}`
+      throw afterPartialWrite(error, written, 'leave those statements out')
     } finally {
-      if (options.isPipelined !== true) this.transaction?.discardDdl()
       if (this.status === 'idle' && options.isPipelined !== true) this.transaction = undefined
     }
   }
@@ -136,15 +141,13 @@ export class SqlSession {
     return kind === 'create' ? { ...description, columns: undefined } : description
   }
 
-  /** Commits the implicit transaction that `isPipelined` has left open, if any, and applies pending DDL. */
+  /** Commits the implicit transaction that `isPipelined` has left open, if any. */
   async sync(signal?: AbortSignal): Promise<void> {
     if (this.status === 'idle') await this.end()?.commit(this.committer, signal)
-    else await this.transaction?.applyDdl(this.committer, signal)
   }
 
   /** Reports an error from outside the session: it fails an open transaction, and rolls an implicit one back. */
   fail(): void {
-    this.transaction?.discardDdl()
     if (this.status === 'idle') this.end()
     else this.status = 'failed'
   }
@@ -154,19 +157,18 @@ export class SqlSession {
     return this.transaction?.isReadOnly
   }
 
-  /** Whether {@link relations} lacks the effects of this query's `CREATE TABLE` or `DROP TABLE`. */
-  get hasPendingDdl(): boolean {
-    return this.transaction?.hasPendingDdl === true
-  }
-
-  /** A session of the same client that is in no transaction. */
+  /** A session of the same client for reading. It sees the DDL of the current transaction, but not its writes. */
   fork(): SqlSession {
-    return new SqlSession(this.request, this.engine, this.options)
+    const session = new SqlSession(this.request, this.engine, this.options)
+    session.outer = this.transaction
+    return session
   }
 
-  /** The topics and tables that the caller may describe. */
+  /** The topics and tables that the caller may describe, with the DDL of the current transaction. */
   async relations(signal?: AbortSignal): Promise<readonly Relation[]> {
-    return (await LogView.open(this.request, undefined, signal)).relations(undefined, signal)
+    const transaction = new Transaction(this.request, undefined, this.transaction)
+    await transaction.beginStatement(signal)
+    return transaction.relations(undefined, signal)
   }
 
   /**
@@ -225,7 +227,7 @@ export class SqlSession {
     options: ExecuteOptions,
   ): AsyncGenerator<SqlEvent, void> {
     options.signal?.throwIfAborted()
-    const transaction = (this.transaction ??= new Transaction(this.request))
+    const transaction = (this.transaction ??= new Transaction(this.request, undefined, this.outer))
     if (statement.kind === 'control') {
       yield { type: 'end', summary: await this.control(statement.control, transaction, options) }
       return
@@ -252,11 +254,6 @@ export class SqlSession {
       transaction.endStatement()
     }
     if (options.isBulk === true) await this.end()?.applyDdl(this.committer, options.signal)
-    const isDdl = kind === 'create' || kind === 'drop'
-    if (this.status === 'open' && isDdl && transaction.hasPendingDdl) {
-      const warning = `${summary.command} takes effect at once: ROLLBACK does not undo it`
-      summary = { ...summary, warnings: [...summary.warnings, warning] }
-    }
     yield { type: 'end', summary }
   }
 
@@ -283,7 +280,6 @@ export class SqlSession {
     this.end()
     if (status === 'failed') return summaryOf('ROLLBACK')
     if (command === 'COMMIT') await transaction.commit(this.committer, signal)
-    else await transaction.applyDdl(this.committer, signal)
     return summaryOf(command, status === 'idle' ? [noTransaction] : [])
   }
 

@@ -1,5 +1,6 @@
 // CREATE TABLE, INSERT, UPDATE, DELETE, MERGE and transactions, through a session on a real broker.
 
+import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
 import type { Requester } from '../../../../broker/applications/sql/session/read/requester.ts'
@@ -10,6 +11,7 @@ import {
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { partitionForKey } from '../../../../wire/batches/partitioner.ts'
+import { deletionProtectionKey } from '../../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import {
   openSql,
@@ -17,6 +19,7 @@ import {
   type TestSql,
 } from '../../../support/broker/applications/sql/harness.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
+import { testSeed } from '../../../support/seed.ts'
 
 let broker: RunningBroker
 let client: Client
@@ -96,15 +99,97 @@ describe('DDL', () => {
     ])
   })
 
-  it('takes effect at once inside a transaction that has already read', async () => {
+  it('is seen by its own transaction, and by others after the commit', async () => {
     await sql.run('create table early (id int primary key); begin; from early')
-    const { warnings } = await sql.run('create table late (id int primary key)')
-    expect(warnings).toEqual([expect.stringContaining('ROLLBACK does not undo it')])
-    await sql.run('insert into late values (1); insert into early from late; commit')
+    expect((await sql.run('create table late (id int primary key)')).warnings).toEqual([])
+    await sql.run('insert into late values (1); insert into early from late')
+    await expect(other.run('from late')).rejects.toThrow('does not exist')
+    await sql.run('commit')
     expect([await count('late'), await count('early')]).toEqual([1, 1])
-    expect(await stateOf('insert into late select id + 1 from early; drop table early')).toBe(
-      '25001',
+    await sql.run('begin; insert into late select id + 1 from early; drop table early')
+    expect((await other.run('from early')).rows).toEqual([['1']])
+    await sql.run('savepoint s')
+    expect(await stateOf('from early')).toBe('42P01')
+    await sql.run('rollback to s')
+    expect(await stateOf('create table early (n int)')).toBe('25001')
+    await sql.run('rollback to s; commit')
+    expect([await count('late'), await stateOf('from early')]).toEqual([2, '42P01'])
+  })
+
+  it('behaves like a model of tables, transactions and savepoints', async () => {
+    const name = fc.constantFrom('model_a', 'model_b')
+    const step = fc.oneof(
+      fc.tuple(fc.constantFrom('create', 'drop', 'insert', 'insert'), name),
+      fc.tuple(fc.constantFrom('savepoint', 'rollback to'), fc.constant('s')),
     )
+    const transaction = fc.tuple(fc.array(step, { size: 'small' }), fc.boolean())
+    let committed: Record<string, string[]> = {}
+    let id = 0
+    const stateIn = async (session: TestSql) => {
+      const names = (await session.session.relations()).map(each => each.name)
+      const state: Record<string, unknown[]> = {}
+      for (const each of names.filter(each => each.startsWith('model_')))
+        state[each] = (await session.run(`from ${each} order by 1`)).rows.flat()
+      return state
+    }
+    for (const [steps, isCommitted] of fc.sample(transaction, { numRuns: 30, seed: testSeed })) {
+      let [state, saved] = [committed, committed]
+      await sql.run('begin; savepoint s')
+      for (const [verb, table] of steps) {
+        const { [table]: ids, ...others } = state
+        if (verb === 'savepoint') saved = state
+        else if (verb === 'rollback to') state = saved
+        else if (verb === 'drop') state = others
+        else
+          state = {
+            ...state,
+            [table]: verb === 'insert' ? [...(ids ?? []), `${++id}`] : (ids ?? []),
+          }
+        const create = `create table if not exists ${table} (id int primary key)`
+        const texts: Record<string, string> = {
+          create,
+          insert: `${create}; insert into ${table} values (${id})`,
+          drop: `drop table if exists ${table}`,
+        }
+        // Reading a table first would forbid replacing it.
+        if (verb === 'insert' && committed[table] !== undefined && ids !== undefined)
+          await sql.run(
+            `drop table ${table}; ${create}; insert into ${table} values (${[...ids, id].join('), (')})`,
+          )
+        else await sql.run(texts[verb] ?? `${verb} s`)
+      }
+      expect([await stateIn(sql), await stateIn(other)]).toEqual([state, committed])
+      await sql.run(isCommitted ? 'commit' : 'rollback')
+      if (isCommitted) committed = state
+      expect(await stateIn(other)).toEqual(committed)
+    }
+  })
+
+  it.each([
+    ['a write to it', 'insert into $ values (2)', 'CONFLICT'],
+    ['a write to another table that it has read', 'insert into $_log values (2)', 'CONFLICT'],
+    ['its replacement', 'drop table $; create table $ (id int primary key)', 'CONFLICT'],
+  ])('drops nothing if the commit comes after %s', async (name, text, code) => {
+    const on = (each: string): string => each.replaceAll('$', name.replaceAll(' ', '_'))
+    await sql.run(
+      on('create table $ (id int primary key); create table $_log (id int primary key)'),
+    )
+    await sql.run(on('begin; from $; from $_log; drop table $; insert into $_log values (1)'))
+    await sql.run(on('create table $ (other int)'))
+    await other.run(on(text))
+    expect((await errorOf('commit')).code).toBe(code)
+    expect((await sql.run(on('from $'))).columns).toMatchObject([{ name: 'id' }])
+    expect(await rows(on('from $_log where id = 1'))).toEqual([])
+  })
+
+  it('rejects the DROP of a protected table before anything commits', async () => {
+    await sql.run('create table shielded (n int); create table shielded_log (n int)')
+    await sql.run('begin; insert into shielded_log values (1); drop table shielded')
+    await client.admin().alterTopic('shielded', { [deletionProtectionKey]: 'true' })
+    expect((await errorOf('commit')).code).toBe('TOPIC_PROTECTED')
+    expect((await errorOf('begin; drop table shielded')).code).toBe('TOPIC_PROTECTED')
+    await sql.run('rollback')
+    expect(await count('shielded_log')).toBe(0)
   })
 })
 
@@ -162,7 +247,7 @@ describe('a query with DDL', () => {
     expect(await rows('from report order by 1')).toEqual([['1'], ['2']])
     await sql.run('create table brief (n int); insert into brief values (1); drop table brief')
     await sql.run('begin; drop table report; create table kept (n int); rollback')
-    expect(await Promise.all(['brief', 'report', 'kept'].map(exists))).toEqual([false, false, true])
+    expect(await Promise.all(['brief', 'report', 'kept'].map(exists))).toEqual([false, true, false])
   })
 
   it('matches a quoted name exactly', async () => {
@@ -616,5 +701,93 @@ describe('large writes', () => {
       rowsWritten: (await count('many')) - 3000,
     })
     expect(error.message).toMatch(/had written [1-9]\d+ rows/)
+  })
+})
+
+describe('a bulk write that meets concurrent writes', () => {
+  const size = 2100
+  let tables = 0
+  /** `interfere` runs before each commit, with the number of earlier ones. */
+  async function race(text: string, interfere: (commits: number) => string | undefined) {
+    const name = `raced_${tables++}`
+    const on = (each: string): string => each.replaceAll('$', name)
+    await sql.run(on('create table $ (id int primary key, n int)'))
+    await sql.run(on(`insert into $ select range, 0 from range(${size})`), bulk)
+    let commits = 0
+    const session = intercepted(async send => {
+      const write = interfere(commits++)
+      if (write !== undefined) await other.run(on(write), bulk)
+      return send()
+    })
+    const outcome = resultsOf(session, on(text), bulk).then(results => results[0])
+    const counts = () => rows(on('select n, count(*) from $ group by n order by n'))
+    return { outcome, counts }
+  }
+  const source = `(select range::int as id from range(${size}))`
+
+  it.each([
+    'update $ set n = n + 100',
+    'update $ set n = n + 100 + (select max(n) from $)',
+    `update $ set n = n + 100 from ${source} s where s.id = $.id`,
+    'update $ set n = n + 100, id = id + 10000',
+    `insert into $ select id, 7 from ${source} on conflict do update set n = $.n + 100`,
+    `merge into $ using ${source} s on s.id = $.id when matched then update set n = n + 100 when not matched then insert values (s.id, 7)`,
+  ])('applies each row once, to its current version: %s', async text => {
+    const { outcome, counts } = await race(`${text} returning n`, commits =>
+      commits === 0 ? 'update $ set n = 1 where id % 100 = 5' : undefined,
+    )
+    const result = await outcome
+    expect(await counts()).toEqual([
+      ['100', String(size - 21)],
+      ['101', '21'],
+    ])
+    expect([result?.rowCount, result?.rows.length, result?.columns.length]).toEqual([size, size, 1])
+    expect(result?.rows.filter(([n]) => n === '101')).toHaveLength(21)
+  })
+
+  it('leaves a row that no longer matches, or is gone', async () => {
+    const { outcome, counts } = await race('delete from $ where n = 0', commits =>
+      commits === 0 ? 'update $ set n = 1 where id = 5; delete from $ where id = 6' : undefined,
+    )
+    expect((await outcome)?.rowCount).toBe(size - 2)
+    expect(await counts()).toEqual([['1', '1']])
+  })
+
+  it('updates a row that was inserted while an upsert ran', async () => {
+    const upsert = 'insert into $ values (-1, 7), (-2, 7) on conflict do update set n = $.n + 100'
+    const { outcome, counts } = await race(upsert, commits =>
+      commits === 0 ? 'insert into $ values (-1, 1)' : undefined,
+    )
+    expect((await outcome)?.rowCount).toBe(2)
+    expect((await counts()).slice(1).flat()).toEqual(['7', '1', '101', '1'])
+  })
+
+  it('writes all other rows if one keeps changing, and names its key', async () => {
+    const { outcome, counts } = await race(
+      'update $ set n = n + 100',
+      () => 'update $ set n = n - 1 where id = 5',
+    )
+    await expect(outcome).rejects.toMatchObject({
+      code: 'CONFLICT',
+      message: expect.stringContaining("'5'"),
+      hint: expect.not.stringContaining('again'),
+      details: { keys: ['5'], rowsWritten: size - 1, sqlState: '55000' },
+    })
+    expect((await counts()).at(-1)).toEqual(['100', String(size - 1)])
+  })
+
+  it.each([
+    ['insert into twice select range from range(1500)', 1, bulk],
+    ['insert into twice values (-1); insert into twice values (-2)', 1, bulk],
+    ['insert into twice values (-3); commit; insert into twice values (-4)', 1, {}],
+  ])('never advises a repeat after a part has committed: %s', async (text, passed, options) => {
+    await sql.run('create table if not exists twice (id int primary key)')
+    let commits = 0
+    const failure = new LogloomError('READ_ONLY', 'injected', {}, { hint: 'wait; then try again' })
+    const session = intercepted(send => (commits++ < passed ? send() : Promise.reject(failure)))
+    await expect(resultsOf(session, text, options)).rejects.toMatchObject({
+      retriable: false,
+      hint: expect.stringMatching(/^wait; a repeat would apply those writes twice/),
+    })
   })
 })

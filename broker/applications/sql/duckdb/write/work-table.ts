@@ -17,7 +17,7 @@ import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { cellsOf, streamResult } from '../results.ts'
 import { selectRecords } from '../scan.ts'
-import { nodesOf } from '../syntax/nodes.ts'
+import { cast, columnRef, type Node, nodesOf } from '../syntax/nodes.ts'
 import type { Assignments } from './assignments.ts'
 import { ChangeEncoder } from './changes.ts'
 import { type KeyChange, linkKeyChanges } from './key-changes.ts'
@@ -30,6 +30,8 @@ const sideSchema = 'logloom_side'
 const before = `${sideSchema}."logloom before"`
 /** Identifies a row whose key the statement changes. */
 const storedKey = 'logloom key'
+/** The last column of a `RETURNING` clause in bulk mode, which tells the rows that were skipped. */
+const returnedKey = 'logloom returned'
 const callLengthMax = 1 << 19
 
 export interface WriteContext {
@@ -37,6 +39,15 @@ export interface WriteContext {
   readonly write: Write
   readonly target: TypedRelation
   readonly assignments: Assignments
+}
+
+interface Attempt {
+  /** How many rows it has written. */
+  readonly count: number
+  /** Those that it ran on. */
+  readonly rows: readonly ScannedRecord[]
+  /** The keys that must be evaluated again. */
+  readonly retried: readonly string[]
 }
 
 export class WorkTable {
@@ -57,6 +68,8 @@ export class WorkTable {
   private readonly returned: readonly string[]
   /** Whether it may change keys without {@link storedKey}, so that any two changes may belong together. */
   private readonly isAtomic: boolean
+  /** Whether rows that change before their commit are evaluated again. */
+  private readonly isRetried: boolean
   private hasSentColumns = false
   private changes: Change[] = []
   private length = 0
@@ -83,6 +96,11 @@ export class WorkTable {
     const isComputed = (update: SetList): boolean =>
       update.has(name) && namesOf(update.get(name)).at(-1) !== name
     this.isAtomic = !this.hasStoredKey && updates.some(isComputed)
+    this.isRetried = execution.isBulk && (write.command !== 'INSERT' || write.isUpsert)
+    if (this.isRetried && write.hasRows && key !== undefined) {
+      const item = { ...cast(columnRef(key.name), 'VARCHAR'), alias: returnedKey }
+      ;(write.tree['returning_list'] as Node[]).push(item)
+    }
   }
 
   /** The number of new rows whose fields are all null. */
@@ -108,11 +126,48 @@ export class WorkTable {
   }
 
   /**
-   * Runs the statement on these rows, and on those that an upsert meets.
+   * Runs the statement on these rows, and on those that an upsert meets. In bulk mode it then evaluates the rows that
+   * other clients have changed meanwhile again, in their current versions. Subqueries keep the statement's position,
+   * as under PostgreSQL's READ COMMITTED.
    * @param sourceCount the number of rows that an `INSERT` proposes, if known
    * @returns its row count
    */
   async run(text: string, rows: readonly ScannedRecord[], sourceCount = 0): Promise<number> {
+    let attempt = await this.attempt(text, rows, sourceCount)
+    let { count } = attempt
+    while (attempt.retried.length > 0) {
+      const keys = attempt.retried
+      const current = [...recordsOf(this.relation, { keys, isForInsert: true })].flat()
+      if (this.hasSourceRows) {
+        // Without the other rows, their source rows would be inserted.
+        const only = new Set(keys)
+        const others = attempt.rows.filter(row => !only.has(this.keyOf(row)))
+        attempt = await this.attempt(text, [...others, ...current], 0, only)
+      } else {
+        const stored = new Set(attempt.rows.map(row => this.keyOf(row)))
+        attempt = await this.attempt(
+          text,
+          current.filter(row => stored.has(this.keyOf(row))),
+          0,
+        )
+      }
+      count += attempt.count
+    }
+    return count
+  }
+
+  /** Whether it is an upsert or a `MERGE`, which inserts the rows that it does not find. */
+  private get hasSourceRows(): boolean {
+    return this.write.command === 'INSERT' || this.write.command === 'MERGE'
+  }
+
+  /** @param only the keys whose changes are sent, if not all */
+  private async attempt(
+    text: string,
+    rows: readonly ScannedRecord[],
+    sourceCount: number,
+    only?: ReadonlySet<string>,
+  ): Promise<Attempt> {
     const { execution, relation, write } = this
     const stored = new Map(rows.map(row => [this.keyOf(row), row]))
     await this.load(rows)
@@ -126,7 +181,7 @@ export class WorkTable {
       const { hasRows } = write
       const isCounted = result.returnType !== ResultReturnType.QUERY_RESULT
       const count = isCounted ? result.rowsChanged : result.rowCount
-      if (!hasRows && count === 0) return 0
+      if (!hasRows && count === 0) return { count, rows, retried: [] }
       // DuckDB applies only one of the rows that have the same key.
       if (write.updatesOnConflict && count < sourceCount)
         throw sqlError(
@@ -134,14 +189,24 @@ export class WorkTable {
           `an upsert into ${relation.name} has several rows with the same key`,
           'combine them first, with GROUP BY or DISTINCT ON',
         )
-      const [met, ...others] = relation.isTable ? await this.findAdded(stored) : []
+      const [met, ...others] = relation.isTable ? await this.findAdded(stored, only) : []
       if (met !== undefined && !write.isUpsert) throw duplicateKey(relation.name, this.keyOf(met))
-      if (met !== undefined) return await this.run(text, [...rows, met, ...others])
+      if (met !== undefined) return await this.attempt(text, [...rows, met, ...others], 0, only)
       const names = hasRows ? result.columnNames() : []
       this.encoder.setReturned([...this.returned, ...names])
-      await this.sendChanges(stored)
-      if (!hasRows) return count
-      return await streamResult(result, event => this.emit(event, names))
+      const { sent, hasLinks } = await this.sendChanges(stored, only)
+      // Moves cannot be picked out of a second evaluation of the whole source.
+      const canRetry = !(this.hasSourceRows && hasLinks)
+      const { keys = [], isRetried = false } = this.isRetried ? call('settle', { canRetry }) : {}
+      const skipped = this.hasSourceRows ? keys : keys.filter(key => stored.has(key))
+      const attempt = {
+        count: (only === undefined ? count : sent) - skipped.length,
+        rows,
+        retried: isRetried ? keys : [],
+      }
+      const isWritten = this.keyFilter(keys, only)
+      if (hasRows) await streamResult(result, event => this.emit(event, names, isWritten))
+      return attempt
     } finally {
       result.closeSync()
     }
@@ -202,7 +267,12 @@ export class WorkTable {
   }
 
   /** The rows that exist under keys which the statement has added to the copy. */
-  private async findAdded(stored: ReadonlyMap<string, ScannedRecord>): Promise<ScannedRecord[]> {
+  private async findAdded(
+    stored: ReadonlyMap<string, ScannedRecord>,
+    only: ReadonlySet<string> | undefined,
+  ): Promise<ScannedRecord[]> {
+    // The first attempt has looked up or written all other keys.
+    if (only !== undefined) return []
     const { key, relation, table } = this
     // In bulk mode the commit finds duplicates, without a lookup for each key.
     const isChecked = this.execution.isBulk && !this.write.isUpsert
@@ -215,8 +285,20 @@ export class WorkTable {
     return keys.length === 0 ? [] : [...recordsOf(relation, { keys, isForInsert: true })].flat()
   }
 
-  private async sendChanges(stored: ReadonlyMap<string, ScannedRecord>): Promise<void> {
+  /** @returns how many changes it has sent, and whether any of them belong together */
+  private async sendChanges(
+    stored: ReadonlyMap<string, ScannedRecord>,
+    only: ReadonlySet<string> | undefined,
+  ) {
     const { encoder, key, relation, table } = this
+    let sent = 0
+    let hasLinks = this.isAtomic
+    const add = (change: Change): void => {
+      if (only?.has(change.key as string) === false) return
+      sent++
+      hasLinks ||= change.isLinked === true
+      this.add(change)
+    }
     const names = relation.columns.map(({ name }) => quoteName(name))
     const identity = this.hasStoredKey ? `"${storedKey}"` : key
     // As text, because 0.0 equals -0.0, and a month equals 30 days.
@@ -245,7 +327,7 @@ export class WorkTable {
         const [old, replaced] = [stored.get(from ?? ''), stored.get(text ?? '')]
         const encoded = encoder.encode(text, cells, old && cells.slice(names.length), old)
         const change = replaced ? { ...encoded, revision: replaced.revision } : encoded
-        if (old === replaced) this.add(change)
+        if (old === replaced) add(change)
         else keyChanges.set(text ?? '', { change, from })
       }
     // Other clients may have stored two spellings of a key, of which a DELETE can remove one.
@@ -258,8 +340,28 @@ export class WorkTable {
           keyChanges.set(text, {
             change: { key: text, value: null, revision: stored.get(text)?.revision },
           })
-    for (const change of linkKeyChanges(keyChanges)) this.add(change)
+    const moves = [...linkKeyChanges(keyChanges)]
+    const isMoved = ({ key, isLinked }: Change, i: number): boolean =>
+      only?.has(key as string) === true && (isLinked === true || moves[i - 1]?.isLinked === true)
+    if (moves.some(isMoved))
+      throw sqlError(
+        'featureNotSupported',
+        `a row of ${relation.name} was changed concurrently, and would now get another key`,
+        'change the keys with UPDATE',
+      )
+    for (const change of moves) add(change)
     this.flush()
+    return { sent, hasLinks }
+  }
+
+  /** Whether an attempt has written the row of a key, which is spelled as SQL does. */
+  private keyFilter(skipped: readonly string[], only: ReadonlySet<string> | undefined) {
+    const spellings = spellingsOf(this.relation.key?.type ?? '')
+    const identityOf = (key: string): string => spellings?.identityOf(key) ?? key
+    const excluded = new Set(skipped.map(identityOf))
+    const included = only && new Set(Array.from(only, identityOf))
+    return (key: string): boolean =>
+      !excluded.has(identityOf(key)) && included?.has(identityOf(key)) !== false
   }
 
   private async *rowsOf(select: string): AsyncGenerator<Iterable<SqlCell[]>> {
@@ -288,15 +390,27 @@ export class WorkTable {
 
   private flush(): void {
     if (this.changes.length > 0)
-      call('write', { relation: this.relation.name, changes: this.changes })
+      call('write', {
+        relation: this.relation.name,
+        changes: this.changes,
+        isRetried: this.isRetried,
+      })
     this.lengthWritten += this.length
     this.changes = []
     this.length = 0
   }
 
-  private emit(event: ResultEvent, names: readonly string[]): void {
-    const isKept = (_: unknown, index: number): boolean => names[index] !== storedKey
-    if (event.type === 'rows') emit({ ...event, rows: event.rows.map(row => row.filter(isKept)) })
+  private emit(
+    event: ResultEvent,
+    names: readonly string[],
+    isWritten: (key: string) => boolean,
+  ): void {
+    const isKept = (_: unknown, i: number): boolean =>
+      names[i] !== storedKey && names[i] !== returnedKey
+    const isReturned = (row: readonly SqlCell[]): boolean =>
+      names.at(-1) !== returnedKey || isWritten(row.at(-1) as string)
+    if (event.type === 'rows')
+      emit({ ...event, rows: event.rows.filter(isReturned).map(row => row.filter(isKept)) })
     else if (!this.hasSentColumns) emit({ ...event, columns: event.columns.filter(isKept) })
     this.hasSentColumns = true
   }

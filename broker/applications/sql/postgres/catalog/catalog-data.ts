@@ -43,8 +43,8 @@ const types = postgresTypes.flatMap(({ oid, arrayOid, name, size }) => {
   ]
 })
 
-/** Above those of PostgreSQL's own objects. A table's index has the next one. */
-const oidOf = (relation: Relation): number => 16384 + 2 * relation.topicId
+/** Above those of PostgreSQL's own objects. A table's index has the next one. New tables count down from the top. */
+const oidOf = ({ topicId }: Relation): number => (topicId < 0 ? 2 ** 31 : 16384) + 2 * topicId
 
 export interface CatalogRequest {
   readonly text: string
@@ -61,10 +61,6 @@ export async function loadCatalog(request: CatalogRequest): Promise<CatalogRows 
   const { text, values, session, signal } = request
   if (!catalogWord.test(text)) return undefined
   const isListed = relationWord.test(text)
-  if (isListed && session.hasPendingDdl)
-    request.warn(
-      'the catalog shows the effects of CREATE TABLE and DROP TABLE only after this query',
-    )
   const listed = isListed ? await session.relations(signal) : []
   const relations = listed.map(each => ({
     oid: oidOf(each),

@@ -34,7 +34,7 @@ export async function decode(
   )
   const resolved = parts.map((): (Resolution | null)[] => [])
   const fail = (reason: string): never => {
-    const hint = 'check the schema registry (schemaRegistryUrl), and try again'
+    const hint = 'check the schema registry (schemaRegistryUrl); then try again'
     throw sqlError('systemError', `cannot decode the ${field}s of ${topic}: ${reason}`, hint)
   }
   /** Brokers up to 0.7.0 ignore `output`, and report an outage like a bad record. */

@@ -4,6 +4,7 @@
 // then fails for lack of it, `whyMissing` has the reason.
 
 import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
+import { isProtected } from '../../../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlColumnsKey } from '../../../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
@@ -96,5 +97,14 @@ async function describe(
   }
   const definition = config[sqlColumnsKey]
   const isTable = table === true
-  return { name: topic, topicId, isTable, partitions, recordsEstimate: records, definition, denied }
+  return {
+    name: topic,
+    topicId,
+    isTable,
+    partitions,
+    recordsEstimate: records,
+    definition,
+    denied,
+    isProtected: isProtected({ config }),
+  }
 }

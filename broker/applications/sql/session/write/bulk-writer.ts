@@ -1,13 +1,21 @@
 // Commits the writes of one statement in as many transactions as they need, one at a time, while the engine computes
-// the next. Each commit checks only the rows that it replaces, so no concurrent update is lost. Linked changes,
-// such as the delete and the put that change a row's key, are never split between commits.
+// the next. Each commit checks only the rows that it replaces, so no concurrent update is lost. A row that has
+// changed is skipped, and the engine evaluates it again. Linked changes, such as the delete and the put that change a
+// row's key, are never split between commits.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { pluralize } from '../../../../../wire/text/plural.ts'
-import { duplicateKey } from '../errors.ts'
+import { afterPartialWrite, duplicateKey } from '../errors.ts'
+import { quoteString } from '../lexer.ts'
 import type { Change, Relation } from '../messages.ts'
-import type { Committer } from './committer.ts'
+import { backOff, type Committer } from './committer.ts'
 import { type Limit, WriteSet } from './write-set.ts'
+
+/** How often a row is evaluated. */
+const sqlBulkAttemptsMax = 50
+/** The statement stops once it has given up on this many rows. */
+const sqlBulkSkippedMax = 1000
+const namedKeysMax = 20
 
 export class BulkWriter {
   private readonly committer: Committer
@@ -20,7 +28,16 @@ export class BulkWriter {
   private linked = 0
   private inFlight: Promise<void> = Promise.resolve()
   private isStopped = false
+  /** Whether all rows but the skipped ones have been written. */
+  private isComplete = false
   private rowsWritten = 0
+  /** Whether the engine will call {@link settle}. */
+  private isRetried = false
+  /** The keys of the changes that were skipped since then. */
+  private conflicts: string[] = []
+  private attempts = 0
+  /** The keys that will not be evaluated again. */
+  private readonly skipped: string[] = []
 
   constructor(
     committer: Committer,
@@ -34,8 +51,9 @@ export class BulkWriter {
     this.beforeCommit = beforeCommit
   }
 
-  async write(relation: Relation, changes: readonly Change[]): Promise<void> {
+  async write(relation: Relation, changes: readonly Change[], isRetried: boolean): Promise<void> {
     this.relation = relation
+    this.isRetried = isRetried
     for (const change of changes) {
       // The second write of a key must be checked against the first.
       if (this.writes.hasRow(relation.name, change.key)) await this.startCommit()
@@ -57,6 +75,30 @@ export class BulkWriter {
     await this.inFlight
   }
 
+  /** See `ParentCalls.settle`. @throws CONFLICT */
+  async settle(canRetry: boolean): Promise<{ keys: string[]; isRetried: boolean }> {
+    await this.flush()
+    const keys = this.conflicts
+    this.conflicts = []
+    const isRetried = keys.length > 0 && canRetry && ++this.attempts < sqlBulkAttemptsMax
+    // The jitter keeps the attempts from following the rhythm of the other writer.
+    if (isRetried) await backOff(0, this.signal)
+    else {
+      this.attempts = 0
+      for (const key of keys) this.skipped.push(key)
+      if (this.skipped.length > sqlBulkSkippedMax) throw this.skippedError()
+    }
+    return { keys, isRetried }
+  }
+
+  /** Call it once the engine has succeeded. @throws CONFLICT if any rows were skipped for good */
+  async finish(): Promise<void> {
+    await this.flush()
+    if (this.skipped.length === 0) return
+    this.isComplete = true
+    throw this.skippedError()
+  }
+
   /** Discards the unsent writes, and waits for the commit in flight. @returns `error` with the progress made */
   async stop(error?: unknown): Promise<unknown> {
     this.isStopped = true
@@ -65,18 +107,24 @@ export class BulkWriter {
       (failure: unknown) => failure,
     )
     if (!(cause instanceof LogloomError)) return cause
-    const { code, message, details, hint } = cause
     const { rowsWritten } = this
-    const wire = { ...details, code, message, hint, retriable: false, rowsWritten }
-    if (rowsWritten === 0) return LogloomError.fromWire(wire)
-    // The cause speaks only of its own request.
-    const amend = (text: string): string =>
-      text.replace('nothing was written', 'nothing more was written')
-    return LogloomError.fromWire({
-      ...wire,
-      message: `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error: ${amend(message)}`,
-      hint: hint && amend(hint),
-    })
+    if (rowsWritten === 0)
+      return LogloomError.fromWire({ ...cause.toWire(), retriable: false, rowsWritten })
+    const written = `bulk mode had written ${pluralize(rowsWritten, 'row')}`
+    const remedy = this.isComplete
+      ? 'limit the statement to the skipped keys, with WHERE … IN (…)'
+      : 'exclude the written rows from the statement'
+    return afterPartialWrite(cause, written, remedy, { rowsWritten })
+  }
+
+  private skippedError(): LogloomError {
+    const { relation, skipped } = this
+    const keys = skipped.slice(0, sqlBulkSkippedMax)
+    const named = skipped.slice(0, this.isComplete ? sqlBulkSkippedMax : namedKeysMax)
+    const list = named.map(quoteString).join(', ') + (named.length < skipped.length ? ', …' : '')
+    const message = `skipped ${pluralize(skipped.length, 'row')} of ${relation?.name} that other clients kept changing: ${list}`
+    const hint = 'pause the clients that write these rows'
+    return new LogloomError('CONFLICT', message, { table: relation?.name, keys }, { hint })
   }
 
   private async startCommit(): Promise<void> {
@@ -96,7 +144,8 @@ export class BulkWriter {
     this.inFlight.catch(() => {})
   }
 
-  private async commit({ name, topicId, isTable }: Relation, writes: WriteSet): Promise<void> {
+  private async commit(relation: Relation, writes: WriteSet): Promise<void> {
+    const { name, topicId, isTable } = relation
     const changes = writes.changesOf(name)
     const checks = isTable ? changes.map(({ key, revision = null }) => ({ key, revision })) : []
     const tables = isTable ? [{ table: name, topicId, checks }] : []
@@ -105,19 +154,43 @@ export class BulkWriter {
     const rewrites = writes.findRewrites(
       table => this.rowsWritten === 0 && this.scannedWhole.has(table),
     )
-    await writes
-      .commit(this.committer, { tables, ...rewrites }, this.signal)
-      .catch((error: unknown) => {
-        const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
-        const failed = isConflict ? checks[Number(error.details['check'])] : undefined
-        if (failed === undefined) throw error
-        if (failed.revision === null) throw duplicateKey(name, failed.key)
-        const message = `row ${JSON.stringify(failed.key)} of ${name} was changed concurrently`
-        const hint = 'run the statement again for the remaining rows'
-        throw new LogloomError('CONFLICT', message, { table: name }, { hint })
-      })
-    this.rowsWritten += changes.length
+    try {
+      await writes.commit(this.committer, { tables, ...rewrites }, this.signal)
+      this.rowsWritten += changes.length
+    } catch (error) {
+      const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
+      const failed = isConflict ? changes[Number(error.details['check'])] : undefined
+      if (failed === undefined) throw error
+      // A row cannot move to a key that is taken, however often it is evaluated.
+      const group = groupsOf(changes).find(each => each.includes(failed)) as Change[]
+      if (failed.revision === undefined && (!this.isRetried || group.length > 1))
+        throw duplicateKey(name, failed.key)
+      for (const { key } of group) this.conflicts.push(key as string)
+      await this.commitInHalves(
+        relation,
+        groupsOf(changes).filter(each => !each.includes(failed)),
+      )
+    }
   }
+
+  /** A rejection names only one row, so the commits get smaller until each has few conflicts. */
+  private async commitInHalves(relation: Relation, groups: readonly Change[][]): Promise<void> {
+    const middle = groups.length >> 1
+    for (const half of [groups.slice(0, middle), groups.slice(middle)]) {
+      const writes = new WriteSet()
+      for (const change of half.flat()) writes.tryAdd(relation, change)
+      if (!writes.isEmpty && !this.isStopped) await this.commit(relation, writes)
+    }
+  }
+}
+
+/** Splits them between changes that are not linked. */
+function groupsOf(changes: readonly Change[]): Change[][] {
+  const groups: Change[][] = []
+  for (const [i, change] of changes.entries())
+    if (changes[i - 1]?.isLinked === true) groups.at(-1)?.push(change)
+    else groups.push([change])
+  return groups
 }
 
 function tooManyLinked({ limit, description }: Limit): LogloomError {

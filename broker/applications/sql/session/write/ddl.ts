@@ -1,4 +1,4 @@
-// `CREATE TABLE` and `DROP TABLE`. Later statements of their query see them. They take effect once it has succeeded.
+// `CREATE TABLE` and `DROP TABLE`. Later statements of their transaction see them, and other clients once it commits.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { type SqlColumn, type SqlSummary, sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
@@ -12,7 +12,7 @@ import {
   type StatementContext,
   summaryOf,
 } from '../run-execution.ts'
-import { alreadyExists, sendDrop } from './pending-ddl.ts'
+import { alreadyExists, protectedError, sendDrop } from './pending-ddl.ts'
 
 const metadataName = /^_(key|value|headers|timestamp|partition|offset|revision)$/i
 /** Types whose values are equal only if their texts are, which a lookup by key relies on. */
@@ -31,10 +31,11 @@ export async function* createTable(
     if (ifNotExists) return summary
     throw alreadyExists(name)
   }
+  transaction.checkCreate(name)
   const copy = query === undefined ? undefined : await planCopy(context, name, query)
   const relation = {
     name,
-    topicId: -1,
+    topicId: transaction.nextNewId(),
     isTable: key !== undefined,
     partitions: 1,
     recordsEstimate: 0,
@@ -73,7 +74,7 @@ export async function dropTable(
   for (const { name, isQuoted } of tables) {
     const [relation] = await transaction.relations(quoteName(name), signal)
     if (relation !== undefined && (relation.name === name || !isQuoted)) {
-      transaction.checkDrop(relation.name)
+      if (relation.isProtected === true) throw protectedError(relation)
       found.push(relation)
       continue
     }
@@ -85,10 +86,10 @@ export async function dropTable(
     const error = await view.explain(named, signal)
     if (!ifExists || error !== named) throw error
   }
-  // The broker rejects and audits it now, before the rest of the query has any effect.
+  // The broker rejects and audits it now, before the rest of the transaction has any effect.
   for (const { name, denied } of found)
     if (denied?.includes('delete') === true) await sendDrop(committer, name, signal)
-  for (const relation of found) transaction.drop(relation)
+  transaction.drop(found)
   return summaryOf('DROP TABLE')
 }
 

@@ -1,11 +1,13 @@
-// The topics that a query has created and dropped, until it has succeeded. The log has no atomic DDL, so the steps that
-// cannot be undone come last:
+// The topics that a transaction has created and dropped, until it commits. The log has no atomic DDL, so the steps that
+// cannot be undone come after the one that can meet a conflict:
 //
-//   create new topics → drop and create those that are replaced → commit the writes → drop the others
+//   create new topics → commit the writes → drop, create and fill those that are replaced → drop the others
 
+import { isProtected, protectionMessage } from '../../../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
+import type { TopicDescription } from '../../../../../wire/responses/topics.ts'
 import { sqlColumnsKey } from '../../../../../wire/sql.ts'
-import { sqlError } from '../errors.ts'
+import { afterPartialWrite, sqlError } from '../errors.ts'
 import type { Relation } from '../messages.ts'
 import type { Requester } from '../read/requester.ts'
 import type { Committer } from './committer.ts'
@@ -16,61 +18,87 @@ interface Creation {
   readonly ifNotExists: boolean
 }
 
+/** How a transaction commits its writes between the steps. */
+export interface PendingWrites {
+  /** The names of the relations that it writes. */
+  readonly names: readonly string[]
+  /** Commits the writes to the replacements, or to all other relations. @returns false if there are none */
+  commit(isToReplacements: boolean, signal: AbortSignal | undefined): Promise<boolean>
+}
+
+const sqlDdlTablesMax = 1000
+
 export class PendingDdl {
-  readonly creations = new Map<string, Creation>()
-  readonly drops = new Map<string, Relation>()
+  readonly creations: Map<string, Creation>
+  readonly drops: Map<string, Relation>
+
+  constructor(copied?: PendingDdl) {
+    this.creations = new Map(copied?.creations)
+    this.drops = new Map(copied?.drops)
+  }
 
   get isEmpty(): boolean {
     return this.creations.size === 0 && this.drops.size === 0
   }
 
-  /**
-   * @param written the relations that have uncommitted writes
-   * @param commit commits them, unless the transaction stays open
-   * @throws CONFLICT if the query should run again. An error says what has taken effect, if anything has.
-   */
+  /** The dropped relation whose name a new one takes, if any. */
+  replacedBy(name: string): Relation | undefined {
+    return this.drops.values().find(each => each.name.toLowerCase() === name.toLowerCase())
+  }
+
+  /** @throws LIMIT_EXCEEDED unless it can hold this many further creations or drops */
+  requireCapacity(count: number): void {
+    if (this.creations.size + this.drops.size + count <= sqlDdlTablesMax) return
+    const message = `a transaction can create and drop ${sqlDdlTablesMax} tables (sqlDdlTablesMax)`
+    const hint = 'use several transactions'
+    throw new LogloomError('LIMIT_EXCEEDED', message, { limit: sqlDdlTablesMax }, { hint })
+  }
+
+  /** @throws CONFLICT if the transaction should run again. An error says what has taken effect, if anything has. */
   async apply(
     { committer, request }: { committer: Committer; request: Requester },
-    written: readonly Relation[],
-    commit: (() => Promise<void>) | undefined,
+    writes: PendingWrites | undefined,
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const { succeeded } = committer
     const creations = [...this.creations.values()]
-    const replacedBy = ({ name }: Relation): Relation | undefined =>
-      [...this.drops.values()].find(each => each.name.toLowerCase() === name.toLowerCase())
-    const replacements = creations.filter(({ relation }) => replacedBy(relation))
-    for (const { relation } of replacements) requirePermission(replacedBy(relation), 'create')
-    for (const relation of replacements.length > 0 ? written : [])
-      requirePermission(replacedBy(relation) ?? relation, 'write')
-    const effects: string[] = []
-    /** Those that can still be undone. */
-    let created: string[] = []
-    const create = async (creation: Creation): Promise<void> => {
-      const isWritten = written.includes(creation.relation)
-      if (await sendCreate(committer, creation, isWritten, effects.length > 0 ? undefined : signal))
-        created.push(creation.relation.name)
+    const replacements = creations.filter(({ relation }) => this.replacedBy(relation.name))
+    const isWritten = ({ name }: Relation): boolean => writes?.names.includes(name) === true
+    for (const { relation } of replacements) {
+      requirePermission(this.replacedBy(relation.name), 'create')
+      if (isWritten(relation)) requirePermission(this.replacedBy(relation.name), 'write')
     }
-    const drop = async ({ name }: Relation): Promise<void> => {
-      // Once a step cannot be undone, a cancellation comes too late.
-      await sendDrop(committer, name, effects.length > 0 ? undefined : signal)
-      this.drops.delete(name)
-      effects.push(`${name} was dropped`)
+    const remaining = new Set<Relation>()
+    for (const each of this.drops.values())
+      if (await isDroppable(request, each, signal)) remaining.add(each)
+    const effects: string[] = []
+    /** Once a step cannot be undone, a cancellation comes too late. */
+    const signalNow = () => (effects.length > 0 ? undefined : signal)
+    /** Those that can still be undone. */
+    const created: string[] = []
+    const create = (creation: Creation): Promise<boolean> =>
+      sendCreate(committer, creation, isWritten(creation.relation), signalNow())
+    const drop = async (relation: Relation): Promise<void> => {
+      if (!remaining.delete(relation)) return
+      await sendDrop(committer, relation.name, signalNow())
+      effects.push(`${relation.name} was dropped`)
     }
     try {
-      for (const each of creations) if (!replacements.includes(each)) await create(each)
+      for (const each of creations)
+        if (!replacements.includes(each) && (await create(each))) created.push(each.relation.name)
+      if (await writes?.commit(false, signal)) {
+        effects.push(...created.splice(0).map(name => `${name} was created`))
+        effects.push(
+          `the writes${replacements.length > 0 ? ' to other tables' : ''} were committed`,
+        )
+      }
       for (const each of replacements) {
-        await drop(replacedBy(each.relation) as Relation)
+        await drop(this.replacedBy(each.relation.name) as Relation)
         await create(each)
-        created.pop()
         effects.push(`${each.relation.name} was created`)
       }
-      if (commit !== undefined && written.length > 0) {
-        await commit()
-        effects.push(...created.map(name => `${name} was created`), 'the writes were committed')
-        created = []
-      }
-      for (const relation of this.drops.values()) await drop(relation)
+      await writes?.commit(true, undefined)
+      for (const relation of remaining) await drop(relation)
     } catch (error) {
       const isUnknown = error instanceof LogloomError && error.code === 'OUTCOME_UNKNOWN'
       for (const name of created)
@@ -78,15 +106,46 @@ export class PendingDdl {
           effects.push(`${name} was created`)
       if (effects.length === 0) committer.succeeded = succeeded
       if (effects.length === 0 || !(error instanceof LogloomError)) throw error
-      const message = `${error.message}; before this error, ${effects.join(', ')}`
-      throw LogloomError.fromWire({ ...error.toWire(), message, retriable: false })
+      throw afterPartialWrite(error, effects.join(', '), 'run only the steps that are missing')
     }
   }
 }
 
+export function protectedError({ name }: Relation): LogloomError {
+  return new LogloomError('TOPIC_PROTECTED', protectionMessage(name), { topic: name })
+}
+
+/**
+ * Other clients may have changed it since the `DROP`.
+ * @returns false if it is gone
+ * @throws CONFLICT if another topic has taken its name, TOPIC_PROTECTED
+ */
+async function isDroppable(
+  request: Requester,
+  relation: Relation,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const { name, topicId } = relation
+  try {
+    const response = await request('describeTopic', { topic: name, brief: true }, signal)
+    const current = response as unknown as TopicDescription
+    if (current.topicId !== topicId) throw createdConcurrently(name)
+    if (isProtected(current)) throw protectedError(relation)
+    return true
+  } catch (error) {
+    if (error instanceof LogloomError && error.code === 'UNKNOWN_TOPIC') return false
+    throw error
+  }
+}
+
+function createdConcurrently(name: string): LogloomError {
+  const hint = 'nothing was written: run the transaction again'
+  return new LogloomError('CONFLICT', `${name} was created concurrently`, { table: name }, { hint })
+}
+
 function requirePermission(relation: Relation | undefined, operation: 'create' | 'write'): void {
   if (relation?.denied?.includes(operation) !== true) return
-  const message = `the query needs the ${operation} permission on topic ${relation.name}`
+  const message = `the transaction needs the ${operation} permission on topic ${relation.name}`
   throw new LogloomError('AUTHORIZATION_FAILED', message, { topic: relation.name, operation })
 }
 
@@ -97,7 +156,7 @@ export const alreadyExists = (name: string): LogloomError =>
     `use another name or IF NOT EXISTS; to declare its columns, change its topic setting ${sqlColumnsKey}`,
   )
 
-/** @returns false if another client has created it first, and the query may ignore that */
+/** @returns false if another client has created it first, and the transaction may ignore that */
 async function sendCreate(
   committer: Committer,
   { relation, ifNotExists }: Creation,
@@ -127,13 +186,7 @@ async function sendCreate(
     if (!/^(TOPIC_EXISTS|NOT_A_TABLE)$/.test(error.code)) throw error
     if (!ifNotExists) throw alreadyExists(name)
     if (!isWritten) return false
-    const hint = 'nothing was written: run the transaction again'
-    throw new LogloomError(
-      'CONFLICT',
-      `${name} was created concurrently`,
-      { table: name },
-      { hint },
-    )
+    throw createdConcurrently(name)
   }
 }
 

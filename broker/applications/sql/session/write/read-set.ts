@@ -21,7 +21,8 @@ export const idOf = (key: Uint8Array | string | null): string =>
   Buffer.from(key ?? '').toString('latin1')
 
 export class ReadSet {
-  private readonly byName = new Map<string, TableReads>()
+  /** By topic id, since a transaction can drop a table and create another of the same name. */
+  private readonly byId = new Map<number, TableReads>()
 
   /** Passes on a scan of these keys, or of all keys, and records what its consumer has seen. */
   async *track(
@@ -29,8 +30,8 @@ export class ReadSet {
     keys: readonly string[] | undefined,
     chunks: AsyncIterable<ScanChunk> | Iterable<ScanChunk>,
   ): AsyncGenerator<ScanChunk, void> {
-    const reads: TableReads = this.byName.get(table.name) ?? { table, revisions: new Map() }
-    this.byName.set(table.name, reads)
+    const reads: TableReads = this.byId.get(table.topicId) ?? { table, revisions: new Map() }
+    this.byId.set(table.topicId, reads)
     const record = (id: string, revision: number | null): void => {
       if (reads.revisions.size <= commitCheckedRowsMax) reads.revisions.set(id, revision)
     }
@@ -50,23 +51,19 @@ export class ReadSet {
     if (keys === undefined) reads.range = { count, newest }
   }
 
-  delete(name: string): void {
-    this.byName.delete(name)
-  }
-
   /** @param endOf a table's next offset at the position of the reads */
   async conditions(
     endOf: (table: Relation) => Promise<number>,
-    isChecked: (table: string) => boolean,
+    isChecked: (table: Relation) => boolean,
   ): Promise<Conditions> {
     const tables: Frame[] = []
     const expect: Frame[] = []
     const costOf = ({ range, revisions }: TableReads): number => range?.count ?? revisions.size
     // Each table takes at least one check.
-    let spare = commitCheckedRowsMax - this.byName.size
-    for (const reads of [...this.byName.values()].sort((a, b) => costOf(a) - costOf(b))) {
+    let spare = commitCheckedRowsMax - this.byId.size
+    for (const reads of [...this.byId.values()].sort((a, b) => costOf(a) - costOf(b))) {
       const { table, revisions, range } = reads
-      if (!isChecked(table.name)) continue
+      if (!isChecked(table)) continue
       let checks: Frame[] = Array.from(revisions, ([id, revision]) => ({
         key: Buffer.from(id, 'latin1'),
         revision,

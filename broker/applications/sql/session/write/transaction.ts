@@ -27,16 +27,19 @@ export class Transaction {
   private writes = new WriteSet()
   /** `writes` with those of the running statement, which its own scans must not see. */
   private staged: WriteSet | undefined
-  /** DDL since the position: the relations that were created, and null for those that were dropped. */
-  private readonly redefined = new Map<string, Relation | null>()
+  /** That of another transaction, which this one sees and does not commit. */
+  private readonly inherited: PendingDdl | undefined
   private ddl = new PendingDdl()
-  /** Whether it has dropped a relation that it had used, and so forgotten its reads and writes of that. */
-  private hasForgotten = false
-  private readonly savepoints: { readonly name: string; writes: WriteSet }[] = []
+  /** The dropped relations whose rows it may have copied, by topic id. */
+  private readonly copied = new Set<number>()
+  private lastNewId = 0
+  private readonly savepoints: { name: string; writes: WriteSet; ddl: PendingDdl }[] = []
 
-  constructor(request: Requester, asOf?: number) {
+  /** @param outer a transaction whose `CREATE TABLE` and `DROP TABLE` this one sees */
+  constructor(request: Requester, asOf?: number, outer?: Transaction) {
     this.request = request
     this.asOf = asOf
+    this.inherited = outer?.ddl
   }
 
   get hasWrites(): boolean {
@@ -52,7 +55,6 @@ export class Transaction {
     this.staged = undefined
     if (this.scanned.size > 0) return this.view
     this.view = await LogView.open(this.request, this.asOf, signal)
-    this.redefined.clear()
     return this.view
   }
 
@@ -63,17 +65,19 @@ export class Transaction {
   }
 
   /** Like {@link LogView.relations}. */
-  async relations(text: string, signal?: AbortSignal, isListing = false): Promise<Relation[]> {
+  async relations(
+    text: string | undefined,
+    signal?: AbortSignal,
+    isListing: boolean = text === undefined,
+  ): Promise<Relation[]> {
     const relations = await this.view.relations(text, signal, isListing)
-    const redefined = new Map(this.redefined)
-    for (const name of this.ddl.drops.keys()) redefined.set(name, null)
-    for (const [name, { relation }] of this.ddl.creations) redefined.set(name, relation)
-    if (redefined.size === 0) return relations
-    const created = [...redefined.values()].filter(each => each !== null)
+    const { creations, drops } = this.inherited ?? this.ddl
+    if (creations.size + drops.size === 0) return relations
+    const created = Array.from(creations.values(), ({ relation }) => relation)
     const lowerNames = new Set(created.map(({ name }) => name.toLowerCase()))
-    const names = await spellingsIn(text, name => lowerNames.has(name))
+    const names = await spellingsIn(text ?? '', name => lowerNames.has(name))
     return [
-      ...relations.filter(({ name }) => !redefined.has(name)),
+      ...relations.filter(({ name }) => !creations.has(name) && !drops.has(name)),
       ...created.filter(({ name }) => isListing || names.has(name.toLowerCase())),
     ]
   }
@@ -126,48 +130,45 @@ export class Transaction {
     const { ddl, request, writes } = this
     if (ddl.isEmpty)
       return this.hasWrites ? this.send(writes, () => true, committer, signal) : undefined
-    const isCreated = (name: string): boolean => ddl.creations.has(name)
-    if (this.hasWrites && ddl.creations.size > 0) {
-      // Finds a conflict while the query can still run again.
+    const isCreated = (table: Relation): boolean =>
+      ddl.creations.get(table.name)?.relation === table
+    const names = writes.relations.map(({ name }) => name)
+    const writesExisting = names.some(name => !ddl.creations.has(name))
+    if (ddl.creations.size > 0 || !writesExisting) {
+      // Finds a conflict before any topic is created. It is the serialization point, unless `writesExisting`.
       const { succeeded } = committer
-      await this.send(new WriteSet(), name => !isCreated(name), committer, signal)
+      await this.send(new WriteSet(), table => table.topicId >= 0, committer, signal)
       committer.succeeded = succeeded
     }
-    // That check was the serialization point, unless existing relations are written too.
-    const isChecked = writes.relations.every(({ name }) => isCreated(name)) ? isCreated : () => true
-    const isReplacing = ddl.drops.size > 0 && ddl.creations.size > 0
-    const commit = () => this.send(writes, isChecked, committer, isReplacing ? undefined : signal)
-    await ddl.apply({ committer, request }, writes.relations, commit, signal)
+    const commit = async (isToReplacements: boolean, signal: AbortSignal | undefined) => {
+      const isIncluded = (name: string): boolean =>
+        (ddl.replacedBy(name) !== undefined) === isToReplacements
+      const part = writes.copy(isIncluded)
+      const isChecked = (table: Relation): boolean =>
+        table.topicId >= 0 &&
+        (isCreated(table) ? isIncluded(table.name) : writesExisting && !isToReplacements)
+      if (!part.isEmpty) await this.send(part, isChecked, committer, signal)
+      return !part.isEmpty
+    }
+    await ddl.apply({ committer, request }, { names, commit }, signal)
   }
 
-  /** Makes the pending DDL take effect without committing the writes. */
+  /** For bulk mode, which commits the writes itself. */
   async applyDdl(committer: Committer, signal: AbortSignal | undefined): Promise<void> {
     const { ddl, request } = this
-    const dropped = [...ddl.drops.keys()]
-    await ddl.apply({ committer, request }, this.writes.relations, undefined, signal)
-    for (const name of dropped) this.redefined.set(name, null)
-    for (const [name, { relation }] of ddl.creations)
-      if (relation.topicId >= 0) this.redefined.set(name, relation)
     this.ddl = new PendingDdl()
-    this.hasForgotten = false
-  }
-
-  /** After a failed query in a transaction that a savepoint may resume. */
-  discardDdl(): void {
-    for (const name of this.ddl.creations.keys()) this.forget(name)
-    if (this.hasForgotten) this.savepoints.length = 0
-    this.hasForgotten = false
-    this.ddl = new PendingDdl()
+    await ddl.apply({ committer, request }, undefined, signal)
   }
 
   private async send(
     writes: WriteSet,
-    isChecked: (table: string) => boolean,
+    isChecked: (table: Relation) => boolean,
     committer: Committer,
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const conditions = await this.reads.conditions(
-      async table => (this.isNew(table.name) ? 0 : this.view.endOf(table, signal)),
+      async table =>
+        this.ddl.creations.get(table.name)?.relation === table ? 0 : this.view.endOf(table, signal),
       isChecked,
     )
     if (writes.isEmpty && conditions.tables.length === 0) return
@@ -191,38 +192,39 @@ export class Transaction {
       })
   }
 
+  /** An id for a relation that does not exist yet. It is negative, and unique in this transaction. */
+  nextNewId(): number {
+    return --this.lastNewId
+  }
+
+  /** @throws SQL_ERROR, LIMIT_EXCEEDED */
+  checkCreate(name: string): void {
+    this.ddl.requireCapacity(1)
+    // The old relation is dropped before the new one is written, and the rows would be lost if that failed.
+    if (!this.copied.has(this.ddl.replacedBy(name)?.topicId ?? -1)) return
+    const message = `cannot create ${name} again in a transaction that has read it, written rows and dropped it`
+    throw sqlError('activeTransaction', message, 'COMMIT the copied rows before DROP TABLE')
+  }
+
   create(relation: Relation, ifNotExists: boolean): void {
     this.ddl.creations.set(relation.name, { relation, ifNotExists })
   }
 
-  /** A drop cannot be undone, so rows that were copied from the relation must not depend on a later commit. */
-  checkDrop(name: string): void {
-    if (!this.scanned.has(name) || this.isNew(name) || this.writes.copy(name).isEmpty) return
-    const message = `cannot drop ${name} in a transaction that has read it and has uncommitted writes`
-    throw sqlError('activeTransaction', message, 'COMMIT first: ROLLBACK cannot undo DROP TABLE')
-  }
-
-  drop(relation: Relation): void {
-    const { name } = relation
-    const isWritten = ({ writes }: { writes: WriteSet }): boolean =>
-      writes.changesOf(name).length > 0
-    if (relation.topicId < 0) this.ddl.creations.delete(name)
-    else {
-      this.ddl.drops.set(name, relation)
-      this.hasForgotten ||= this.scanned.has(name) || this.savepoints.some(isWritten)
+  /** The reads of an existing relation stay checked. @throws LIMIT_EXCEEDED */
+  drop(relations: readonly Relation[]): void {
+    this.ddl.requireCapacity(relations.filter(({ topicId }) => topicId >= 0).length)
+    for (const relation of relations) {
+      const { name, topicId } = relation
+      this.writes = this.writes.copy(each => each !== name)
+      if (topicId < 0) this.ddl.creations.delete(name)
+      else this.ddl.drops.set(name, relation)
+      if (topicId >= 0 && this.scanned.has(name) && this.hasWrites) this.copied.add(topicId)
     }
-    this.forget(name)
   }
 
-  /** Whether it did not exist at the position, so that it has only this transaction's rows. */
+  /** Whether it does not exist yet, so that it has only this transaction's rows. */
   isNew(name: string): boolean {
-    return this.redefined.has(name) || this.ddl.creations.has(name)
-  }
-
-  private forget(name: string): void {
-    this.reads.delete(name)
-    this.writes = this.writes.copy(name)
-    for (const savepoint of this.savepoints) savepoint.writes = savepoint.writes.copy(name)
+    return (this.inherited ?? this.ddl).creations.has(name)
   }
 
   /** Reads stay checked after a rollback to a savepoint, since the client has seen them. */
@@ -230,7 +232,7 @@ export class Transaction {
     const { savepoints } = this
     if (command === 'SAVEPOINT') {
       if (savepoints.length < sqlSavepointsMax)
-        return void savepoints.push({ name, writes: this.writes })
+        return void savepoints.push({ name, writes: this.writes, ddl: new PendingDdl(this.ddl) })
       const message = `a transaction can have ${sqlSavepointsMax} savepoints (sqlSavepointsMax)`
       const hint = 'RELEASE those that are no longer needed'
       throw new LogloomError('LIMIT_EXCEEDED', message, { limit: sqlSavepointsMax }, { hint })
@@ -238,7 +240,10 @@ export class Transaction {
     const index = savepoints.findLastIndex(each => each.name === name)
     const found = savepoints[index]
     if (found === undefined) throw sqlError('invalidSavepoint', `savepoint ${name} does not exist`)
-    if (command === 'ROLLBACK') this.writes = found.writes
+    if (command === 'ROLLBACK') {
+      this.writes = found.writes
+      this.ddl = new PendingDdl(found.ddl)
+    }
     savepoints.length = command === 'ROLLBACK' ? index + 1 : index
   }
 }

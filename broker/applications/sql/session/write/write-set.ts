@@ -67,11 +67,11 @@ export class WriteSet {
     return rewrites.length === 0 ? {} : { rewrites }
   }
 
-  /** A copy, without the writes to the relation `omitted`. */
-  copy(omitted?: string): WriteSet {
+  /** A copy, with only the writes to the relations that `isKept` accepts. */
+  copy(isKept: (name: string) => boolean = () => true): WriteSet {
     const copy = new WriteSet()
     for (const [name, { relation, changes }] of this.byName)
-      if (name !== omitted) for (const change of changes.values()) copy.tryAdd(relation, change)
+      if (isKept(name)) for (const change of changes.values()) copy.tryAdd(relation, change)
     return copy
   }
 

@@ -101,7 +101,22 @@ describe('a simple query', () => {
     await client.exchange(query(`drop table ${t}; select typo`))
     expect(await client.exchange(query(`from ${t}`))).toEqual(['T', 'C SELECT 0', 'Z I'])
     await client.exchange(query(`begin; drop table ${t}; select 1`))
-    expect(await (await open()).exchange(query(`from ${t}`))).toEqual(['E 42P01', 'Z I'])
+    const other = await open()
+    expect(await other.exchange(query(`from ${t}`))).toEqual(['T', 'C SELECT 0', 'Z I'])
+    await client.exchange(query('rollback'))
+    await client.exchange(
+      parse(`drop table ${t}`),
+      bind(),
+      execute(),
+      parse('select typo'),
+      bind(),
+      execute(),
+      sync,
+    )
+    expect(await other.exchange(query(`from ${t}`))).toEqual(['T', 'C SELECT 0', 'Z I'])
+    await client.exchange(query(`begin; drop table ${t}`))
+    await client.exchange(query('commit'))
+    expect(await other.exchange(query(`from ${t}`))).toEqual(['E 42P01', 'Z I'])
   })
 
   it('reports empty queries, warnings and the transaction status', async () => {

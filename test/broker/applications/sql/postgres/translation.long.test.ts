@@ -165,11 +165,14 @@ it('reads inferred columns, and only the records that it needs', async () => {
   expect(await cells('select n from typed where _offset = any($1)', [[3, 4]])).toEqual([1])
 })
 
-it('warns that the catalog lacks a table that the same query has created', async () => {
-  const listed = "select column_name from information_schema.columns where table_name = 'fresh'"
-  await cells(`create table fresh (a int); ${listed}`)
-  expect(notices).toEqual([expect.stringContaining('only after this query')])
-  expect(await cells(listed)).toEqual(['a'])
+it('shows the tables that its transaction has created and dropped in the catalog', async () => {
+  const listed = `select table_name || '.' || column_name from information_schema.columns
+    where table_name like 'fresh%' order by 1`
+  await cells('create table fresh (a int)')
+  await cells('begin; drop table fresh; create table fresh (b int); create table fresher (c int)')
+  expect(await cells(listed)).toEqual(['fresh.b', 'fresher.c'])
+  await cells('rollback')
+  expect(await cells(listed)).toEqual(['fresh.a'])
 })
 
 it('stores an interval that equals the old one, but has other fields', async () => {
