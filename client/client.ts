@@ -6,7 +6,7 @@
 import { onFirstAbort } from '../wire/async/abortable.ts'
 import { checkTopicName, mayBeInLockFunction } from '../wire/index.ts'
 import { Admin } from './admin/admin.ts'
-import { checkOptions, checkRun } from './base/check-options.ts'
+import { checkOptions, checkRun, signalOnly } from './base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import { endWith } from './base/pending-writes.ts'
@@ -378,6 +378,7 @@ export class Client {
    */
   async snapshot(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<Lsn> {
     this.#assertOpen()
+    checkOptions(signalOnly('snapshot'), options)
     const timeoutMs = this.#connection.requestTimeoutMs
     const response = await this.#connection.pinned(() =>
       this.#connection.call('snapshot', {}, { timeoutMs, ...options }),

@@ -6,13 +6,7 @@
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
 import { invalidRequest } from '../wire/errors.ts'
-import {
-  checkOptions,
-  idempotencyKeys,
-  type KnownOptions,
-  rejectUnsupported,
-  warnIfUndefined,
-} from './base/check-options.ts'
+import { checkOptions, type KnownOptions } from './base/check-options.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
@@ -26,9 +20,10 @@ import type { AddJobOptions } from './jobs/job-options.ts'
 import { type Jobs, jobAdders } from './jobs/jobs.ts'
 import type { CommandOptions } from './producer/command-lane.ts'
 import type { Producer } from './producer/producer.ts'
-import { type BatchEntry, type SendBatchOptions, sendOptions } from './producer/producer-options.ts'
+import { type BatchEntry, type SendBatchOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
 import { checkRecord } from './producer/record-fields.ts'
+import { unsupportedSendOptions } from './producer/unsupported-options.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
@@ -56,6 +51,13 @@ export const transactionOptions: KnownOptions<TransactionOptions> = {
   call: 'transaction',
   names: { transactionalId: true, signal: true },
 }
+
+const txSendOptions: KnownOptions = {
+  call: 'tx.send',
+  names: { partition: true },
+  unsupported: [...unsupportedSendOptions, [/^expect/, 'use sendBatch with atomic and expect']],
+}
+const txAckOptions: KnownOptions = { call: 'tx.ack', names: { result: true } }
 
 /**
  * Collects the records, table writes, jobs, offsets and acknowledgments of a {@link Client.transaction}. Nothing is
@@ -95,7 +97,6 @@ export class Transaction {
   ): AsyncGenerator<TransactionRow<V, K>, void, void> {
     const context = this.#contextOf(table)
     checkOptions(rowRangeOptions, range)
-    warnIfUndefined('tx.list', range, ['prefix'])
     const view = this.#attempt.view(context.name)
     for await (const row of view.list(scanOf(range))) {
       this.#attempt.assertOpen()
@@ -150,9 +151,8 @@ export class Transaction {
   ): void {
     this.#attempt.assertOpen()
     const name = topicName(topic)
-    checkRecord(record, true)
-    checkOptions(sendOptions, options)
-    rejectUnsupported([idempotencyKeys], 'tx.send has no option', options, 'idempotencyKey')
+    checkOptions(txSendOptions, options)
+    checkRecord(record, options.partition ?? (Object(record) as typeof options).partition)
     // A record that was read from a topic is partitioned by its key, not by its original partition.
     const isRead = 'offset' in record
     const entry = { ...record, ...(isRead && { partition: undefined }), topic, ...options }
@@ -198,8 +198,11 @@ export class Transaction {
     record: Job<unknown, Result> | object,
     options?: { readonly result?: NoInfer<Result> },
   ): void
-  ack(record: object, { result }: { readonly result?: unknown } = {}): void {
+  ack(record: object, options: { readonly result?: unknown } = {}): void {
     this.#attempt.assertOpen()
+    // `forEach` passes an index.
+    if (typeof options !== 'number') checkOptions(txAckOptions, options)
+    const { result } = options
     const jobRecord = Job.recordOf(record)
     const origin = queueOrigins.get(jobRecord ?? record)
     if (origin === undefined) throw invalidRequest('tx.ack expects a record from a queue, or a job')

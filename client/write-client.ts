@@ -1,7 +1,7 @@
 // A write-only client for browser apps. It bundles to half the size of the full client, because it has only producers.
 
 import { checkOptions } from './base/check-options.ts'
-import type { CloseOptions } from './base/close-deadline.ts'
+import { type CloseOptions, closeOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import { numberOption } from './base/validate-number.ts'
 import type { BrokerAddresses } from './connection/broker-url.ts'
@@ -68,6 +68,7 @@ export class WriteClient {
    * Idempotent. A later call can shorten the timeout.
    */
   close(options: CloseOptions = {}): Promise<void> {
+    checkOptions(closeOptions, options)
     if (this.#closing && options.timeoutMs === undefined) return this.#closing
     const timeoutMs = numberOption('timeoutMs', options.timeoutMs, 30_000, 0)
     const flushed = this.#producers.close({ timeoutMs })

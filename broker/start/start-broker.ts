@@ -37,7 +37,7 @@ import { ResourceStack } from './resource-stack.ts'
 import { startWithRestarts } from './restart.ts'
 import { type RunningBroker, runBroker } from './run-broker.ts'
 import { retryReadErrors, toLogloomError } from './startup-errors.ts'
-import { warnOfUnknownOptions } from './unknown-options.ts'
+import { unknownOptionError } from './unknown-options.ts'
 
 export interface StartBrokerOptions extends OptionalSettings {
   readonly logger?: BrokerLogger
@@ -71,7 +71,7 @@ const silent: BrokerLogger = { info: () => {}, warn: () => {}, error: () => {} }
 
 /**
  * Starts a broker and resolves once it accepts clients. With `loglet: 'memory'` and no `data`, nothing is written to
- * disk. An unknown option causes a process warning.
+ * disk.
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST,
  *   SQL_UNAVAILABLE
  */
@@ -92,7 +92,8 @@ export function startBrokerWith(
       invalidConfig(`the broker cannot run in Bun ${bun}: it needs Node`, 'runtime', hint),
     )
   }
-  warnOfUnknownOptions(options, Object.keys(otherOptions))
+  const unknown = unknownOptionError(options, Object.keys(otherOptions))
+  if (unknown !== undefined) return Promise.reject(unknown)
   const lastRun: LastRun = {}
   return startWithRestarts(
     (changed, onFatal) =>

@@ -1,17 +1,22 @@
-// Warns about unknown options of `startBroker`. In JavaScript, a misspelled `authentication` would go unnoticed.
+// Rejects unknown options of `startBroker`. In JavaScript, a misspelled `authentication` would start an open broker.
 
-import { nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
+import type { LogloomError } from '../../wire/errors.ts'
+import { nearestName } from '../../wire/text/did-you-mean.ts'
 import { settingsTable } from '../applications/settings.ts'
+import { invalidConfig } from '../core/config/setting-value.ts'
 
 const aliases = { datadir: 'data', dir: 'data', directory: 'data', auth: 'authentication' }
 
-/** Emits process warnings, because an embedded broker has no logger by default. */
-export function warnOfUnknownOptions(options: object, otherNames: readonly string[]): void {
+/** The error for the first option that is neither a setting nor one of `otherNames`, if there is one. */
+export function unknownOptionError(
+  options: object,
+  otherNames: readonly string[],
+): LogloomError | undefined {
   const known = [...Object.keys(settingsTable), ...otherNames]
-  for (const name of Object.keys(options)) {
-    if (known.includes(name)) continue
-    warnOnce('startBroker', name, () =>
-      unknownOption('startBroker', name, nearestName(name, known, aliases)),
-    )
-  }
+  const key = Object.keys(options).find(name => !known.includes(name))
+  if (key === undefined) return undefined
+  const nearest = nearestName(key, known, aliases)
+  const hint =
+    nearest === undefined ? 'docs/reference/configuration.md lists the settings' : `use ${nearest}`
+  return invalidConfig(`startBroker has no option ${key}`, key, hint)
 }

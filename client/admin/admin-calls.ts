@@ -2,7 +2,7 @@
 
 import type { Frame } from '../../wire/index.ts'
 import type { Responses } from '../../wire/responses/responses.ts'
-import { nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
+import { checkOptions, type KnownOptions, trueOrFalse } from '../base/check-options.ts'
 import { clampedOption } from '../base/validate-number.ts'
 
 /** Options accepted by every admin call. */
@@ -18,27 +18,64 @@ export interface AdminCalls {
   mutate<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
 }
 
-/** The options of each admin operation, in addition to the common ones. */
-const adminOptions: Readonly<Record<string, readonly string[]>> = {
-  createTopic: ['partitions', 'config', 'ifNotExists'],
-  createTable: ['config', 'ifNotExists'],
-  alterTopic: ['config', 'unset'],
-  listGroups: ['topic'],
-  listOffsets: ['partition', 'asOf'],
-  switchLog: ['expectedIndex'],
-  changeMirror: ['acks'],
-  trimLog: ['force'],
-  deleteAcls: ['dryRun'],
+const creation = { config: true, ifNotExists: trueOrFalse } as const
+
+/** The admin methods that have more options than the common ones. */
+export const adminOptions = {
+  createTopic: {
+    names: { partitions: true, ...creation },
+    aliases: { numpartitions: 'partitions', configentries: 'config' },
+  },
+  createTable: { names: creation },
+  alterTopic: { names: { unset: true } },
+  createPartitions: { names: { config: true } },
+  listOffsets: { names: { partition: true, asOf: true }, selectors: ['partition'] },
+  listGroups: { names: { topic: true }, selectors: ['topic'] },
+  listJobQueues: { names: { workers: trueOrFalse } },
+  listJobs: {
+    names: {
+      state: true,
+      cursor: true,
+      limit: true,
+      id: true,
+      offset: true,
+      reverse: trueOrFalse,
+      repeats: trueOrFalse,
+    },
+    selectors: ['id', 'offset'],
+  },
+  switchLog: { names: { expectedIndex: true }, selectors: ['expectedIndex'] },
+  describeLoad: { names: { since: true } },
+  mirrorLog: { names: { acks: true } },
+  drainLogDir: { names: { node: true } },
+  trimLog: { names: { force: trueOrFalse } },
+  removeNode: { names: { force: trueOrFalse } },
+  deleteAcls: { names: { dryRun: trueOrFalse } },
+  listAcls: { names: { filter: true }, selectors: ['filter'] },
+  listConnections: { names: { limit: true } },
+  listTransactions: { names: { limit: true } },
+} satisfies Record<string, Omit<KnownOptions, 'call'>>
+
+/**
+ * Checks the options of an admin method, or of an operation that has only the common ones.
+ * @returns the common options
+ * @throws INVALID_REQUEST
+ */
+export function checkAdminOptions(
+  call: string,
+  options: AdminOptions,
+  own?: Omit<KnownOptions, 'call'>,
+): AdminOptions {
+  checkOptions({ ...own, call, names: { ...own?.names, signal: true, timeoutMs: true } }, options)
+  const { signal, timeoutMs } = options
+  clampedOption('timeoutMs', timeoutMs, 0, 0)
+  return { signal, timeoutMs }
 }
 
-/** Like {@link checkOptions}, for an admin operation. @throws INVALID_REQUEST if `timeoutMs` is not a number */
-export function checkAdminOptions(op: string, options: AdminOptions): void {
-  clampedOption('timeoutMs', options.timeoutMs, 0, 0)
-  for (const name in options) {
-    if (name === 'signal' || name === 'timeoutMs') continue
-    const extra = adminOptions[op] ?? []
-    if (extra.includes(name)) continue
-    const suggestion = nearestName(name, ['signal', 'timeoutMs', ...extra])
-    warnOnce(op, name, () => unknownOption(`admin: ${op}`, name, suggestion))
-  }
+/** Like {@link checkAdminOptions}, with the method's own table. */
+export function commonOptions(
+  method: keyof typeof adminOptions,
+  options: AdminOptions,
+): AdminOptions {
+  return checkAdminOptions(method, options, adminOptions[method])
 }

@@ -62,7 +62,7 @@ import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import type { StreamDescription } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions, checkSelector } from '../base/check-options.ts'
 import { asLogloomError } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
@@ -80,7 +80,12 @@ import type { ListJobsOptions } from '../jobs/job-options.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { explainNoStreams } from '../stream/read-only-stream.ts'
-import { type AdminCalls, type AdminOptions, checkAdminOptions } from './admin-calls.ts'
+import {
+  type AdminCalls,
+  type AdminOptions,
+  checkAdminOptions,
+  commonOptions,
+} from './admin-calls.ts'
 import {
   type DeadLetterOptions,
   listDeadLetters,
@@ -92,6 +97,7 @@ import { type ResetOffsetsOptions, resetFields } from './group-admin.ts'
 import { type SearchOptions, searchRecords } from './search-records.ts'
 import {
   type AclFilter,
+  aclFilterFields,
   type CreatedToken,
   createAcls,
   createToken,
@@ -144,7 +150,7 @@ export class Admin {
       ifNotExists,
       ...withoutUndefined({ partitions, config }),
     }
-    return this.#mutate('createTopic', fields, options)
+    return this.#mutate('createTopic', fields, commonOptions('createTopic', options))
   }
 
   /** Creates topics in order and stops at the first error. Topics created before the error remain. */
@@ -163,14 +169,16 @@ export class Admin {
    * Creates a table, which is also a topic: {@link deleteTopic} deletes it.
    * @throws TOPIC_EXISTS unless `ifNotExists` is set; NOT_A_TABLE if a plain topic has the name; INVALID_CONFIG
    */
-  createTable(
+  async createTable(
     table: TopicOrName,
     options: AdminOptions &
       Pick<TopicSettings, 'config'> & { readonly ifNotExists?: boolean | undefined } = {},
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
     const fields = { table: unwrapTopic(table), ifNotExists, ...withoutUndefined({ config }) }
-    return this.#mutate('createTable', fields, options).catch(explainUnknownOp)
+    return this.#mutate('createTable', fields, commonOptions('createTable', options)).catch(
+      explainUnknownOp,
+    )
   }
 
   /** Lists the tables that the caller may describe. */
@@ -184,7 +192,7 @@ export class Admin {
   ): AsyncGenerator<StreamDescription> {
     const [prefix = '', options = {}] = args
     // Before options, undefined is the usual way to skip an argument.
-    if (args.length === 1) warnIfUndefined('listStreams', { prefix: args[0] }, ['prefix'])
+    if (args.length === 1) checkSelector('listStreams', 'prefix', args[0])
     for (let after: number | undefined = 0; after !== undefined; ) {
       const request: Frame = { prefix, after }
       const page = await this.#query('listStreams', request, options).catch(explainNoStreams)
@@ -197,15 +205,12 @@ export class Admin {
    * Lists the job queues with their counts. With `workers`, it also counts the workers on all brokers. Use
    * {@link Client.jobs} for the jobs themselves.
    */
-  listJobQueues({
-    workers,
-    ...options
-  }: AdminOptions & { readonly workers?: boolean | undefined } = {}): Promise<
-    readonly JobQueueListing[]
-  > {
-    return this.#list('describeJobs', 'queues', withoutUndefined({ workers }), options).catch(
-      explainOldBroker,
-    )
+  async listJobQueues(
+    options: AdminOptions & { readonly workers?: boolean | undefined } = {},
+  ): Promise<readonly JobQueueListing[]> {
+    const common = commonOptions('listJobQueues', options)
+    const fields = withoutUndefined({ workers: options.workers })
+    return this.#list('describeJobs', 'queues', fields, common).catch(explainOldBroker)
   }
 
   /**
@@ -213,19 +218,12 @@ export class Admin {
    * `cursor` for the next page; the last page has none. To iterate over all jobs, use {@link Client.jobs}.
    * @throws UNKNOWN_TOPIC
    */
-  listJobs(
+  async listJobs(
     topic: TopicOrName,
-    {
-      state,
-      cursor,
-      limit,
-      id,
-      offset,
-      reverse,
-      repeats,
-      ...options
-    }: AdminOptions & ListJobsOptions,
+    options: AdminOptions & ListJobsOptions,
   ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
+    const common = commonOptions('listJobs', options)
+    const { state, cursor, limit, id, offset, reverse, repeats } = options
     const fields = withoutUndefined({
       topic: unwrapTopic(topic),
       state,
@@ -236,7 +234,7 @@ export class Admin {
       reverse,
       repeats,
     })
-    return this.#query('listJobs', fields, options).catch(explainOldBroker)
+    return this.#query('listJobs', fields, common).catch(explainOldBroker)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
@@ -252,7 +250,7 @@ export class Admin {
    * `unset` needs broker 0.7.0.
    * @throws UNKNOWN_TOPIC, INVALID_CONFIG
    */
-  alterTopic(
+  async alterTopic(
     topic: TopicOrName,
     config: Readonly<Record<string, string>>,
     options: AdminOptions & { readonly unset?: readonly string[] } = {},
@@ -261,7 +259,7 @@ export class Admin {
     return this.#mutate(
       'alterTopic',
       { topic: unwrapTopic(topic), config, ...(unset && { unset }) },
-      options,
+      commonOptions('alterTopic', options),
     )
   }
 
@@ -270,14 +268,15 @@ export class Admin {
    * SDK's producers and readers continue without errors, and per-key ordering is preserved.
    * @throws UNKNOWN_TOPIC, LIMIT_EXCEEDED, INVALID_CONFIG; INVALID_PARTITIONS unless the count increases
    */
-  createPartitions(
+  async createPartitions(
     topic: TopicOrName,
     partitions: number,
     options: AdminOptions & { readonly config?: Readonly<Record<string, string>> } = {},
   ): Promise<AlteredTopic & { readonly partitions: number }> {
     const { config } = options
     const fields = { topic: unwrapTopic(topic), partitions, ...(config && { config }) }
-    return this.#mutate('alterTopic', fields, options).then(altered => ({ partitions, ...altered }))
+    const common = commonOptions('createPartitions', options)
+    return { partitions, ...(await this.#mutate('alterTopic', fields, common)) }
   }
 
   /** Lists the topics that the caller may describe. */
@@ -307,7 +306,7 @@ export class Admin {
       at: toWirePosition('at', at),
       ...withoutUndefined({ partition, asOf }),
     }
-    return this.#list('listOffsets', 'offsets', fields, options)
+    return this.#list('listOffsets', 'offsets', fields, commonOptions('listOffsets', options))
   }
 
   /**
@@ -352,12 +351,16 @@ export class Admin {
    * happens only if that segment is still the active one.
    * @throws INVALID_SPEC, RECONFIGURE_CONFLICT; OUTCOME_UNKNOWN (check {@link describeLog} before retrying)
    */
-  switchLog(
+  async switchLog(
     spec: string,
     options: AdminOptions & { expectedIndex?: number } = {},
   ): Promise<LogSwitch> {
     const { expectedIndex } = options
-    return this.#sendOnce('switchLog', { spec, ...withoutUndefined({ expectedIndex }) }, options)
+    return this.#sendOnce(
+      'switchLog',
+      { spec, ...withoutUndefined({ expectedIndex }) },
+      commonOptions('switchLog', options),
+    )
   }
 
   /**
@@ -372,11 +375,14 @@ export class Admin {
    * Returns the cluster's recent load per second, and the load before and after each recent switch. With `since`, Unix
    * time in ms, only the later points are returned.
    */
-  describeLoad({
-    since,
-    ...options
-  }: AdminOptions & { readonly since?: number | undefined } = {}): Promise<LoadDescription> {
-    return this.#query('describeLoad', withoutUndefined({ since }), options)
+  async describeLoad(
+    options: AdminOptions & { readonly since?: number | undefined } = {},
+  ): Promise<LoadDescription> {
+    return this.#query(
+      'describeLoad',
+      withoutUndefined({ since: options.since }),
+      commonOptions('describeLoad', options),
+    )
   }
 
   /** Names the bottleneck of the last ten seconds, and the switch that would relieve it. It changes nothing. */
@@ -399,12 +405,12 @@ export class Admin {
    * @returns the mirror's status; undefined if another call has removed it since
    * @throws INVALID_SPEC; INVALID_REQUEST if the log has another mirror, or the prefix holds another log
    */
-  mirrorLog(
+  async mirrorLog(
     spec: string,
     options: AdminOptions & { readonly acks?: MirrorStatus['acks'] | undefined } = {},
   ): Promise<MirrorStatus | undefined> {
     const fields = withoutUndefined({ action: 'start', spec, acks: options.acks })
-    return this.#list('changeMirror', 'mirror', fields, options)
+    return this.#list('changeMirror', 'mirror', fields, commonOptions('mirrorLog', options))
   }
 
   /**
@@ -484,14 +490,14 @@ export class Admin {
    * the topic, each with its lag on it.
    * @throws UNKNOWN_TOPIC
    */
-  listGroups(
+  async listGroups(
     options: AdminOptions & { readonly topic?: TopicOrName } = {},
   ): Promise<readonly GroupListing[]> {
     return this.#list(
       'listGroups',
       'groups',
       withoutUndefined({ topic: unwrapTopic(options.topic) }),
-      options,
+      commonOptions('listGroups', options),
     )
   }
 
@@ -544,7 +550,6 @@ export class Admin {
       AdminOptions & { readonly topics?: readonly TopicOrName[] },
   ): Promise<{ readonly offsets: readonly OffsetReset[] }> {
     checkOptions(resetFields, options)
-    warnIfUndefined('resetOffsets', options, ['topics', 'partitions'])
     const { to, topics: given, partitions, dryRun, ...o } = options
     const topics = given && unwrapEach(given, unwrapTopic<string>)
     if (partitions !== undefined && topics === undefined)
@@ -583,23 +588,27 @@ export class Admin {
    * cluster, `node` defaults to the connected broker. Safe to retry. The default timeout is 10 minutes.
    * @throws INVALID_REQUEST for an unknown directory or the last usable one; LIMIT_EXCEEDED if a segment does not fit
    */
-  drainLogDir(
+  async drainLogDir(
     dir: string,
-    { node, ...options }: AdminOptions & { readonly node?: string | undefined } = {},
+    options: AdminOptions & { readonly node?: string | undefined } = {},
   ): Promise<LogDirDrain> {
-    const fields = { dir, ...(node === undefined ? {} : { node }) }
-    return this.#query('drainLogDir', fields, withLongTimeout(options))
+    const common = withLongTimeout(commonOptions('drainLogDir', options))
+    return this.#query('drainLogDir', withoutUndefined({ dir, node: options.node }), common)
   }
 
   /**
    * Deletes the log entries before `lsn`.
    * @throws TRIM_BLOCKED if that would delete live records, unless `force` is set; `details.topics` lists their topics
    */
-  trimLog(
+  async trimLog(
     lsn: number,
     options: AdminOptions & { force?: boolean | undefined } = {},
   ): Promise<{ readonly trim: Lsn }> {
-    return this.#query('trimLog', options.force ? { lsn, force: true } : { lsn }, options)
+    return this.#query(
+      'trimLog',
+      options.force ? { lsn, force: true } : { lsn },
+      commonOptions('trimLog', options),
+    )
   }
 
   /** Reads the whole log and checks it for corruption. The default timeout is 10 minutes. */
@@ -661,12 +670,13 @@ export class Admin {
   ): Promise<void>
   async removeNode(
     node: string,
-    { force, ...options }: AdminOptions & { readonly force?: boolean | undefined } = {},
+    options: AdminOptions & { readonly force?: boolean | undefined } = {},
   ): Promise<readonly SegmentLoss[] | void> {
+    const { force } = options
     const { losses = [] } = await this.#query(
       'removeNode',
       { node, ...(force && { force }) },
-      options,
+      commonOptions('removeNode', options),
     )
     return force === true ? losses : undefined
   }
@@ -730,7 +740,7 @@ export class Admin {
    * @returns the number of new bindings
    * @throws LIMIT_EXCEEDED
    */
-  createAcls(
+  async createAcls(
     bindings: readonly WithTypedTopic<NewAclBinding, 'name'>[],
     options: AdminOptions = {},
   ): Promise<{ readonly created: number }> {
@@ -741,21 +751,25 @@ export class Admin {
   }
 
   /** Deletes and returns the bindings that match the filter. With `dryRun`, it only returns them. */
-  deleteAcls(
+  async deleteAcls(
     filter: WithTypedTopic<AclFilter, 'name'>,
     options: AdminOptions & { readonly dryRun?: boolean | undefined } = {},
   ): Promise<readonly AclBinding[]> {
-    warnIfUndefined('deleteAcls', filter, Object.keys({ ...filter }))
-    return deleteAcls(this.#calls, unwrapTopicField<AclFilter, 'name'>(filter, 'name'), options)
+    const common = commonOptions('deleteAcls', options)
+    checkOptions(aclFilterFields, filter)
+    const named = unwrapTopicField<AclFilter, 'name'>(filter, 'name')
+    return deleteAcls(this.#calls, named, { ...common, dryRun: options.dryRun })
   }
 
   /** Lists the ACL bindings that match `filter`, or all of them. */
   async listAcls(
     options: AdminOptions & { readonly filter?: WithTypedTopic<AclFilter, 'name'> } = {},
   ): Promise<readonly AclBinding[]> {
-    const { filter: given, ...rest } = options
+    const common = commonOptions('listAcls', options)
+    const { filter: given } = options
+    if (given !== undefined) checkOptions(aclFilterFields, given)
     const filter = given && unwrapTopicField<AclFilter, 'name'>(given, 'name')
-    return this.#list('listAcls', 'bindings', withoutUndefined({ filter }), rest)
+    return this.#list('listAcls', 'bindings', withoutUndefined({ filter }), common)
   }
 
   /**
@@ -816,14 +830,17 @@ export class Admin {
   }
 
   /** Lists the connected broker's client connections, oldest first, up to `limit` (default 1000). */
-  listConnections({
-    limit,
-    ...options
-  }: AdminOptions & { readonly limit?: number | undefined } = {}): Promise<{
+  async listConnections(
+    options: AdminOptions & { readonly limit?: number | undefined } = {},
+  ): Promise<{
     readonly total: number
     readonly connections: readonly ConnectionDescription[]
   }> {
-    return this.#query('listConnections', withoutUndefined({ limit }), options)
+    return this.#query(
+      'listConnections',
+      withoutUndefined({ limit: options.limit }),
+      commonOptions('listConnections', options),
+    )
   }
 
   /**
@@ -841,14 +858,17 @@ export class Admin {
    * Lists the open transactions of Kafka clients, oldest first, up to `limit` (default 1000). Each one holds back the
    * last stable offset of its partitions.
    */
-  listTransactions({
-    limit,
-    ...options
-  }: AdminOptions & { readonly limit?: number | undefined } = {}): Promise<{
+  async listTransactions(
+    options: AdminOptions & { readonly limit?: number | undefined } = {},
+  ): Promise<{
     readonly total: number
     readonly transactions: readonly TransactionDescription[]
   }> {
-    return this.#query('listTransactions', withoutUndefined({ limit }), options)
+    return this.#query(
+      'listTransactions',
+      withoutUndefined({ limit: options.limit }),
+      commonOptions('listTransactions', options),
+    )
   }
 
   /**

@@ -47,8 +47,8 @@ const selectors = [
   'partition',
   'offsets',
 ] as const
-const names = {
-  ...Object.fromEntries(selectors.map(name => [name, true])),
+const names: KnownOptions['names'] = {
+  ...Object.fromEntries(selectors.map(name => [name, true] as const)),
   signal: true,
   timeoutMs: true,
 }
@@ -67,18 +67,10 @@ export async function replayDeadLetters(
   topic: string,
   options: DeadLetterOptions,
 ): Promise<ReplayResult> {
-  // A misspelled, undefined or empty selector would replay more than was meant, which cannot be undone.
+  // An empty selector would replay more than was meant, which cannot be undone.
   for (const [name, value] of Object.entries(options)) {
-    const isSelector = selectors.some(each => each === name)
-    if (
-      name in names &&
-      !(isSelector && (value === undefined || value === null || (value === '' && name !== 'key')))
-    )
-      continue
-    const problem = isSelector
-      ? `is ${value === '' ? 'empty' : value}`
-      : `is not one of ${selectors.join(', ')}`
-    throw invalidRequest(`replayDeadLetters: option ${name} ${problem}`, { field: name })
+    if (value === '' && name !== 'key')
+      throw invalidRequest(`replayDeadLetters: ${name} is empty`, { field: name })
   }
   let [replayed, skipped] = [0, 0]
   let firstError: LogloomError | undefined
@@ -104,7 +96,7 @@ async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
   topic: string,
   options: DeadLetterOptions,
 ) {
-  checkOptions({ call: op, names } as KnownOptions<DeadLetterOptions>, options)
+  checkOptions({ call: op, names, selectors }, options)
   const { offsets, partition, signal, timeoutMs } = options
   const callOptions = withoutUndefined({ signal, timeoutMs }) as AdminOptions
   const selection = selectionOf(options)

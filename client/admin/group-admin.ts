@@ -1,6 +1,6 @@
 // Options of an offset reset (protocol.md 10.4).
 
-import type { KnownOptions } from '../base/check-options.ts'
+import { type KnownOptions, trueOrFalse } from '../base/check-options.ts'
 import type { OffsetSpec } from '../base/start-position.ts'
 import type { AdminOptions } from './admin-calls.ts'
 
@@ -17,7 +17,13 @@ export interface ResetOffsetsOptions {
 
 export const resetFields: KnownOptions<ResetOffsetsOptions & AdminOptions> = {
   call: 'resetOffsets',
-  names: { to: true, topics: true, partitions: true, dryRun: true, signal: true, timeoutMs: true },
-  // A misspelled name would reset all topics instead of one, or turn a dry run into a real one.
-  critical: ['to', 'topics', 'partitions', 'dryRun'],
+  names: {
+    to: true,
+    topics: true,
+    partitions: true,
+    dryRun: trueOrFalse,
+    signal: true,
+    timeoutMs: true,
+  },
+  selectors: ['topics', 'partitions'],
 }

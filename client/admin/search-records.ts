@@ -3,7 +3,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions, type KnownOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 
@@ -44,6 +44,7 @@ const searchOptions: KnownOptions<SearchOptions> = {
     signal: true,
     timeoutMs: true,
   },
+  selectors: ['key'],
 }
 
 export async function* searchRecords(
@@ -52,7 +53,6 @@ export async function* searchRecords(
   options: SearchOptions,
 ): AsyncGenerator<SearchPage, void> {
   checkOptions(searchOptions, options)
-  warnIfUndefined('searchRecords', options, ['key'])
   const { key, limit, order, partition, recordBytesMax, signal, text, timeoutMs } = options
   const common = { topic, key, text, order, limit, recordBytesMax }
   const start = { partition, from: toWirePosition('from', options.from), after: options.after }

@@ -29,8 +29,6 @@ export interface NewToken {
 export const newTokenFields: KnownOptions<NewToken> = {
   call: 'createToken',
   names: { principal: true, description: true, expiresAt: true, ttlMs: true },
-  // A misspelled name would create a key that never expires.
-  critical: ['principal', 'expiresAt', 'ttlMs'],
   aliases: { ttl: 'ttlMs', expires: 'expiresAt', expiry: 'expiresAt', user: 'principal' },
 }
 
@@ -45,7 +43,7 @@ export interface NewScopedToken {
 export const newScopedTokenFields: KnownOptions<NewScopedToken> = {
   call: 'mintToken',
   names: { grants: true, subject: true, ttlMs: true },
-  critical: ['grants', 'subject', 'ttlMs'],
+  selectors: ['subject'],
   aliases: { ttl: 'ttlMs', sub: 'subject', user: 'subject' },
 }
 
@@ -60,7 +58,7 @@ const scopeGrantFields: KnownOptions<ScopeGrant> = {
     readKey: true,
     readKeyPrefix: true,
   },
-  isStrict: true,
+  selectors: grantKeyFields,
   aliases: { keyprefix: 'readKeyPrefix', prefix: 'readKeyPrefix' },
 }
 
@@ -74,8 +72,7 @@ export interface RevokeSubjectOptions extends AdminOptions {
 export const revokeSubjectOptions: KnownOptions<RevokeSubjectOptions> = {
   call: 'revokeSubject',
   names: { minter: true, jwtLifetimeMs: true, signal: true, timeoutMs: true },
-  // A misspelled name would revoke another user.
-  critical: ['minter'],
+  selectors: ['minter'],
   aliases: { principal: 'minter', issuer: 'minter', jwt: 'minter' },
 }
 
@@ -94,6 +91,29 @@ export type NewAclBinding = Pick<AclBinding, 'principal' | 'resource' | 'operati
  */
 export type AclFilter = Partial<Omit<AclBinding, 'pattern'>> & {
   readonly pattern?: AclBinding['pattern'] | 'match'
+}
+
+const aclNames = {
+  principal: true,
+  permission: true,
+  resource: true,
+  pattern: true,
+  name: true,
+  operation: true,
+  host: true,
+} as const
+
+export const aclFilterFields: KnownOptions<AclFilter> = {
+  call: 'an ACL filter',
+  names: aclNames,
+  selectors: Object.keys(aclNames),
+}
+
+const aclBindingFields: KnownOptions<NewAclBinding> = {
+  call: 'createAcls: a binding',
+  names: aclNames,
+  selectors: ['host'],
+  aliases: { permissiontype: 'permission', resourcename: 'name', resourcepatterntype: 'pattern' },
 }
 
 const idAlphabet = 'abcdefghijklmnopqrstuvwxyz0123456789'
@@ -135,11 +155,6 @@ export async function mintToken(
     [token, 'subject'] as const,
     ...objects.flatMap(grant => grantKeyFields.map(field => [grant, field] as const)),
   ].filter(([fields, name]) => name in fields)
-  // A missing user id must not result in a wider token.
-  for (const [fields, field] of restrictions) {
-    if (Reflect.get(fields, field) === undefined)
-      throw invalidRequest(`mintToken: ${field} is undefined: pass a string, or omit it`, { field })
-  }
   const fields = withoutUndefined({ grants, subject, ttlMs })
   const { tokenVersion = 1, ...minted } = await calls.query('mintToken', fields, o)
   const limitsReads = restrictions.some(([, field]) => field.startsWith('read'))
@@ -171,6 +186,8 @@ export async function createAcls(
   bindings: readonly NewAclBinding[],
   o: AdminOptions,
 ): Promise<{ readonly created: number }> {
+  if (!Array.isArray(bindings)) throw invalidRequest('createAcls expects an array of bindings')
+  for (const binding of bindings) checkOptions(aclBindingFields, binding)
   let created = 0
   for (let at = 0; at < bindings.length; at += bindingsPerRequest) {
     const chunk = bindings.slice(at, at + bindingsPerRequest)

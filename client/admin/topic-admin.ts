@@ -9,7 +9,6 @@ export interface NewTopic extends TopicSettings {
 export const newTopicFields: KnownOptions<NewTopic> = {
   call: 'createTopic',
   names: { topic: true, partitions: true, config: true },
-  critical: ['topic'],
   aliases: { name: 'topic', numpartitions: 'partitions', configentries: 'config' },
 }
 

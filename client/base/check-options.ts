@@ -1,24 +1,22 @@
-// Checks the options of SDK calls. Unknown options, which would otherwise be ignored silently, cause a warning, and
-// enumerated options are checked against their allowed values.
+// Checks the options of SDK calls. An unknown option, a value that is not among the allowed ones and a selector without
+// a value are errors, because the call would otherwise do something else than it was asked to.
 //
 // Each table of options is declared next to its type, and the compiler verifies that it names every key.
 
-import { invalidRequest } from '../../wire/errors.ts'
-import { type Aliases, nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
-import { typeName } from './values.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
+import { type Aliases, nearestName } from '../../wire/text/did-you-mean.ts'
+import { formatValue, typeName } from './values.ts'
 
 /** The options that a call accepts. */
 export interface KnownOptions<T = Record<string, unknown>> {
   readonly call: string
-  /** Every option's name, with its allowed values if it is enumerated. Function and object values are not checked. */
+  /** Every option's name, with its allowed values if it is enumerated. A list of strings admits functions and objects. */
   readonly names: Readonly<Record<keyof T, true | readonly (string | boolean)[]>>
-  /** Options without which the call would fail or do something else. Misspelling one is an error, not a warning. */
-  readonly critical?: readonly string[]
+  /** Options that restrict the call. Each must be omitted or have a value, since a missing user id would lift it. */
+  readonly selectors?: readonly string[]
   /** The lowercase names that other libraries use for these options. */
   readonly aliases?: Aliases
-  /** Makes each unknown option an error. */
-  readonly isStrict?: true
-  /** Options that the call lacks, and that must not be ignored because the result would differ. */
+  /** Options that the call lacks, and whose remedy is more than another name. */
   readonly unsupported?: Unsupported
 }
 
@@ -39,6 +37,10 @@ export const idempotencyKeys: Unsupported[number] = [
 ]
 
 export const errorOrSkip = ['error', 'skip']
+export const trueOrFalse = [true, false]
+
+/** The table of a call whose only option is `signal`. */
+export const signalOnly = (call: string): KnownOptions => ({ call, names: { signal: true } })
 
 /** The `retry` option of `run`, for queues. */
 interface RetryOptions {
@@ -53,66 +55,38 @@ const retryOptions: KnownOptions<RetryOptions> = {
   aliases: { retries: 'attempts', initialretrytime: 'backoffMs', maxretrytime: 'maxBackoffMs' },
 }
 
-/**
- * Warns once about each unknown option.
- * @throws INVALID_REQUEST if `options` is not an object, a critical option is misspelled, or one is unsupported
- */
+/** @throws INVALID_REQUEST for anything but an object, an unknown option, an invalid choice or an empty selector */
 export function checkOptions(known: KnownOptions, options: unknown): void {
-  const { call, names, critical = [], aliases } = known
-  if (typeof options !== 'object' || options === null)
+  const { call, names, selectors } = known
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
     throw invalidRequest(`${call}: options must be an object, not ${typeName(options)}`)
   for (const name in options) {
-    if (Object.hasOwn(names, name)) {
-      const allowed = names[name]
-      if (typeof allowed === 'object')
-        checkChoice(call, name, (options as Record<string, unknown>)[name], allowed)
-      continue
-    }
-    const unsupported = [...(known.unsupported ?? []), idempotencyKeys]
-    rejectUnsupported(unsupported, `${call} has no option`, options, name)
-    const suggestion = nearestName(name, Object.keys(names), aliases)
-    const isMissing =
-      suggestion !== undefined &&
-      critical.includes(suggestion) &&
-      !Object.hasOwn(options, suggestion)
-    if (isMissing || known.isStrict)
-      throw invalidRequest(
-        `${call} has no option ${name}: use ${suggestion ?? Object.keys(names).join(', ')}`,
-        {
-          field: suggestion ?? name,
-        },
-      )
-    warnOnce(call, name, () => unknownOption(call, name, suggestion))
+    if (!Object.hasOwn(names, name)) throw unknownName(known, 'option', name)
+    const value = (options as Record<string, unknown>)[name]
+    const allowed = names[name]
+    if (selectors?.includes(name)) checkSelector(call, name, value)
+    if (typeof allowed === 'object') checkChoice(call, name, value, allowed)
   }
 }
 
-/** Warns once about each selector that is present but undefined, as a missing user id is: it restricts nothing. */
-export function warnIfUndefined(
-  call: string,
-  options: object | undefined,
-  selectors: readonly string[],
-): void {
-  for (const name in options) {
-    if (selectors.includes(name) && (options as Record<string, unknown>)[name] === undefined)
-      warnOnce(
-        call,
-        name,
-        () => `${call}: ${name} is undefined, so it selects all: set it or omit it`,
-      )
-  }
+/** For a selector that the caller has passed. @throws INVALID_REQUEST if it is undefined or null */
+export function checkSelector(call: string, name: string, value: unknown): void {
+  if (value !== undefined && value !== null) return
+  throw invalidRequest(`${call}: ${name} is ${value}: pass a value, or omit it`, { field: name })
 }
 
-/** @throws INVALID_REQUEST that starts with `prefix` if `given[name]` is set and matches a pattern */
-export function rejectUnsupported(
-  unsupported: Unsupported,
-  prefix: string,
-  given: object,
+/** The error for a name that `known` lacks, with the best remedy. */
+export function unknownName(
+  { call, names, aliases, unsupported = [] }: KnownOptions,
+  kind: 'option' | 'field',
   name: string,
-): void {
-  const value = (given as Record<string, unknown>)[name]
-  if (value === undefined || value === null || value === false) return
-  const remedy = unsupported.find(([names]) => names.test(name.replace(/[._-]/g, '')))?.[1]
-  if (remedy !== undefined) throw invalidRequest(`${prefix} ${name}: ${remedy}`, { field: name })
+): LogloomError {
+  const known = Object.keys(names)
+  const plain = name.replace(/[._-]/g, '')
+  const remedy =
+    [...unsupported, idempotencyKeys].find(([pattern]) => pattern.test(plain))?.[1] ??
+    `use ${nearestName(name, known, aliases) ?? (known.join(', ') || 'no options')}`
+  return invalidRequest(`${call} has no ${kind} ${name}: ${remedy}`, { field: name })
 }
 
 /** Like {@link checkOptions}, for calls that take a handler. @throws INVALID_REQUEST if the handler is missing */
@@ -139,10 +113,11 @@ function checkChoice(
   allowed: readonly (string | boolean)[],
 ): void {
   if (value === undefined || value === null) return
-  if (typeof value === 'object' || typeof value === 'function') return
+  const isFlag = typeof allowed[0] === 'boolean'
+  if (!isFlag && (typeof value === 'object' || typeof value === 'function')) return
   if (allowed.includes(value as string | boolean)) return
   const shown = allowed.map(each => JSON.stringify(each)).join(' or ')
-  throw invalidRequest(`${call}: ${name} must be ${shown}, not ${JSON.stringify(value)}`, {
+  throw invalidRequest(`${call}: ${name} must be ${shown}, not ${formatValue(value)}`, {
     field: name,
   })
 }

@@ -6,6 +6,7 @@
 // A later `close()` can shorten the deadline but never extend it. No timer remains after `end`.
 
 import { abortable } from '../../wire/async/abortable.ts'
+import { checkOptions, type KnownOptions } from './check-options.ts'
 import type { ClientClock } from './clock.ts'
 import { numberOption } from './validate-number.ts'
 
@@ -19,6 +20,11 @@ declare global {
 export interface CloseOptions {
   /** Timeout of the whole close, in ms. Default: 30000. */
   readonly timeoutMs?: number | undefined
+}
+
+export const closeOptions: KnownOptions<CloseOptions> = {
+  call: 'close',
+  names: { timeoutMs: true },
 }
 
 const cleanupMsMax = 1000
@@ -52,7 +58,9 @@ export class CloseDeadline {
   }
 
   /** Moves the deadline to at most `timeoutMs` from now. Without `timeoutMs`, an earlier deadline is kept. */
-  shorten({ timeoutMs }: CloseOptions): void {
+  shorten(options: CloseOptions): void {
+    checkOptions(closeOptions, options)
+    const { timeoutMs } = options
     const ms = numberOption('timeoutMs', timeoutMs, 30_000, 0)
     if (timeoutMs === undefined && this.#isSet) return
     this.#isSet = true

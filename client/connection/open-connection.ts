@@ -85,6 +85,16 @@ export const connectOptions: KnownOptions<ClientOptions> = {
   aliases: { timeout: 'connectTimeoutMs', apikey: 'token', auth: 'token', ssl: 'tls', ca: 'tls' },
 }
 
+const tlsOptions: KnownOptions<NonNullable<ClientOptions['tls']>> = {
+  call: 'connect: tls',
+  names: { ca: true },
+}
+
+const tracingOptions: KnownOptions<TracingOptions> = {
+  call: 'connect: tracing',
+  names: { api: true, process: ['parent', 'link'], meter: true },
+}
+
 /** @throws INVALID_REQUEST */
 export function deliveryTimeoutOption(o: ClientOptions): number {
   return numberOption('deliveryTimeoutMs', o.deliveryTimeoutMs, 120_000, 1)
@@ -99,6 +109,8 @@ const warnAfterMs = 1000
  */
 export async function openConnection(url: BrokerAddresses, o: ClientOptions): Promise<Connection> {
   checkOptions(connectOptions, o)
+  if (o.tls) checkOptions(tlsOptions, o.tls)
+  if (o.tracing) checkOptions(tracingOptions, o.tracing)
   const urls = brokerUrls(url)
   for (const each of urls) assertNoCredentials(each)
   o.signal?.throwIfAborted()

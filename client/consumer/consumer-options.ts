@@ -104,7 +104,6 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     stalledAfterMs: true,
     onError: true,
   },
-  critical: ['groupId', 'topics'],
   unsupported: [noFilters, [/^(partitions?|until|asof)$/i, 'use client.read']],
   aliases: { frombeginning: "autoOffsetReset: 'earliest'", from: 'autoOffsetReset' },
 }

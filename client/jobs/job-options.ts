@@ -79,7 +79,6 @@ export type FinishedJobs = { readonly id: string } | { readonly olderThanMs: num
 
 const lacking = 'see "Coming from BullMQ" in docs/develop/jobs.md for what is not supported'
 
-// An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
   names: { id: true, ifExists: true, delayMs: true, maxDelayMs: true, at: true, keepMs: true },
@@ -94,7 +93,6 @@ export const addOptions: KnownOptions<AddJobOptions> = {
     [/^(deduplication|debounce)$/i, "use id with ifExists: 'replace'"],
     [/^(priority|lifo|parent)$/i, lacking],
   ],
-  isStrict: true,
 }
 
 /** BullMQ's `add(name, data, options)` would add the name, with the data as its options. @throws INVALID_REQUEST */
@@ -109,14 +107,12 @@ export const repeatOptions: KnownOptions = {
   call: 'jobs.repeat',
   names: { cron: true, timeZone: true, everyMs: true, overlap: true },
   aliases: { pattern: 'cron', tz: 'timeZone', every: 'everyMs' },
-  isStrict: true,
 }
 
 const limitOptions: KnownOptions<JobLimit> = {
   call: 'jobs.limit',
   names: { rate: true, perMs: true, concurrency: true },
   aliases: { max: 'rate', duration: 'perMs' },
-  isStrict: true,
 }
 
 export const workOptions: KnownOptions<WorkOptions> = {

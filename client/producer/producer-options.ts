@@ -4,7 +4,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Codec, LogloomError, supportedCodecs } from '../../wire/index.ts'
-import type { KnownOptions } from '../base/check-options.ts'
+import { checkOptions, checkSelector, type KnownOptions } from '../base/check-options.ts'
 import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
 import type { OutgoingRecord } from '../base/records.ts'
 import type { PlainValue, Topic, WithTypedTopic } from '../base/topic.ts'
@@ -110,8 +110,18 @@ export interface SendOptions {
 export const sendOptions: KnownOptions<SendOptions> = {
   call: 'send',
   names: { partition: true, expect: true, idempotencyKey: true, signal: true },
-  critical: ['partition', 'expect', 'idempotencyKey'],
+  selectors: ['expect'],
   unsupported: unsupportedSendOptions,
+}
+
+const expectFields: KnownOptions = { call: 'send: expect', names: { offset: true } }
+
+/** @throws INVALID_REQUEST */
+export function checkSendOptions(options: SendOptions): void {
+  checkOptions(sendOptions, options)
+  if (options.expect === undefined) return
+  checkOptions(expectFields, options.expect)
+  checkSelector(expectFields.call, 'offset', options.expect.offset)
 }
 
 /** A record and its destination, for {@link Producer.sendBatch}. */
@@ -137,7 +147,7 @@ export interface SendBatchOptions {
 export const sendBatchOptions: KnownOptions<SendBatchOptions> = {
   call: 'sendBatch',
   names: { atomic: [true, false], expect: true, commit: true, ack: true, signal: true },
-  critical: ['atomic', 'expect'],
+  selectors: ['expect'],
   unsupported: [...unsupportedSendOptions, [/^(partition|topic)$/, 'set it in each entry']],
 }
 

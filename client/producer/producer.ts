@@ -15,7 +15,8 @@ import {
   type RecordInput,
   readBatchHeader,
 } from '../../wire/index.ts'
-import { checkOptions, idempotencyKeys, rejectUnsupported } from '../base/check-options.ts'
+import { checkOptions, signalOnly } from '../base/check-options.ts'
+import { closeOptions } from '../base/close-deadline.ts'
 import {
   asLogloomError,
   closedError,
@@ -55,13 +56,13 @@ import { ProduceSender } from './produce-sender.ts'
 import { ProducerIdSource } from './producer-id.ts'
 import {
   type BatchEntry,
+  checkSendOptions,
   type ProducerOptions,
   type ProducerSettings,
   producerSettings,
   type SendBatchOptions,
   type SendOptions,
   sendBatchOptions,
-  sendOptions,
 } from './producer-options.ts'
 import { ProducerRegistry } from './producer-registry.ts'
 import { type Publisher, PublishMerger } from './publish-merger.ts'
@@ -74,6 +75,9 @@ import { WaitingRecord } from './waiting-record.ts'
 
 /** Memory overhead of a record whose ack is being awaited (measured, then rounded up). */
 const sentRecordBytes = 400
+
+const readyOptions = signalOnly('ready')
+const sendEncodedOptions = signalOnly('sendEncoded')
 
 /**
  * Writes records to topics. Create one with {@link Client.producer}. By default it batches records, retries across
@@ -181,7 +185,7 @@ export class Producer {
   ): Promise<Ack> {
     // Avoids async and closures, because a million calls can be pending at once.
     try {
-      checkOptions(sendOptions, options)
+      checkSendOptions(options)
       this.#throwIfClosing()
       if (options.signal !== undefined)
         return endWith(this.#beginWrite(), this.#sendUntil(topic, record, options, options.signal))
@@ -237,7 +241,9 @@ export class Producer {
   ): WaitingRecord {
     const take = this.#tracing?.bind(this.#enqueueWaiting) ?? this.#enqueueWaiting
     try {
-      const copy = copyInput(recordInput(topic, record)) as OutgoingRecord<PlainValue>
+      const copy = copyInput(
+        recordInput(topic, record, options.partition),
+      ) as OutgoingRecord<PlainValue>
       return new WaitingRecord(take, topicName(topic), copy, options, ticket)
     } catch {
       // An invalid record is reported later, exactly as if it had not waited.
@@ -265,7 +271,7 @@ export class Producer {
     record: OutgoingRecord<NoInfer<T>>,
     options: SendOptions = {},
   ): Ticket {
-    checkOptions(sendOptions, options)
+    checkSendOptions(options)
     this.#throwIfClosing()
     this.#window.assertCapacity()
     const ticket = new PendingTicket(this.#beginWrite())
@@ -345,7 +351,7 @@ export class Producer {
   ): void {
     try {
       const name = topicName(topic)
-      const input = recordInput(topic, record)
+      const input = recordInput(topic, record, options.partition)
       const { key, value } = record
       const isIdempotent = hasIdempotencyKey(options, this.#options)
       const span = this.#tracing?.send(name, { key, value, headers: input.headers })
@@ -385,6 +391,7 @@ export class Producer {
 
   /** Resolves when the buffer has space for more records. @throws TIMEOUT after `maxBlockMs` */
   ready(options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkOptions(readyOptions, options)
     this.#register()
     return this.#window.admit(() => {}, options.signal)
   }
@@ -456,7 +463,7 @@ export class Producer {
     wrap: (own: Publisher) => Publisher = own => own,
   ): Promise<readonly Ack[]> {
     this.#throwIfClosing()
-    rejectUnsupported([idempotencyKeys], 'sendAtomic has no option', options, 'idempotencyKey')
+    checkOptions(sendBatchOptions, options)
     const span =
       list.length === 0
         ? undefined
@@ -485,7 +492,7 @@ export class Producer {
     options: { signal?: AbortSignal } = {},
   ): Promise<Ack> {
     this.#throwIfClosing()
-    rejectUnsupported([idempotencyKeys], 'sendEncoded has no option', options, 'idempotencyKey')
+    checkOptions(sendEncodedOptions, options)
     const { count } = readBatchHeader(batch)
     // Copy, because the bytes will be stamped and the caller could modify them before they are sent.
     const bytes = new Uint8Array(batch)
@@ -546,6 +553,7 @@ export class Producer {
    * remain. Idempotent. A later call can shorten the timeout.
    */
   close(options: { timeoutMs?: number } = {}): Promise<void> {
+    checkOptions(closeOptions, options)
     const isFirst = this.#closing === undefined
     const requestedMs =
       options.timeoutMs === undefined

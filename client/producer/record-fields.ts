@@ -1,13 +1,13 @@
 // Checks a record's shape at run time, for JavaScript callers. Data that is not wrapped in `value` would otherwise be
-// stored as a tombstone.
+// lost, or stored as a tombstone.
 //
 // A record that passes has a value or is a deliberate tombstone. `value: undefined` is rejected because it usually
 // comes from a misspelled property. Records from readers, consumers and queues pass unchanged. Field values are checked
 // elsewhere.
 
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
-import { nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
-import { rejectUnsupported } from '../base/check-options.ts'
+import { nearestName } from '../../wire/text/did-you-mean.ts'
+import { type KnownOptions, unknownName } from '../base/check-options.ts'
 import { classTag } from '../base/values.ts'
 import { unsupportedRecordFields } from './unsupported-options.ts'
 
@@ -16,6 +16,14 @@ const recordFields: Readonly<Record<string, true>> = {
   value: true,
   headers: true,
   timestamp: true,
+}
+const knownFields: KnownOptions = {
+  call: 'a record',
+  names: recordFields,
+  unsupported: [
+    ...unsupportedRecordFields,
+    [/^partition$/, 'use send(topic, record, { partition })'],
+  ],
 }
 /** A record's position fields. A tombstone may have them only if it also has a key. */
 const positionFields: Readonly<Record<string, true>> = {
@@ -37,10 +45,10 @@ const deliveryFields: Readonly<Record<string, true>> = {
 }
 
 /**
- * With `allowPartition`, the record's `partition` field is its destination.
+ * @param partition the destination that the call has chosen, which the record may repeat
  * @throws INVALID_REQUEST naming the fields, with a hint
  */
-export function checkRecord(record: unknown, allowPartition = false): void {
+export function checkRecord(record: unknown, partition?: number): void {
   if (typeof record !== 'object' || record === null) throw notARecord(record)
   if (!('value' in record)) {
     checkTombstone(record)
@@ -51,26 +59,16 @@ export function checkRecord(record: unknown, allowPartition = false): void {
       "the record's value is undefined",
       'a tombstone, which deletes the key in a compacted topic, is { key, value: null }',
     )
-  for (const name in record)
-    if (recordFields[name] !== true && deliveryFields[name] !== true) {
-      if (positionFields[name] === true) {
-        if (name === 'partition' && !allowPartition && !('offset' in record))
-          warnOnce('record', name, () => partitionWarning)
-        continue
-      }
-      // A forwarded record, row or job may have any other fields.
-      if (!('offset' in record || 'revision' in record || 'attempt' in record))
-        rejectUnsupported(unsupportedRecordFields, 'a record has no field', record, name)
-      warnOnce('record', name, () => {
-        const suggestion = nearestName(name, Object.keys(recordFields), { header: 'headers' })
-        const didYouMean = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-        return `a record has no field ${name}, so it is not stored${didYouMean}`
-      })
-    }
+  for (const name in record) {
+    if (recordFields[name] === true || deliveryFields[name] === true) continue
+    if (name === 'topic' || (name === 'partition' && Reflect.get(record, name) === partition))
+      continue
+    // A forwarded record, row or job may have any other fields, but no second spelling of a record's own.
+    const isForwarded = 'offset' in record || 'revision' in record || 'attempt' in record
+    if (!isForwarded || recordFields[name.toLowerCase()] === true)
+      throw unknownName(knownFields, 'field', name)
+  }
 }
-
-const partitionWarning =
-  'partition is not a field of a record, so it is ignored: use send(topic, record, { partition })'
 
 function checkTombstone(record: object): void {
   const names = Object.keys(record)

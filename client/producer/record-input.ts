@@ -14,8 +14,9 @@ import { checkRecord } from './record-fields.ts'
 export function recordInput<T>(
   topic: string | Topic<unknown, T>,
   record: OutgoingRecord<T>,
+  partition?: number,
 ): RecordInput {
-  checkRecord(record)
+  checkRecord(record, partition)
   const { headers, timestamp } = record
   const key = keyBytes(record.key ?? null)
   const value = valueBytes(topic, record.value ?? null)

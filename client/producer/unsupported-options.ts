@@ -1,5 +1,4 @@
-// Options and record fields that other libraries have. Ignoring one would write a record at the wrong time, more than
-// once, or for longer than intended.
+// Options and record fields that other libraries have, each with what to use instead.
 
 import { idempotencyKeys, type Unsupported } from '../base/check-options.ts'
 

@@ -106,7 +106,6 @@ export const queueOptions: KnownOptions<QueueOptions> = {
     onGap: true,
     onError: true,
   },
-  critical: ['group', 'topics'],
   unsupported: [noFilters],
   aliases: {
     frombeginning: "autoOffsetReset: 'earliest'",

@@ -42,8 +42,6 @@ const recordsOptions: KnownOptions<AnyOptions> = {
     keyPrefix: true,
     headers: true,
   },
-  // Ignoring an option of `read`, such as `from` or `partition`, would show other records.
-  isStrict: true,
   aliases: { limit: 'last' },
 }
 

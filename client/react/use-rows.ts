@@ -1,7 +1,7 @@
 // `useRows`: the rows of a table, kept up to date by `table.watch`.
 
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions, type KnownOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions, checkSelector, type KnownOptions } from '../base/check-options.ts'
 import { closedError } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -45,8 +45,6 @@ type AnyOptions = RowsOptions & { readonly as?: ReadAs }
 const rowsOptions: KnownOptions<AnyOptions> = {
   call: 'useRows',
   names: { prefix: true, key: true, from: true, to: true, maxRows: true, as: decodeOptionNames.as },
-  // Ignoring an option of `table.list`, such as `reverse` or `limit`, would show other rows.
-  isStrict: true,
 }
 
 const initial: RowsState<never> = { rows: [], isLoading: true, error: undefined }
@@ -79,7 +77,8 @@ export function useRows(
   const store = useFullStore('useRows')
   const stable = useStableTopic(table)
   checkOptions(rowsOptions, options)
-  if (stable !== undefined && !('key' in options)) warnIfUndefined('useRows', options, ['prefix'])
+  if (stable !== undefined && !('key' in options) && 'prefix' in options)
+    checkSelector('useRows', 'prefix', options.prefix)
   const { prefix, key, from, to, as } = options
   const maxRows = numberOption('maxRows', options.maxRows, 10_000, 1)
   // A key that is not known yet must not select the whole table.

@@ -42,7 +42,6 @@ export interface StreamResult<V> extends Omit<StreamContent<V>, 'text'>, Retry {
 const hookOptions: KnownOptions<StreamHookOptions & StreamOptions> = {
   call: 'useStream',
   names: { maxLength: true, as: decodeOptionNames.as },
-  isStrict: true,
 }
 
 const initial: StreamContent<never> = {

@@ -14,7 +14,6 @@ export interface BatchOptions {
 export const batchOptions: KnownOptions<BatchOptions> = {
   call: 'batches',
   names: { maxRecords: true },
-  critical: ['maxRecords'],
   aliases: {
     limit: 'maxRecords',
     size: 'maxRecords',

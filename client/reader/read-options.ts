@@ -46,7 +46,7 @@ export interface ReadFilter {
 export interface ReadOptions extends DecodeOptions, ReadFilter {
   /** Reads only this partition. Default: all partitions. */
   readonly partition?: number
-  /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `asOf` or an offset as `until`. */
+  /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `until` or `asOf`. */
   readonly from?: ReadFrom | undefined
   /**
    * Reads the topics as they were at this log position (see {@link Client.snapshot}): exactly the records that took
@@ -115,7 +115,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
     onGap: true,
     onRetry: true,
   },
-  critical: ['partition', 'from', 'asOf', 'until', 'limit', 'key', 'keyPrefix', 'headers'],
+  selectors: ['key', 'keyPrefix', 'headers', 'partition'],
   aliases: {
     autooffsetreset: 'from',
     offset: 'from',
@@ -191,13 +191,13 @@ export function readSettings(topics: readonly string[], o: ReadOptions): ReadSet
       field: 'until',
     })
   const until = o.until === 'end' ? undefined : optionalInteger('until', o.until)
-  const isBounded = asOf !== undefined || until !== undefined
+  const isBounded = asOf !== undefined || until !== undefined || o.until === 'end'
   const maxBytes = numberOption('maxBytes', o.maxBytes, 1 << 20, 1)
   return {
     topics: [...new Set(topics)],
     partition: o.partition,
     start: startOf(o.from ?? (isBounded ? 'beginning' : 'end')),
-    untilEnd: o.until === 'end' || isBounded,
+    untilEnd: isBounded,
     until,
     limit: optionalInteger('limit', o.limit),
     asOf,

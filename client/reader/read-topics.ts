@@ -2,7 +2,7 @@
 //
 // This is separate from Client so that the read-only client does not bundle the producer.
 
-import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions } from '../base/check-options.ts'
 import { closedError } from '../base/failures.ts'
 import { type Topic, topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -66,7 +66,6 @@ export class Readers {
 
   readonly read = ((topics: ReadableTopic, options?: ReadOptions) => {
     checkOptions(readOptions, options ?? {})
-    warnIfUndefined('read', options, ['key', 'keyPrefix', 'headers', 'partition'])
     return this.open(topics, options ?? {})
   }) as ReadTopics
 

@@ -37,7 +37,6 @@ export interface SqlOptions {
 export const sqlOptions: KnownOptions<SqlOptions> = {
   call: 'sql',
   names: { asOf: true, bulk: [true, false], signal: true, onWarning: true },
-  critical: ['asOf'],
   aliases: { position: 'asOf' },
 }
 

@@ -4,7 +4,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { type StreamDescription, streamTopic } from '../../wire/streams.ts'
-import { checkOptions } from '../base/check-options.ts'
+import { checkOptions, signalOnly } from '../base/check-options.ts'
 import { isMissingTopic, streamsUnsupported } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -96,7 +96,9 @@ export class StreamReads<V> implements ReadOnlyStream<V> {
     return new ReadableStream<V>({ pull, cancel }, { highWaterMark: 0 })
   }
 
-  async describe({ signal }: StreamCallOptions = {}): Promise<StreamDescription | undefined> {
+  async describe(options: StreamCallOptions = {}): Promise<StreamDescription | undefined> {
+    checkOptions(signalOnly('stream.describe'), options)
+    const { signal } = options
     try {
       const response = await this.#connection.call(
         'describeStream',

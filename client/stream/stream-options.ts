@@ -32,7 +32,6 @@ export interface StreamCallOptions {
 const streamOptions: KnownOptions<StreamOptions> = {
   call: 'stream',
   names: { as: ['text', 'json', 'bytes'] },
-  isStrict: true,
 }
 
 export const streamReadOptions: KnownOptions<StreamReadOptions> = {
@@ -47,7 +46,6 @@ export const streamReadOptions: KnownOptions<StreamReadOptions> = {
     onGap: true,
     onInvalid: ['error', 'skip'],
   },
-  isStrict: true,
 }
 
 /** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */

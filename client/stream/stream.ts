@@ -51,13 +51,11 @@ export interface PipeOptions extends StreamCallOptions {
 const createOptions: KnownOptions<CreateStreamOptions> = {
   call: 'stream.create',
   names: { ttlMs: true, contentType: true, ifNotExists: [true, false], signal: true },
-  isStrict: true,
 }
-const appendOptions = { call: 'stream.append', names: { key: true }, isStrict: true } as const
+const appendOptions = { call: 'stream.append', names: { key: true } } as const
 const pipeOptions: KnownOptions<PipeOptions> = {
   call: 'stream.pipeFrom',
   names: { reason: true, signal: true },
-  isStrict: true,
 }
 
 const ttlMsDefault = 86_400_000

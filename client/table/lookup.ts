@@ -32,7 +32,7 @@ export interface RowRange<K = string> {
 export const rowRangeOptions: KnownOptions<RowRange> = {
   call: 'tx.list',
   names: { prefix: true, from: true, to: true, reverse: [true, false], limit: true },
-  critical: ['prefix', 'from', 'to'],
+  selectors: ['prefix'],
   aliases: { start: 'from', gte: 'from', end: 'to', lt: 'to' },
 }
 

@@ -38,7 +38,6 @@ export const listOptions: KnownOptions<ListOptions> = {
 }
 
 const writeHints = {
-  critical: ['ifRevision', 'ttlMs', 'lease'],
   aliases: { revision: 'ifRevision', ifmatch: 'ifRevision', ttl: 'ttlMs' },
 }
 

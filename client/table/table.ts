@@ -2,7 +2,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
-import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions } from '../base/check-options.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
@@ -81,7 +81,6 @@ export class Table<V = string, K = string, in Input = V> {
    */
   async *list(options: ListOptions<K> = {}): AsyncGenerator<Row<V, K>, void, void> {
     checkOptions(listOptions, options)
-    warnIfUndefined('table.list', options, ['prefix'])
     const { signal } = options
     const scan = scanOf(options)
     let left = scan.limit

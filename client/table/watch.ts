@@ -6,7 +6,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
-import { checkOptions, type KnownOptions, warnIfUndefined } from '../base/check-options.ts'
+import { checkOptions, checkSelector, type KnownOptions } from '../base/check-options.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'
@@ -46,7 +46,7 @@ export interface TableState<V, K = string> {
 export const watchOptions: KnownOptions<WatchOptions> = {
   call: 'table.watch',
   names: { prefix: true, key: true, maxRows: true, conflate: [true, false], signal: true },
-  critical: ['prefix', 'key'],
+  selectors: ['key'],
 }
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
@@ -55,7 +55,8 @@ export function watchTable<V, K>(
   options: WatchOptions<K>,
 ): AsyncGenerator<TableState<V, K>, void, void> {
   checkOptions(watchOptions, options)
-  if (!('key' in options)) warnIfUndefined('table.watch', options, ['prefix'])
+  if (!('key' in options) && 'prefix' in options)
+    checkSelector('table.watch', 'prefix', options.prefix)
   const { key, prefix = '', signal } = options
   if ('key' in options && options.prefix !== undefined)
     throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })

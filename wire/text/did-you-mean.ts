@@ -1,7 +1,6 @@
-// "Did you mean" warnings for unknown option names, which plain JavaScript has no compiler to catch.
+// Suggestions for unknown names, which plain JavaScript has no compiler to catch, and warnings that appear only once.
 //
-// Guarantees: each name is reported once per kind of call, at most `warningsMax` names are reported in total, and
-// reporting never throws.
+// Guarantees: at most `warningsMax` warnings are reported in total, and reporting never throws.
 
 import { warn } from '#platform'
 
@@ -41,12 +40,6 @@ export function warnOnce(call: string, name: string, message: () => string): voi
   if (warned.has(key) || warned.size >= warningsMax) return
   warned.add(key)
   warn(message(), 'LOGLOOM_MISTAKE')
-}
-
-/** The warning for an option that `call` ignores. */
-export function unknownOption(call: string, name: string, suggestion: string | undefined): string {
-  const didYouMean = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-  return `${call} has no option ${name}, so it is ignored${didYouMean}`
 }
 
 const normalize = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '')

@@ -205,17 +205,13 @@ describe('startup', () => {
   })
 })
 
-it('warns of unknown options, with the nearest name', async () => {
-  const messages: string[] = []
-  const collect = ({ message }: Error): void => void messages.push(message)
-  process.on('warning', collect)
-  onTestFinished(() => void process.off('warning', collect))
-  const unknown = { authentification: 'required', dataDir: 'x', onfatal: () => {}, qqq: 1 }
-  await start({ loglet: 'memory', onRemoved: () => {}, ...unknown })
-  expect(messages.filter(message => message.startsWith('startBroker'))).toEqual([
-    'startBroker has no option authentification, so it is ignored; did you mean authentication?',
-    'startBroker has no option dataDir, so it is ignored; did you mean data?',
-    'startBroker has no option onfatal, so it is ignored; did you mean onFatal?',
-    'startBroker has no option qqq, so it is ignored',
-  ])
+it.each([
+  ['authentification', 'use authentication'],
+  ['auth', 'use authentication'],
+  ['dataDir', 'use data'],
+  ['onfatal', 'use onFatal'],
+  ['qqq', 'docs/reference/configuration.md lists the settings'],
+])('rejects the unknown option %s', async (key, hint) => {
+  const error = await startError({ loglet: 'memory', [key]: 'required' })
+  expect(error).toMatchObject({ code: 'INVALID_CONFIG', details: { key }, hint })
 })

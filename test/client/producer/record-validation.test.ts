@@ -225,29 +225,24 @@ describe('a value', () => {
 })
 
 describe('an unknown option', () => {
-  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  afterEach(() => warned.mockClear())
-  const warnings = (): string[] => warned.mock.calls.map(([message]) => String(message))
-
-  it('causes one warning per kind of call, with a suggestion', async () => {
+  it('fails the call, with a suggestion', async () => {
     const one = await client()
-    for (let i = 0; i < 3; i++) one.producer({ compression: 'gzip' } as never)
-    one.consumer({ groupId: 'g', topics: 't', fromBegining: true } as never)
-    one.queue({ group: 'g', topics: 't', maxrecords: 1 } as never)
-    one.read('t', { maxbytes: 1, filter: undefined } as never)
-    await one.producer().send('t', { value: 1 }, { singal: undefined } as never)
-    await one.admin().listTopics({ timeout: 5 } as never)
-    await one.producer().send('t', { value: 1, Key: 'a', header: {} } as never)
-    expect(warnings()).toEqual([
-      expect.stringMatching(/^producer has no option compression,.*compressionType\?/),
-      expect.stringMatching(/^consumer has no option fromBegining,.*autoOffsetReset: 'earliest'\?/),
-      expect.stringMatching(/^queue has no option maxrecords,.*maxRecords\?/),
-      expect.stringMatching(/^read has no option maxbytes,.*maxBytes\?/),
-      expect.stringMatching(/^read has no option filter,/),
-      expect.stringMatching(/^send has no option singal,.*signal\?/),
-      expect.stringMatching(/^admin: listTopics has no option timeout,.*timeoutMs\?/),
-      expect.stringMatching(/^a record has no field Key,.*key\?/),
-    ])
+    const calls: readonly [() => unknown, RegExp][] = [
+      [() => one.producer({ compression: 'gzip' } as never), /compression: use compressionType$/],
+      [
+        () => one.consumer({ groupId: 'g', topics: 't', fromBegining: true } as never),
+        /use autoOffsetReset: 'earliest'$/,
+      ],
+      [() => one.producer().send('t', { value: 1 }, { singal: undefined } as never), /use signal$/],
+      [() => one.admin().listTopics({ timeout: 5 } as never), /timeout: use timeoutMs$/],
+      [() => one.admin().createTopic('t', { configEntries: [] } as never), /use config$/],
+      [() => one.producer().send('t', { value: 1, Key: 'a' } as never), /no field Key: use key$/],
+      [() => one.producer().send('t', { value: 1, Key: 'a', offset: 0 } as never), /use key$/],
+      [() => one.producer().send('t', { value: 1, user: 'a' } as never), /no field user/],
+      [() => one.producer().send('t', { value: 1, partition: 1 } as never), /\{ partition \}\)$/],
+    ]
+    for (const [call, message] of calls) await expect(async () => call()).rejects.toThrow(message)
+    expect(await one.admin().listTopics()).toEqual([])
   })
 
   it.each(['delayMs', 'delay', 'delay_seconds', 'at', 'runAt', 'deliverAfter', 'scheduledFor'])(
@@ -323,26 +318,10 @@ describe('an unknown option', () => {
     const one = await client()
     const consumer = one.consumer({ groupId: 'g', topics: 't' })
     const running = consumer.run(() => {}, { retry: { retries: 3 } } as never)
-    await consumer.close()
-    await running
-    expect(warnings()).toEqual([expect.stringMatching(/^retry has no option retries,.*attempts\?/)])
+    await expect(running).rejects.toThrow('retry has no option retries: use maxRetries')
     const again = one.consumer({ groupId: 'g', topics: 't' })
     await expect(again.run({ eachMessage: () => {} } as never)).rejects.toThrow(
       /expects a function/,
     )
-  })
-
-  it('is never reported for valid options', async () => {
-    const one = await client()
-    const { url } = broker()
-    expect(url).toBeDefined()
-    await one
-      .admin()
-      .createTopic('t', { partitions: 2, config: {}, ifNotExists: true, timeoutMs: 9000 })
-    await one.admin().listOffsets('t', 'end', { partition: 0 })
-    await one.admin().createPartitions('t', 3, { config: {} })
-    await one.admin().deleteAcls({}, { dryRun: true })
-    await one.close({ timeoutMs: 1000 })
-    expect(warnings()).toEqual([])
   })
 })

@@ -4,6 +4,7 @@ import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect, type ReadOptions } from '../../../client/index.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { testSeed } from '../../support/seed.ts'
 
 const [start, end] = [7, 60]
@@ -57,7 +58,7 @@ it('reads the records between from and until, and at most limit of them', async 
       const { from = start, until, limit = Number.POSITIVE_INFINITY, partition } = options
       const to = Math.min(until, end)
       const all = range(typeof from === 'number' ? from : Math.max(start, to - from.last), to)
-      const { offsets } = await read(options as ReadOptions & { as?: 'text' })
+      const { offsets } = await read(withoutUndefined(options) as ReadOptions & { as?: 'text' })
       expect(offsets.flat()).toHaveLength(Math.min(limit, all.length * (partition ?? 2)))
       for (const each of offsets) expect(each).toEqual(all.slice(0, each.length))
     }),
