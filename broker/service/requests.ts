@@ -369,6 +369,10 @@ export interface Requests {
     readonly offsetJump?: number | undefined
     /** For a restore of the past: its moment. */
     readonly asOfTime?: number | undefined
+    /** Repeats the jump for each whole day since this log time. */
+    readonly snapshotTime?: number | undefined
+    /** Limits the jump to the restored topics. */
+    readonly isPartial?: boolean | undefined
   }
   readonly dropRestore: { readonly restore: string }
   /** Without `restore`, lists all unfinished restores. */

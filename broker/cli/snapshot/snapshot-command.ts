@@ -1,6 +1,7 @@
 // `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operate/backup.md).
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
+import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withConnection } from '../base/broker-client.ts'
@@ -36,6 +37,7 @@ interface RestoreFlags extends GlobalOptions {
   readonly withSecurity?: boolean
   readonly zookeeper: boolean
   readonly offsetJump?: number
+  readonly move?: boolean
 }
 
 export function addSnapshotCommand(program: Command): void {
@@ -56,7 +58,10 @@ export function addSnapshotCommand(program: Command): void {
       duration('ms', 1000, 600_000),
     )
     .option('--no-security', 'omit API key hashes, SCRAM users, ACLs and quotas')
-    .option('--force', 'write the snapshot even if it lacks rows of a damaged table')
+    .option(
+      '--force',
+      'succeed even if the snapshot lacks unreadable records, or rows of a damaged table',
+    )
     .action((path: string, _, command: Command) => create(path, command.optsWithGlobals()))
   add('list', 'list the snapshots in a directory', 'list /backup --verify')
     .argument('[folder]', 'directory to list', '.')
@@ -79,10 +84,15 @@ export function addSnapshotCommand(program: Command): void {
       'also add API keys, SCRAM users, ACLs and quotas; existing ones are kept',
     )
     .option('--no-zookeeper', 'leave out the ZooKeeper nodes, as --topic, --prefix and --rename do')
+    .addOption(
+      new Option(
+        '--move',
+        'continue the offsets without a jump, because no client has written since the snapshot',
+      ).conflicts('offsetJump'),
+    )
     .option(
       '--offset-jump <n>',
-      'skip n offsets in each partition to avoid reusing offsets; choose more than any partition has advanced ' +
-        'since the snapshot; see docs/operate/recover.md',
+      'skip only n offsets in each partition; choose more than any partition has advanced since the snapshot',
       integer(1, 2 ** 32),
     )
     .option('--dry-run', 'check the file and the cluster without restoring')
@@ -135,8 +145,11 @@ async function create(path: string, o: CreateFlags): Promise<void> {
     }
     if (unreadable > 0) {
       const lost = pluralize(unreadable, 'unreadable offset')
-      const warning = `the snapshot is missing ${lost}: see \`logloom log verify\``
-      warn(warning, o.format)
+      const message = `${created.path} was written, but is missing ${lost}`
+      const hint =
+        'keep the earlier snapshots, and see `logloom log verify`; --force accepts the loss'
+      if (!o.force) throw new LogloomError('LOG_LOST', message, { path: created.path }, { hint })
+      warn(message, o.format)
     }
     if (o.format === 'json')
       return writeJson({ ...rest, position, time: iso(time), bytes, sha256, totals })
@@ -186,7 +199,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
     dryRun: o.dryRun,
     security: o.withSecurity,
     applications: o.zookeeper,
-    offsetJump: o.offsetJump,
+    offsetJump: o.move ? undefined : (o.offsetJump ?? 'auto'),
     onProgress: (stage, done, all) => bar.show(stage, { done, total: all, unit: 'bytes' }),
   }
   await withConnection(o.url, async connection => {
@@ -202,7 +215,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
         o.format,
       )
     }
-    if (result.archive.rights > 0 && o.withSecurity !== true && o.dryRun !== true) {
+    if (result.archive.rights > 0 && !result.isOwnSnapshot && !o.withSecurity && !o.dryRun) {
       const { rights } = result.archive
       const warning = `${rights} API keys, ACLs and quotas were not restored: see --with-security`
       warn(warning, o.format)
@@ -227,7 +240,7 @@ function report(result: RestoreResult, o: RestoreFlags): Promise<void> {
     ...counts(result),
     SENT: formatBytes(sentBytes),
     SKIPPED: formatBytes(skippedBytes),
-    ...(o.offsetJump !== undefined && { JUMP: o.offsetJump }),
+    JUMP: o.offsetJump ?? (result.offsetsJump ? 'yes' : 'no'),
   })
   const rows = topics.map(({ from, partitions, records, topic }) => [
     topic,

@@ -12,7 +12,6 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { formatList } from '../../../wire/text/list.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
-import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { ArchiveReader, type Chunk } from '../../core/snapshot/archive-reader.ts'
 import {
   type ApplicationTotals,
@@ -25,6 +24,7 @@ import { type ChunkType, chunkBytesMax, corrupt } from '../../core/snapshot/form
 import { parseItems } from '../../core/snapshot/items.ts'
 import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../core/snapshot/rows.ts'
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
+import { lostOffsets } from '../../core/state/topics/topics.ts'
 import { RequestWindow } from '../base/request-window.ts'
 import {
   renamedGroups,
@@ -41,8 +41,11 @@ export interface RestoreOptions extends TopicSelection {
   readonly security?: boolean | undefined
   /** False leaves out the state of applications, as selecting or renaming topics does. */
   readonly applications?: boolean | undefined
-  /** Ends each open partition with a jump of this many offsets. Default: none. */
-  readonly offsetJump?: number | undefined
+  /**
+   * Ends each open partition with a jump of this many offsets. `auto` skips all that the source can have used, unless
+   * each topic gets a new name, under which no reader has seen any. Default: none.
+   */
+  readonly offsetJump?: number | 'auto' | undefined
   /** For a snapshot of the cluster's own past. */
   readonly past?: {
     /** The id of the restore, which must not depend on the file. */
@@ -75,6 +78,10 @@ export interface RestoreResult {
   readonly totals: Totals
   /** Totals of the whole archive. */
   readonly archive: Totals
+  /** Whether the snapshot was taken of this log, whose API keys, ACLs and quotas are therefore newer. */
+  readonly isOwnSnapshot: boolean
+  /** Whether the offsets of the restored topics jump. */
+  readonly offsetsJump: boolean
   /** The restored items of each application. */
   readonly applications: ApplicationTotals
   /** Batch bytes sent by this run, and skipped because an earlier run had restored them. */
@@ -104,7 +111,10 @@ export async function restoreSnapshot(
     o,
   )
   if (conflicts.length > 0) throw topicsExist(conflicts)
-  if (o.offsetJump !== undefined) await restorer.checkOffsetJump(o.offsetJump)
+  const { isOwnSnapshot } = restorer
+  if (o.security === true && isOwnSnapshot) throw wouldReviveAccess()
+  const jump = planJump(archive, selected, o)
+  if (jump !== undefined) await restorer.checkOffsetJump(jump.offsetJump)
   const withApplications = includesApplications(archive, o)
   const isDone = restored.size === selected.size && [...restored.values()].every(({ done }) => done)
   const report = (outcome: RestoreResult['outcome']): RestoreResult => ({
@@ -114,6 +124,8 @@ export async function restoreSnapshot(
     topics: [...selected].map(([index, topic]) => listed(archive, index, topic)),
     totals: { ...archive.chosen, rights: o.security === true ? archive.totals.rights : 0 },
     archive: archive.totals,
+    isOwnSnapshot,
+    offsetsJump: jump !== undefined,
     applications: withApplications ? archive.applications : {},
     sentBytes: restorer.sentBytes,
     skippedBytes: restorer.skippedBytes,
@@ -134,10 +146,9 @@ export async function restoreSnapshot(
     o.past && pastBytesPerMs,
   )
   await restorer.sendState(o.security === true, o.past !== undefined)
-  const finished = await restorer.finish({
-    offsetJump: o.offsetJump,
-    asOfTime: o.past && archive.head.time,
-  })
+  // Both times restart retention. With a time that has not come yet, rows keep their expiry times.
+  const asOfTime = o.past === undefined ? Number.MAX_SAFE_INTEGER : archive.head.time
+  const finished = await restorer.finish({ ...jump, asOfTime })
   return report(finished || selected.size === 0 ? 'restored' : 'already restored')
 }
 
@@ -228,6 +239,30 @@ function topicsExist(conflicts: readonly string[]): LogloomError {
   )
 }
 
+function wouldReviveAccess(): LogloomError {
+  return new LogloomError(
+    'INVALID_REQUEST',
+    'the snapshot is of this log, so --with-security would bring back revoked API keys and deleted ACLs',
+    {},
+    {
+      hint: 'omit --with-security; to look up the old entries, restore the file into a new broker',
+    },
+  )
+}
+
+/** The fields of `finishRestore` that make offsets jump. */
+function planJump(
+  { head, topics }: CheckedArchive,
+  selected: ReadonlyMap<number, string>,
+  { offsetJump, topics: requested = [] }: RestoreOptions,
+): (Frame & { readonly offsetJump: number }) | undefined {
+  if (offsetJump === undefined) return undefined
+  const isPartial = requested.length > 0
+  if (offsetJump !== 'auto') return { offsetJump, isPartial }
+  const keepsNames = [...selected].some(([index, name]) => topics[index]?.topic === name)
+  return keepsNames ? { offsetJump: lostOffsets, snapshotTime: head.time, isPartial } : undefined
+}
+
 function includesApplications(archive: CheckedArchive, o: RestoreOptions): boolean {
   const { applications = true, topics = [], prefix = '', rename = {} } = o
   const isWhole = topics.length === 0 && prefix === '' && Object.keys(rename).length === 0
@@ -240,7 +275,7 @@ function restoreId(
   o: RestoreOptions,
 ): string {
   const applications = includesApplications(archive, o) ? ['applications'] : []
-  const jump = o.offsetJump === undefined ? [] : [o.offsetJump]
+  const jump = typeof o.offsetJump === 'number' ? [o.offsetJump] : []
   const text = JSON.stringify([archive.sha256, [...selected], ...applications, ...jump])
   const id = createHash('sha256').update(text).digest('hex').slice(0, 32)
   const { logId, position } = archive.head
@@ -248,13 +283,13 @@ function restoreId(
 }
 
 function listed(
-  { topics, lostOffsets }: CheckedArchive,
+  { topics, lostOffsets: lost }: CheckedArchive,
   index: number,
   topic: string,
 ): RestoredTopic {
   const { topic: from, ranges } = topics[index] as CheckedArchive['topics'][number]
   const offsets = ranges.reduce((sum, [start, end]) => sum + end - start, 0)
-  const records = offsets - (lostOffsets.get(index) ?? 0)
+  const records = offsets - (lost.get(index) ?? 0)
   return { from, topic, partitions: ranges.length, records }
 }
 
@@ -268,6 +303,8 @@ interface TopicProgress {
 class SnapshotRestorer {
   sentBytes = 0
   skippedBytes = 0
+  /** Known after {@link describe}. */
+  isOwnSnapshot = false
   private readonly connection: Connection
   private readonly path: string
   private readonly archive: CheckedArchive
@@ -301,6 +338,7 @@ class SnapshotRestorer {
         from = index + 1
       }
       more = bool(response, 'more')
+      this.isOwnSnapshot = optBool(response, 'isOwnSnapshot') ?? false
     }
     return restored
   }
@@ -403,21 +441,18 @@ class SnapshotRestorer {
     const from = this.archive.topics.length
     const response = await this.call('describeRestore', { from, offsetJump })
     if (response['offsetJump'] !== undefined) return
-    const hint = 'upgrade all brokers to 0.16.0 or later'
+    const hint = 'upgrade all brokers to 0.16.0 or later, or add --move to keep the offsets'
     throw new LogloomError(
       'UNSUPPORTED_VERSION',
-      'this broker does not support --offset-jump',
+      'this broker cannot make offsets jump after a restore',
       {},
       { hint },
     )
   }
 
   /** @returns true if this call completed the restore */
-  async finish(fields: Record<'offsetJump' | 'asOfTime', number | undefined>): Promise<boolean> {
-    const response = await this.call('finishRestore', {
-      topics: this.selected.size,
-      ...withoutUndefined(fields),
-    })
+  async finish(fields: Frame): Promise<boolean> {
+    const response = await this.call('finishRestore', { topics: this.selected.size, ...fields })
     return optBool(response, 'finished') ?? false
   }
 

@@ -152,7 +152,7 @@ export class TimelineStarter {
   }
 
   private explainNoEffect(): string {
-    if (this.machine.applied === 0) return 'the log is new: use `snapshot restore --offset-jump`'
+    if (this.machine.applied === 0) return 'the log is new'
     return this.settings.promote
       ? 'the promotion is complete: to make offsets jump again, omit --promote'
       : 'another broker is running'

@@ -23,6 +23,7 @@ import {
   type NodeLevel,
   ownersLevel,
   partitionsLevel,
+  safeDefaultsLevel,
   securityLevel,
   shareLimitsLevel,
   sharesLevel,
@@ -149,7 +150,13 @@ const levels: LevelTable = {
       ifSet(c.groupConfigs, kafka4Level),
     ),
   finishRestore: c =>
-    max(snapshotsLevel, ifSet(c.offsetJump, timelinesLevel), ifSet(c.asOfTime, historyLevel)),
+    max(
+      snapshotsLevel,
+      ifSet(c.offsetJump, timelinesLevel),
+      ifSet(c.asOfTime, historyLevel),
+      ifSet(c.jumps, safeDefaultsLevel),
+      ifSet(c.isPartial, safeDefaultsLevel),
+    ),
   dropRestore: () => snapshotsLevel,
 
   initTransactions: () => kafkaLevel,

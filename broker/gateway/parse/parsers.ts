@@ -38,6 +38,8 @@ export const parsers: Parsers = {
     topics: uint(frame, 'topics'),
     offsetJump: optUint(frame, 'offsetJump'),
     asOfTime: optUint(frame, 'asOfTime'),
+    snapshotTime: optUint(frame, 'snapshotTime'),
+    isPartial: optBool(frame, 'isPartial'),
   }),
   dropRestore: frame => ({ restore: str(frame, 'restore') }),
   describeRestore: frame => ({

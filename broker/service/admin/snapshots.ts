@@ -30,11 +30,13 @@ import {
 import {
   consumerFailuresLevel,
   internalTopicsLevel,
+  safeDefaultsLevel,
   timelinesLevel,
 } from '../../core/state/feature-level.ts'
 import { lostProducerIds } from '../../core/state/history/recover.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/commands.ts'
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
+import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { isHidden, lostOffsets, type TopicState } from '../../core/state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
@@ -53,6 +55,9 @@ const renewalsPerHold = 4
 const renewalMsMin = 100
 const restoreIdLengthMax = 64
 const restoreRowsMax = 1000
+const dayMs = 86_400_000
+/** Each jump is an index entry in each partition, and one command adds them all. */
+const jumpDaysMax = 100
 /** Records per command for an application's topic. Apply opens them all without yielding. */
 const ownedRecordsMax = 10_000
 
@@ -319,20 +324,31 @@ function checkOffsetJump(
 
 export const finishRestore: OpHandler<'finishRestore'> = async (
   context,
-  { restore, topics, offsetJump, asOfTime },
+  { restore, topics, offsetJump, asOfTime, snapshotTime, isPartial },
 ) => {
   checkId(restore, 'restore')
   const jump = checkOffsetJump(context, offsetJump)
   const past = asOfTime !== undefined && { asOfTime }
+  const extent = offsetJump !== undefined &&
+    context.broker.levels.has(safeDefaultsLevel) && {
+      ...(snapshotTime !== undefined && { jumps: countJumps(context.broker.now - snapshotTime) }),
+      ...(isPartial === true && { isPartial }),
+    }
   const decision = await context.broker.propose({
     type: 'finishRestore',
     restore,
     topics,
     ...jump,
+    ...extent,
     ...past,
   })
   context.broker.enforceRetention()
   return { ...acceptedOrThrow(decision).result }
+}
+
+/** An earlier restore of the same snapshot has jumped too, so each day's restore must start above the last one's. */
+function countJumps(snapshotAgeMs: number): number {
+  return 1 + Math.min(Math.max(0, Math.floor(snapshotAgeMs / dayMs)), jumpDaysMax)
 }
 
 export const dropRestore: OpHandler<'dropRestore'> = async (context, { restore }) => {
@@ -370,8 +386,11 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
       source: { ...topic.restore.source },
     }),
   }))
+  const source = parseRestoreSource(restore)
+  const { applied, history } = context.broker
   return {
     topics,
+    ...(source?.logId === history.logId && source.position <= applied && { isOwnSnapshot: true }),
     more: restoredTopics.length > topics.length,
     ...(page !== undefined && { offsetsRetentionMs: context.settings.offsetsRetentionMs }),
     ...checkOffsetJump(context, offsetJump),

@@ -128,7 +128,11 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly topics: number
       /** Ends each open partition with a jump of this size. Requires `timelinesLevel`. */
       readonly offsetJump?: number
-      /** For a restore of the past: its moment, from which on the records have not aged. Requires `historyLevel`. */
+      /** How often the jump is made. Default: once. Requires `safeDefaultsLevel`. */
+      readonly jumps?: number
+      /** The jump does not affect the topics that are created later. Requires `safeDefaultsLevel`. */
+      readonly isPartial?: true
+      /** Restarts retention, and postpones the expiry of rows by the time since then. Requires `historyLevel`. */
       readonly asOfTime?: number
     }
   | { readonly type: 'dropRestore'; readonly restore: string }

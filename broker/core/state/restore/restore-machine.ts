@@ -335,7 +335,7 @@ export class RestoreMachine {
   }
 
   private finish(command: Of<'finishRestore'>, context: ApplyContext): Outcome {
-    const { restore, topics: count, offsetJump, asOfTime } = command
+    const { restore, topics: count, offsetJump, jumps = 1, isPartial, asOfTime } = command
     const { topics, groups, hash } = this.deps
     const found = [...this.topicsOf(restore).values()]
     if (found.length !== count)
@@ -366,7 +366,11 @@ export class RestoreMachine {
     }
     const restored = hidden.filter(each => !isImport(each))
     groups.topicsRestored(new Set(restored.map(({ name }) => name)), context)
-    if (offsetJump !== undefined && hidden.length > 0) this.jump(hidden, offsetJump, context)
+    if (offsetJump !== undefined && hidden.length > 0) {
+      const { firstOffset } = topics
+      for (let left = jumps; left > 0; left--) this.jump(hidden, offsetJump, context)
+      if (isPartial) topics.firstOffset = firstOffset
+    }
     this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }
   }

@@ -156,7 +156,7 @@ describe('logloom snapshot', () => {
     const path = join(temporaryDirectory(), 'one.snapshot')
     expect((await from.run(['snapshot', 'create', path])).code).toBe(0)
     const to = await startBroker()
-    const killed = start(['snapshot', 'restore', path, '--url', to.url])
+    const killed = start(['snapshot', 'restore', path, '--move', '--url', to.url])
     const appliedOf = (): Promise<number> =>
       connected(
         to.url,
@@ -170,7 +170,7 @@ describe('logloom snapshot', () => {
     // Kill the broker too.
     await to.stop('SIGKILL')
     const second = await startBroker({ data: to.data })
-    const restored = await second.run(['snapshot', 'restore', path, '--format', 'json'])
+    const restored = await second.run(['snapshot', 'restore', path, '--move', '--format', 'json'])
     expect(JSON.parse(restored.stdout)).toMatchObject({ outcome: 'restored' })
     const before = await connected(from.url, connection => dump(connection))
     expect(await connected(second.url, connection => dump(connection))).toEqual(before)

@@ -11,7 +11,7 @@ const replacement = { sizes: [1, 3], loses: 'everything', offsets: 'reused' } as
 const foreignRecords = 40
 
 export const restores: readonly RecoveryEvent[] = [
-  { ...rollback, name: 'snapshot', prepare: snapshot() },
+  { ...rollback, name: 'snapshot', prepare: snapshot('--move') },
   {
     ...rollback,
     name: 'snapshot-jump',
