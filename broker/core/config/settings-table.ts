@@ -284,7 +284,7 @@ const cleaner = {
   ),
   logEraseIntervalMs: ms(
     -1,
-    'how often to rewrite the log, so that deleted records leave the storage; -1: never',
+    'how often to rewrite the log, so that deleted records leave the storage; -1: weekly, and only below 1 GiB',
     { min: -1 },
   ),
 } as const satisfies Record<string, Setting>

@@ -83,6 +83,8 @@ export class Maintenance {
       whileDurable: work => logOperations.whileDurable(work),
       eraseIntervalMs: settings.logEraseIntervalMs,
       trim: before => trimmer.trim(before, false),
+      enforceRetention: signal => this.retention.retainAll(signal),
+      trimAtAnyCost: () => trimmer.trimDeadPrefix(true),
       headroom,
       trimDeadPrefix: () =>
         trimmer.trimDeadPrefix(headroom.isLow).catch((cause: Error) => {

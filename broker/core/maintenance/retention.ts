@@ -73,7 +73,7 @@ export class Retention {
   }
 
   /** One pass over all partitions, with as many commands as it takes. */
-  private async retainAll(signal: AbortSignal): Promise<void> {
+  async retainAll(signal: AbortSignal): Promise<void> {
     const { machine, clock, now } = this.options
     const { defaults } = this
     const { topics } = machine

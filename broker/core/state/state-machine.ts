@@ -27,6 +27,7 @@ import {
   featureLevel,
   integrityLevel,
   longRunLevel,
+  safeDefaultsLevel,
 } from './feature-level.ts'
 import { isShareGroupName } from './group-kind.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
@@ -219,6 +220,7 @@ export class StateMachine {
     this.topics.nextTopicId = row.nextTopicId as number
     this.topics.firstOffset = (row.firstOffset as number | undefined) ?? 0
     this.meter.trimPoint = (row.trimPoint as number | undefined) ?? 0
+    this.meter.deletedAt = (row.deletedAt as number | undefined) ?? this.appliedLsn
     this.producers.nextProducerId = row.nextProducerId as number
     this.producers.nextRandomId = row.nextRandomId as number | undefined
     // Absent in states that predate groups.
@@ -274,8 +276,10 @@ export class StateMachine {
     this.entryCount++
     this.meter.add(lsn, entry.bytes)
     this.isApplying = true
+    const { deletions } = this.topics
     const result = entry.header.session < 0 ? this.open(lsn, entry) : this.admit(lsn, entry)
     if (this.pendingCorrection !== undefined) this.correctTime(this.pendingCorrection, lsn)
+    if (this.topics.deletions !== deletions) this.meter.deletedAt = lsn
     this.isApplying = false
     return result
   }
@@ -343,6 +347,7 @@ export class StateMachine {
         nextAclId: this.security.registry.nextAclId,
         logBytes: this.meter.total,
         ...(this.meter.trimPoint > 0 && { trimPoint: this.meter.trimPoint }),
+        ...(this.finalized >= safeDefaultsLevel && { deletedAt: this.meter.deletedAt }),
         ...(this.topics.firstOffset > 0 && { firstOffset: this.topics.firstOffset }),
         holds: this.restores.holds.rows(),
         ...(this.finalized >= integrityLevel
@@ -421,6 +426,11 @@ export class StateMachine {
   private finalize(level: number): void {
     if (this.finalized < integrityLevel && level >= integrityLevel)
       this.transactions.history.endsFrom = this.appliedLsn
+    // Earlier releases did not store it, so all brokers assume the worst at the same position.
+    if (this.finalized < safeDefaultsLevel && level >= safeDefaultsLevel) {
+      const isNew = this.finalized === baseLevel && this.topics.byId.size === 0
+      this.meter.deletedAt = isNew ? -1 : this.appliedLsn - 1
+    }
     this.finalized = Math.max(this.finalized, level)
     this.hash.number(this.finalized)
   }

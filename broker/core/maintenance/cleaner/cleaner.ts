@@ -13,8 +13,12 @@ import { AbortedBatches } from './aborted-batches.ts'
 import { Compaction, type CompactionOptions } from './compaction.ts'
 import { type ErasureOptions, eraseOldSegments } from './erasure.ts'
 import { Relocation } from './relocation.ts'
+import { WeeklyCleanup, type WeeklyCleanupOptions } from './weekly-cleanup.ts'
 
-export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'>, ErasureOptions {
+export interface CleanerOptions
+  extends Omit<CompactionOptions, 'onPass'>,
+    ErasureOptions,
+    WeeklyCleanupOptions {
   readonly window: HistoryWindow
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
@@ -60,6 +64,7 @@ export class Cleaner {
   private readonly relocation: Relocation
   private readonly compaction: Compaction
   private readonly aborted: AbortedBatches
+  private readonly weekly: WeeklyCleanup
   private wake = new AbortController()
   private checkpointBytes = 0
   private compactedAt: number
@@ -88,6 +93,7 @@ export class Cleaner {
       },
     })
     this.aborted = new AbortedBatches(options)
+    this.weekly = new WeeklyCleanup(options, this.relocation)
     this.compactedAt = options.clock.now()
   }
 
@@ -140,6 +146,7 @@ export class Cleaner {
       await this.compact(signal)
     }
     await eraseOldSegments(this.options, this.relocation, signal)
+    await this.weekly.runIfDue(signal)
   }
 
   private async compact(signal: AbortSignal): Promise<void> {

@@ -33,13 +33,9 @@ export async function eraseOldSegments(
   if (window.windowMs('mirror') > 0)
     await eraseMirrorHistory({ clock, eraseIntervalMs, log, now, window }, emptyAfterMs)
   const last = findLastAged(emptyAfterMs)
-  if (last === undefined) return
-  if (last.end === undefined) {
-    await log.reconfigure(last.index, last.spec, 'erasure', { isRecovery: true })
-  }
   // Continue at once, because the new segment may already be due at the next check.
-  const end = log.chain.segments.find(({ index }) => index === last.index)?.end
-  if (end === undefined || !(await relocation.evacuate(end, signal))) return
+  const end = last && (await emptyThrough(log, last, relocation, signal))
+  if (end === undefined) return
   const due = findLastAged(eraseIntervalMs)
   if (due !== undefined) {
     const before = Math.min(end, due.end ?? end)
@@ -47,6 +43,20 @@ export async function eraseOldSegments(
     await trim(before)
   }
   await window.ensurePoint(end)
+}
+
+/** Seals the segment, and relocates the live batches up to its end. @returns that end, once none is left below it */
+export async function emptyThrough(
+  log: ErasureOptions['log'],
+  last: Segment,
+  relocation: Relocation,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  if (last.end === undefined) {
+    await log.reconfigure(last.index, last.spec, 'erasure', { isRecovery: true })
+  }
+  const end = log.chain.segments.find(({ index }) => index === last.index)?.end
+  return end !== undefined && (await relocation.evacuate(end, signal)) ? end : undefined
 }
 
 /** The log may have trimmed a segment long before it is due, while a restore point keeps it in the mirror. */

@@ -26,6 +26,8 @@ export class LogMeter {
   total = 0
   /** The highest trim point that a broker has announced in the log. */
   trimPoint = 0
+  /** The position of the last entry that may have deleted records, or -1. The log above it has no deleted ones. */
+  deletedAt = -1
   /** The position after the last applied entry. */
   private end = 0
   private readonly store: StateStore

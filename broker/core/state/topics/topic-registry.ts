@@ -61,6 +61,8 @@ export class TopicRegistry {
   nextTopicId = 1
   /** The first offset of a new partition. It is 0 unless offsets have jumped. */
   firstOffset = 0
+  /** Counts the changes that have deleted records, since this process started. */
+  deletions = 0
   partitionCount = 0
   /** Bytes of all live batches. */
   bytes = 0
@@ -227,6 +229,7 @@ export class TopicRegistry {
     this.deletedIds.push(topic.id)
     for (const partition of topic.partitions) {
       if (this.dirtyPartitions.size > 0) this.dirtyPartitions.delete(partition)
+      if (partition.bytes > 0) this.deletions++
       this.bytes -= partition.bytes
       partition.changed = unchanged
     }
@@ -334,6 +337,7 @@ export class TopicRegistry {
   /** Advances the start to `offset`, and drops the index entries entirely below it. `lsn` is the effect LSN. */
   trim(partition: PartitionState, offset: number, lsn: number): void {
     if (offset <= partition.start) return
+    if (partition.bytes > 0) this.deletions++
     partition.changes++
     const { compaction } = partition
     partition.trimmedAt = lsn
@@ -370,6 +374,7 @@ export class TopicRegistry {
     const freedBytes = entry.length - (replacement?.length ?? 0)
     if (partition.changed === unchanged) partition.changed = new Map()
     writable(partition).set(entry.base, replacement)
+    if (replacement?.count !== entry.count) this.deletions++
     partition.records -= entry.count - (replacement?.count ?? 0)
     if (entry.base < compaction.to)
       partition.compaction = { ...compaction, bytes: Math.max(0, compaction.bytes - freedBytes) }
