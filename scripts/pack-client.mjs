@@ -45,7 +45,7 @@ const staging = realpathSync(mkdtempSync(join(tmpdir(), 'logloom-client-')))
 try {
   const packages = copyModules()
   copyMsgpackr()
-  const isSdk = path => !basename(path).startsWith('broker.')
+  const isSdk = path => /^(commonjs|(client|react|sdk)\.(cjs|d\.cts))$/.test(basename(path))
   cpSync(join(root, 'dist/commonjs'), join(staging, 'dist/commonjs'), {
     recursive: true,
     filter: isSdk,
