@@ -67,7 +67,7 @@ export async function peekStatePosition(path: string): Promise<number> {
 
 export async function openStore({ path, io }: LogDir): Promise<StateStore> {
   const { openLmdbStore } = await import('../core/state/store/lmdb-store.ts')
-  return openLmdbStore(makeDirectory(`${path}/${storeDir}`), work =>
+  return openLmdbStore(makeStateDirectory(path, storeDir), work =>
     io.track('commit', storeDir, work),
   )
 }
@@ -89,7 +89,7 @@ export async function openScratchStore(directory: LogDir, like: StateStore): Pro
   }
   const { openLmdbStore } = await import('../core/state/store/lmdb-store.ts')
   await removeScratchStore(directory)
-  const store = await openLmdbStore(makeDirectory(`${path}/${scratchDir}`))
+  const store = await openLmdbStore(makeStateDirectory(path, scratchDir))
   const close = store.close.bind(store)
   return Object.assign(store, { close: () => close().then(() => removeScratchStore(directory)) })
 }
@@ -105,4 +105,10 @@ export async function shrinkStoreIfFull({ path }: DataDirectory): Promise<void> 
   if (free >= startBytesMin || !existsSync(`${path}/${storeDir}/data.mdb`)) return
   const { shrinkLmdbStore } = await import('../core/state/store/lmdb-store.ts')
   await shrinkLmdbStore(`${path}/${storeDir}`)
+}
+
+/** Creates `state` on its own, because {@link makeDirectory} does not restrict access to parents. */
+function makeStateDirectory(data: string, dir: string): string {
+  makeDirectory(`${data}/state`)
+  return makeDirectory(`${data}/${dir}`)
 }

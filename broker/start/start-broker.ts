@@ -14,6 +14,7 @@ import { invalidConfig } from '../core/config/setting-value.ts'
 import type { OptionalSettings, Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
+import { restrictAccess } from '../core/host/restrict-access.ts'
 import type { Certificate } from '../core/security/certificate.ts'
 import { openSecrets } from '../core/security/open-security.ts'
 import type { Application } from '../gateway/application.ts'
@@ -191,6 +192,7 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
   const start = await makePlan(request, checked.directory, access, 'wait')
   const executor = executorOf(start)
   directory = start.directory && (await openPlannedDirectory(start, executor.owner, onFatal))
+  if (directory !== undefined) await restrictAccess(directory.path, logger)
   logPlan(describePlan(start), logger)
 
   const { custom, aws } = access

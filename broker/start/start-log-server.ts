@@ -16,6 +16,7 @@ import { openDataDirectory } from '../core/host/data-directory.ts'
 import type { LogDirSettings } from '../core/host/log-dir-manager.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { packageCommit, packageVersion } from '../core/host/package-version.ts'
+import { restrictAccess } from '../core/host/restrict-access.ts'
 import { startUsageMeter } from '../core/load/bottleneck/usage-meter.ts'
 import { createSorter } from '../core/maintenance/sorting/create-sorter.ts'
 import { describePlan, logPlan } from './plan/describe-plan.ts'
@@ -73,6 +74,7 @@ export async function startLogServer({
       onLost: onFatal,
     })
     resources.defer(() => directory.release())
+    await restrictAccess(directory.path, logger)
     logPlan(describePlan(start), logger)
     const engines = resources.use(openBackends({ settings, logger, custom: others }))
     directory.origin.updateRecord(config.metastore !== 'paxos')

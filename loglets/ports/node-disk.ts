@@ -19,6 +19,7 @@ import { dirname, join } from 'node:path'
 import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { readDiskSpace } from './node-disk-space.ts'
+import { directoryMode, fileMode } from './node-modes.ts'
 import { syncDirectory } from './node-sync.ts'
 import type { Disk, DiskFile, FileRange } from './ports.ts'
 import { type ReadRunner, rangeReadsMax } from './read-ranges.ts'
@@ -52,7 +53,7 @@ export function nodeDisk(root: string): Disk {
     },
     list: async path => (await promises.readdir(at(path))).sort(),
     mkdir: async path => {
-      const first = await promises.mkdir(at(path), { recursive: true })
+      const first = await promises.mkdir(at(path), { recursive: true, mode: directoryMode })
       if (first === undefined) return
       // A new directory survives a power failure only once its parent is synced.
       for (let created = at(path); created.length >= first.length; created = dirname(created))
@@ -218,7 +219,7 @@ function skipBytes(buffers: readonly Uint8Array[], skip: number): Uint8Array[] {
 
 function openFd(path: string, flags: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    open(path, flags, 0o644, (error, fd) => (error === null ? resolve(fd) : reject(error)))
+    open(path, flags, fileMode, (error, fd) => (error === null ? resolve(fd) : reject(error)))
   })
 }
 

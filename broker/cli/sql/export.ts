@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { chmod, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
+import { fileMode } from '../../../loglets/ports/node-modes.ts'
 import { syncFile } from '../../../loglets/ports/node-sync.ts'
 import { UsageError } from '../base/exit-codes.ts'
 
@@ -33,7 +34,7 @@ export async function replaceFile(
   if (existing?.isFile() === false) throw new UsageError(`--output: ${path} is not a regular file`)
   const name = `.${basename(target)}.${randomBytes(6).toString('hex')}.partial`
   const partial = join(dirname(target), name)
-  await writeFile(partial, '', { flag: 'wx', mode: existing?.mode }).catch(
+  await writeFile(partial, '', { flag: 'wx', mode: existing?.mode ?? fileMode }).catch(
     ({ code }: NodeJS.ErrnoException) => {
       const hint = 'check that its directory exists and is writable'
       throw new UsageError(`--output: cannot write ${path}: ${code}`, hint)

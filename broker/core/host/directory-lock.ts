@@ -24,6 +24,7 @@ import { open } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { fileMode } from '../../../loglets/ports/node-modes.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isListeningAt, type LivenessSocket, listenAt } from './liveness-socket.ts'
 import { bootIdOf, isProcessAlive, processStartId } from './process-liveness.ts'
@@ -56,7 +57,7 @@ export async function lockDirectory(path: string, onLost: () => void): Promise<(
   const content = `${process.pid} ${processStartId(process.pid) ?? 'unknown'} ${nonce} ${kind} ${safeHostname()}\n`
   const unique = `${file}.${nonce}`
   try {
-    writeFileSync(unique, content)
+    writeFileSync(unique, content, { mode: fileMode })
     await acquire(path, file, unique)
   } catch (error) {
     socket?.close()

@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto'
 import { type BigIntStats, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileMode } from '../../../loglets/ports/node-modes.ts'
 import { lastStartOf } from './boot-clock.ts'
 import { readOptional, writeDurably } from './small-files.ts'
 import { machineId, volumeIdOf } from './volume-id.ts'
@@ -74,7 +75,7 @@ export class DirectoryOrigin {
    */
   claim(takeover: boolean, { isCache = false } = {}): void {
     const copyId = isCache ? undefined : this.copyId
-    writeFileSync(join(this.path, anchorName), '', { flush: true })
+    writeFileSync(join(this.path, anchorName), '', { flush: true, mode: fileMode })
     this.write({ ...originOf(this.path), takeover, copyId })
     this.isCopy = false
   }

@@ -33,6 +33,7 @@ import type { BrokerLogger } from './logger.ts'
 import { checkLostDirs, type FindLosses } from './lost-log-dirs.ts'
 import { makeDirectory, unwritable } from './make-directory.ts'
 import { withPacedRemoval } from './paced-removal.ts'
+import { restrictAccess } from './restrict-access.ts'
 
 export type LogDirSettings = Pick<Settings, 'logDirs' | 'lostLogDirs'>
 
@@ -241,6 +242,7 @@ export class LogDirManager {
       if (identity?.fingerprint !== fingerprint)
         writeIdentity(path, { id, store: directory.store, fingerprint })
       makeDirectory(`${path}/${logletsRoot}`)
+      await withTimeout(nodeClock, refreshIntervalMs, restrictAccess(path, logger), () => undefined)
       // The first failed sync of a replica would end the process again. A hung one is reported once it is in use.
       await withTimeout(nodeClock, refreshIntervalMs, nodeDisk(path).syncDir('.'), () => undefined)
       if (identity === undefined) logger.info({ id, path }, 'initialized a log directory')

@@ -2,12 +2,13 @@
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileMode } from '../../../loglets/ports/node-modes.ts'
 import { syncDirectoryIfReadable } from './make-directory.ts'
 
 /** Writes a file atomically and durably. */
 export function writeDurably(path: string, name: string, text: string): void {
   const temporary = join(path, `${name}.new`)
-  writeFileSync(temporary, text, { flush: true })
+  writeFileSync(temporary, text, { flush: true, mode: fileMode })
   renameSync(temporary, join(path, name))
   syncDirectoryIfReadable(path)
 }

@@ -3,6 +3,7 @@
 import { open as openFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { open, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb'
+import { fileMode } from '../../../../loglets/ports/node-modes.ts'
 import {
   FilePreallocator,
   measureCommit,
@@ -41,7 +42,10 @@ async function checkHeaderReadable(path: string): Promise<void> {
 /** Opens or creates the environment in the directory `path`. */
 export async function openEnvironment(path: string, track: TrackIo): Promise<LmdbEnvironment> {
   await checkHeaderReadable(path)
-  const options: RootDatabaseOptionsWithPath & { readonly safeRestore: boolean } = {
+  const options: RootDatabaseOptionsWithPath & {
+    readonly safeRestore: boolean
+    readonly permissionsMode: number
+  } = {
     path,
     encoding: 'binary',
     keyEncoding: 'binary',
@@ -50,6 +54,7 @@ export async function openEnvironment(path: string, track: TrackIo): Promise<Lmd
     noMemInit: true,
     // Discard commits that were not synced when the process exited, because a failed sync may have been the cause.
     safeRestore: true,
+    permissionsMode: fileMode,
   }
   const db = open<Uint8Array, Uint8Array>(options)
   const file = join(path, dataFileName)

@@ -9,6 +9,7 @@
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
+import { directoryMode } from '../../../../loglets/ports/node-modes.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
 import { canShrinkMappedFile } from './file-preallocator.ts'
@@ -91,7 +92,7 @@ export class LmdbFile implements StoreFile {
     const path = join(this.path, copyDir)
     const original = this.environment
     await beforeStep()
-    await mkdir(path)
+    await mkdir(path, directoryMode)
     try {
       const copy = { environment: await openEnvironment(path, this.track), next: allKeys.low }
       this.copy = copy
