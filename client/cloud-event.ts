@@ -8,8 +8,10 @@
 import { invalidRequest } from '../wire/errors.ts'
 import { LogloomError } from '../wire/index.ts'
 import { isoTimeExample, parseIsoTime } from '../wire/text/iso-time.ts'
+import { parseJson } from '../wire/text/parse-json.ts'
 import { withoutUndefined } from '../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
+import { jsonNull } from './base/json-null.ts'
 import { bytesOf } from './base/plain-bytes.ts'
 import { randomId } from './base/random-id.ts'
 import type { OutgoingRecord } from './base/records.ts'
@@ -232,6 +234,7 @@ function valueOf(data: unknown, contentType: string): string | Uint8Array | null
 
 function dataOf(value: unknown, contentType: string | undefined): unknown {
   if (value === null || value === undefined) return undefined
+  if (value === jsonNull) return null
   if (contentType === undefined) return value
   if (isJson(contentType)) return parsed(value)
   return /^text\//i.test(contentType) && value instanceof Uint8Array
@@ -243,7 +246,7 @@ function dataOf(value: unknown, contentType: string | undefined): unknown {
 function parsed(value: unknown): unknown {
   if (typeof value !== 'string' && !(value instanceof Uint8Array)) return value
   try {
-    return JSON.parse(typeof value === 'string' ? value : (text(value) ?? '')) as unknown
+    return parseJson(typeof value === 'string' ? value : (text(value) ?? ''))
   } catch (cause) {
     throw malformed('invalid JSON', cause)
   }

@@ -99,6 +99,7 @@ export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/
 export type { FoundRecord, SearchGap, SearchPage } from '../wire/search.ts'
 export type { SqlCell, SqlColumn, SqlSummary } from '../wire/sql.ts'
 export type { StreamDescription, StreamState } from '../wire/streams.ts'
+export { JsonNumber } from '../wire/text/json-number.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
 export type { DeadLetterOptions, ReplayResult } from './admin/dead-letter-admin.ts'
@@ -114,6 +115,7 @@ export type {
 } from './admin/security-admin.ts'
 export type { NewTopic, TopicSettings } from './admin/topic-admin.ts'
 export type { ClientClock } from './base/clock.ts'
+export { jsonNull } from './base/json-null.ts'
 export {
   formatResumeToken,
   type Lsn,

@@ -470,7 +470,8 @@ export class Gateway {
   private accept(socket: ServerSocket, request: IncomingMessage): void {
     const token = offeredToken(request.headers['sec-websocket-protocol'])
     const events = parseEventRequest(request)
-    const reader = events && new EventSocket(socket, events, this.clock)
+    const reader =
+      events && new EventSocket(socket, events, this.clock, () => this.context.broker.history.logId)
     this.register(
       new Connection(this.context, this.operations, reader ?? socket, this.unregister, token),
     )

@@ -116,7 +116,7 @@ function serializationError(value: unknown, cause: unknown): LogloomError {
   const reason = cause instanceof Error ? (cause.message.split('\n')[0] ?? '') : String(cause)
   const isBigInt = typeof value === 'bigint' || /bigint/i.test(reason)
   const hint = isBigInt
-    ? 'JSON has no BigInt: send String(value)'
+    ? 'JSON has no BigInt: send String(value), or JsonNumber.from(value) to store a number'
     : 'send an object that JSON can express, or give the topic a codec: topic(name, { serialize, deserialize })'
   const error = `value: cannot be serialized as JSON: ${reason}`
   return invalidRequest(error, { field: 'value', cause, hint })

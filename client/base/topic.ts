@@ -5,10 +5,12 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
-import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
+import { applySchemaToStored, serializeWithSchema } from '../schema/schema-codec.ts'
 import type { StandardSchema } from '../schema/standard-schema.ts'
 import { checkWriteBack, type WriteBack } from '../schema/write-back.ts'
 import { checkOptions, type KnownOptions } from './check-options.ts'
+import { jsonDeserializers, jsonNull } from './json-null.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
 import { typeName } from './values.ts'
@@ -100,7 +102,9 @@ export function topic<T>(
 
 /** Like {@link topic} without a codec. It keeps the code for schemas out of a bundle. */
 export function jsonTopic<T>(name: string): Topic<T> {
-  return { name, serialize: stringifyStrict, deserialize: bytes => parseJson(bytes) as T }
+  const deserialize = (bytes: Uint8Array): T => decodeJson(bytes) as T
+  jsonDeserializers.add(deserialize)
+  return { name, serialize: stringifyStrict, deserialize }
 }
 
 function topicWithSchema<T>(
@@ -118,10 +122,13 @@ function topicWithSchema<T>(
     })
   }
   const schemas = { topic: name, writer, reader, storesInput }
-  const deserialize = (bytes: Uint8Array): T => applySchema(name, reader, parseJson(bytes))
+  const deserialize = (bytes: Uint8Array): T => applySchemaToStored(name, reader, decodeJson(bytes))
   schemaDeserializers.add(deserialize)
+  jsonDeserializers.add(deserialize)
   if (reader !== writer) writeBackChecks.set(deserialize, values => checkWriteBack(name, values))
-  return { name, serialize: value => serializeWithSchema(schemas, value), deserialize }
+  const serialize = (value: T): string =>
+    serializeWithSchema(schemas, value === jsonNull ? null : value)
+  return { name, serialize, deserialize }
 }
 
 /** The name of a topic given as a string or a typed topic. @throws INVALID_TOPIC_NAME if it is neither */
@@ -169,6 +176,6 @@ export const writeBackChecks = new WeakMap<object, (values: WriteBack) => void>(
 const schemaDeserializers = new WeakSet<object>()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
-function parseJson(bytes: Uint8Array): unknown {
-  return JSON.parse(decoder.decode(bytes))
+function decodeJson(bytes: Uint8Array): unknown {
+  return parseJson(decoder.decode(bytes))
 }

@@ -12,6 +12,7 @@ import {
   type ListedState,
   pausedConfigKey,
 } from '../../wire/jobs.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
 import { checkRun } from '../base/check-options.ts'
 import type { CloseOptions } from '../base/close-deadline.ts'
 import { ifMissing } from '../base/failures.ts'
@@ -375,7 +376,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
 function statusOf({ progress, result, ...rest }: JobDescription): JobStatus {
   return {
     ...rest,
-    ...(progress !== undefined && { progress: JSON.parse(progress) as unknown }),
-    ...(result !== undefined && { result: JSON.parse(result) as unknown }),
+    ...(progress !== undefined && { progress: parseJson(progress) }),
+    ...(result !== undefined && { result: parseJson(result) }),
   }
 }

@@ -6,7 +6,10 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { interner } from '../../wire/intern.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
+import { jsonDeserializers, jsonNull } from '../base/json-null.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 
 /** How to decode an untyped topic's values. `text` means UTF-8. */
@@ -42,13 +45,29 @@ const lenient = new TextDecoder('utf-8', { ignoreBOM: true })
 const strict = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 const encoder = new TextEncoder()
 
-/** The decoder for a topic: its codec, unless `as` overrides it. */
-export function decoderOf(topic: ReadableTopic, { as, keyAs }: DecodeOptions): Decoder {
+/** Like {@link rowDecoderOf}, for records, in which only a tombstone has the value `null`. */
+export function decoderOf(topic: ReadableTopic, options: DecodeOptions): Decoder {
+  const decoder = rowDecoderOf(topic, options)
+  const { value, end } = decoder
+  // A stream has no tombstones.
+  const isJson = options.as === 'json' || (jsonDeserializers.has(value) && end === undefined)
+  if (!isJson) return decoder
+  return {
+    key: decoder.key,
+    value: bytes => {
+      const decoded = value(bytes)
+      return decoded === null ? jsonNull : decoded
+    },
+  }
+}
+
+/** The decoder for a table or topic: its codec, unless `as` overrides it. */
+export function rowDecoderOf(topic: ReadableTopic, { as, keyAs }: DecodeOptions): Decoder {
   const name = typeof topic === 'string' ? topic : topic.name
   const key =
     (keyAs ?? as) === 'bytes' ? unchanged : textDecoder(`a key of ${name}`, "use keyAs: 'bytes'")
   if (as === 'bytes') return { key, value: unchanged }
-  if (as === 'json') return { key, value: bytes => JSON.parse(strict.decode(bytes)) }
+  if (as === 'json') return { key, value: bytes => parseJson(strict.decode(bytes)) }
   if (as === undefined && typeof topic !== 'string')
     return { key, value: topic.deserialize, end: topic.end }
   return { key, value: textDecoder(`a value of ${name}`, "use as: 'bytes'") }
@@ -116,27 +135,12 @@ function textDecoder(what: string, hint: string): (bytes: Uint8Array) => string 
     // Copy, because applications retain strings freely, and a view would keep the whole batch in memory.
     const copy = (): Uint8Array =>
       Object.defineProperty(bytes.slice(), 'toString', { value: throwNotText })
-    return intern(bytes, copy) as unknown as string
+    if (bytes.length > internedBytesMax) return copy() as unknown as string
+    const id = Reflect.apply(String.fromCharCode, undefined, bytes) as string
+    return intern(id, copy) as unknown as string
   }
 }
 
 /** Longer byte arrays are payloads, not identifiers. */
 const internedBytesMax = 1024
-const interned = new Map<string, WeakRef<Uint8Array>>()
-let collected: FinalizationRegistry<string> | undefined
-
-/** Returns the live object with these bytes, or a new one from `copy`. */
-function intern(bytes: Uint8Array, copy: () => Uint8Array): Uint8Array {
-  // Some edge runtimes have no weak references.
-  if (bytes.length > internedBytesMax || typeof WeakRef === 'undefined') return copy()
-  const id = Reflect.apply(String.fromCharCode, undefined, bytes) as string
-  const known = interned.get(id)?.deref()
-  if (known !== undefined) return known
-  const created = copy()
-  interned.set(id, new WeakRef(created))
-  collected ??= new FinalizationRegistry(key => {
-    if (interned.get(key)?.deref() === undefined) interned.delete(key)
-  })
-  collected.register(created, id)
-  return created
-}
+const intern = /* @__PURE__ */ interner<Uint8Array>()

@@ -1,5 +1,6 @@
 // Converts values to trees of JSON types, and those to text.
 
+import { JsonNumber } from '../../wire/text/json-number.ts'
 import { classTag } from '../base/values.ts'
 import { type Fields, isPlainObject } from './paths.ts'
 
@@ -55,6 +56,7 @@ export function equalsExactJson(json: unknown, value: unknown): boolean {
  * Map, is undefined. So is a cyclic reference.
  */
 export function toJson(value: unknown, ancestors: unknown[] = []): unknown {
+  if (isRawJson(value)) return value
   const converted = hasToJson(value) ? value.toJSON('') : value
   if (typeof converted === 'bigint') return String(converted)
   if (typeof converted === 'string' || typeof converted === 'boolean') return converted
@@ -85,6 +87,12 @@ export function stringifyJson(json: unknown): string {
 function hasNegativeZero(json: unknown): boolean {
   if (typeof json !== 'object' || json === null) return Object.is(json, -0)
   return Object.values(json).some(hasNegativeZero)
+}
+
+/** Whether `JSON.stringify` writes the value's own text. */
+function isRawJson(value: unknown): boolean {
+  const { isRawJSON } = JSON as { readonly isRawJSON?: (value: unknown) => boolean }
+  return value instanceof JsonNumber || isRawJSON?.(value) === true
 }
 
 function hasToJson(value: unknown): value is { toJSON(key: string): unknown } {

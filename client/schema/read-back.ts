@@ -2,6 +2,7 @@
 // opaque, so the only way to know is to validate that JSON.
 
 import { LogloomError } from '../../wire/index.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { classTag } from '../base/values.ts'
 import { findDifferences } from './differences.ts'
@@ -29,7 +30,7 @@ const probeValue = [[{ probe: true }]]
 export function readBack(value: Validated, json: unknown): StoredForm {
   const { output, validate } = value
   const text = stringifyJson(json)
-  const read = validate(JSON.parse(text))
+  const read = validate(parseJson(text))
   if (read.issues) {
     const issues = read.issues.map(issue => {
       const { path } = issue
@@ -63,7 +64,7 @@ function findCheckedFields(
   paths: readonly Path[],
 ): readonly Path[] {
   if (paths.length === 0) return paths
-  const { issues } = validate(JSON.parse(stringifyJson(replaceAt(json, paths, () => probeValue))))
+  const { issues } = validate(parseJson(stringifyJson(replaceAt(json, paths, () => probeValue))))
   return issues ? withIssues(paths, issues) : []
 }
 
@@ -84,7 +85,7 @@ export function withIssues(
 /** True if `read` is what a topic without a schema returns for `written`. */
 function isJsonForm(read: unknown, written: unknown): boolean {
   try {
-    return findDifferences(JSON.parse(stringifyStrict([written])), [read]).length === 0
+    return findDifferences(parseJson(stringifyStrict([written])), [read]).length === 0
   } catch (error) {
     // JSON would lose a part of the value. The caller reports that.
     if (error instanceof LogloomError) return false

@@ -4,10 +4,17 @@
 // A value reads back equal to the result of its validation, or `serialize` throws and names the field. This assumes
 // that readers define the topic in the same way.
 
+import { isPrintedDouble, JsonNumber } from '../../wire/text/json-number.ts'
 import { copyExactJson, equalsExactJson, toJson } from './json-values.ts'
 import { childAt, isPlainObject, replaceAt, valueAt } from './paths.ts'
 import { readBack, type StoredForm, type Validated } from './read-back.ts'
-import { type StandardSchema, schemaError, tryValidate, validate } from './standard-schema.ts'
+import {
+  type SchemaIssue,
+  type StandardSchema,
+  schemaError,
+  tryValidate,
+  validate,
+} from './standard-schema.ts'
 import { storeInput } from './stored-input.ts'
 
 export interface TopicSchemas {
@@ -31,9 +38,37 @@ const clockReadsMax = 200_000
 export function applySchema<T>(topic: string, schema: StandardSchema<T>, value: unknown): T {
   const result = validate(topic, schema, value)
   if (result.issues === undefined) return result.value as T
-  throw schemaError(
+  throw mismatch(topic, result.issues)
+}
+
+/**
+ * Like {@link applySchema}, for a value that was read. Some languages print a double with 17 digits, as in
+ * 0.10000000000000001. Where the schema rejects such a {@link JsonNumber}, it gets that double instead.
+ */
+export function applySchemaToStored<T>(
+  topic: string,
+  schema: StandardSchema<T>,
+  value: unknown,
+): T {
+  const result = validate(topic, schema, value)
+  if (result.issues === undefined) return result.value as T
+  const isDouble = (found: unknown): boolean =>
+    found instanceof JsonNumber && isPrintedDouble(found.rawJSON)
+  const doubles = result.issues
+    .map(({ path }) => path)
+    .filter(path => isDouble(valueAt(value, path)))
+  if (doubles.length === 0) throw mismatch(topic, result.issues)
+  return applySchema(
+    topic,
+    schema,
+    replaceAt(value, doubles, path => Number(valueAt(value, path))),
+  )
+}
+
+function mismatch(topic: string, issues: readonly SchemaIssue[]): Error {
+  return schemaError(
     `a value does not match the schema of ${topic}`,
-    result.issues,
+    issues,
     'correct the value or the schema; values are validated on both write and read',
   )
 }

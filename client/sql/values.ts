@@ -8,6 +8,7 @@ import {
   type SqlColumn,
   type SqlParameter,
 } from '../../wire/sql.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
 import { asLogloomError } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
@@ -46,16 +47,13 @@ function parameterOf(value: unknown, index: number): SqlParameter {
   }
 }
 
-/** A string, or a number that may have more digits than a double. DuckDB's JSON also allows NaN and Infinity. */
-const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(?:\d[\d.eE+-]*|NaN|Infinity)/g
+/** A string, or one of the words that DuckDB's JSON allows as numbers. */
+const stringOrWord = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?(?:NaN|Infinity))/g
 
-function parseJson(text: string): unknown {
-  const quoteInexact = (token: string): string =>
-    /^-?(\d+|NaN|Infinity)$/.test(token) && !Number.isSafeInteger(Number(token))
-      ? `"${token}"`
-      : token
+function parseCell(text: string): unknown {
+  const quoteWord = (token: string, word?: string): string => (word ? `"${word}"` : token)
   try {
-    return JSON.parse(/\d{16}|NaN|Inf/.test(text) ? text.replace(jsonToken, quoteInexact) : text)
+    return parseJson(/NaN|Inf/.test(text) ? text.replace(stringOrWord, quoteWord) : text)
   } catch (cause) {
     const message = `the result has JSON that only DuckDB accepts: ${asLogloomError(cause).message}`
     const hint = 'cast the column to VARCHAR'
@@ -69,7 +67,7 @@ const decoders: Readonly<Record<CellKind, (cell: string) => unknown>> = {
   float: Number,
   decimal: String,
   text: String,
-  json: parseJson,
+  json: parseCell,
   bytes: cell => Uint8Array.from(atob(cell), character => character.charCodeAt(0)),
 }
 

@@ -2,6 +2,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { checkStreamName, streamTopic } from '../../wire/streams.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import type { Topic } from '../base/topic.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
@@ -60,7 +61,7 @@ export function readableTopic(name: string, as: NonNullable<StreamOptions['as']>
   const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
   const decoders = {
     text: (bytes: Uint8Array) => utf8.decode(bytes, { stream: true }),
-    json: (bytes: Uint8Array): unknown => JSON.parse(utf8.decode(bytes)),
+    json: (bytes: Uint8Array): unknown => parseJson(utf8.decode(bytes)),
     // A view would keep the received message in memory.
     bytes: (bytes: Uint8Array) => bytes.slice(),
   }

@@ -1,8 +1,8 @@
-// Detects that a read-modify-write of a JSON value has rounded one of its numbers.
+// Detects that a table's own codec or schema has rounded a number of a JSON value in a read-modify-write.
 
+import { isPrintedDouble, survivesAsNumber } from '../../wire/text/json-number.ts'
 import { isJsonContainer, numbersIn } from '../../wire/text/json-text.ts'
 
-const doubleDigitsMax = 17
 const mayBeLossy = /[\d.]{16}|\d[eE][-+]?\d{3}/
 const utf8 = new TextDecoder()
 
@@ -21,20 +21,8 @@ export function roundedNumber(
   const isLarge = (number: string): boolean => Math.abs(Number(number)) > Number.MAX_SAFE_INTEGER
   const hasNewLarge = [...after].some(number => isLarge(number) && !before.has(number))
   const rounded = [...before].find(number => {
-    if (after.has(number) || isExact(number)) return false
+    if (after.has(number) || survivesAsNumber(number) || isPrintedDouble(number)) return false
     return after.has(String(Number(number))) || (hasNewLarge && isLarge(number))
   })
   return rounded !== undefined && !utf8.decode(reencode()).includes(rounded) ? rounded : undefined
 }
-
-/** Whether `JSON.stringify` writes the same number again, or else the same double that another printer has written. */
-function isExact(number: string): boolean {
-  const [value, digits] = [Number(number), digitsOf(number)]
-  if (digitsOf(String(value)) === digits) return true
-  if (/^-?\d+$/.test(number) || digits.length > doubleDigitsMax) return false
-  return digitsOf(value.toPrecision(digits.length || 1)) === digits
-}
-
-/** The significant digits. */
-const digitsOf = (number: string): string =>
-  /[1-9](\d*[1-9])?/.exec(number.replace(/[eE].*/, '').replace('.', ''))?.[0] ?? ''

@@ -17,7 +17,7 @@ import {
 } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { checkLimit, quoteKey } from '../commit/commit-request.ts'
-import { type DecodeOptions, type Decoder, decoderOf, decodingError } from '../reader/decoder.ts'
+import { type DecodeOptions, type Decoder, decodingError, rowDecoderOf } from '../reader/decoder.ts'
 import { roundedNumber } from './lossy-numbers.ts'
 
 /** A row of a table. */
@@ -69,7 +69,7 @@ export class RowCodec<V, K> {
 
   constructor(table: string | Topic<V>, options: DecodeOptions) {
     this.#table = topicName(table)
-    this.#decoder = decoderOf(table, options)
+    this.#decoder = rowDecoderOf(table, options)
     this.#hasSchema = options.as === undefined && typeof table !== 'string' && hasSchema(table)
     if (options.as === 'json') this.#serialize = stringifyStrict
     else if (options.as === undefined && typeof table !== 'string')

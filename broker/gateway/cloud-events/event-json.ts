@@ -4,11 +4,13 @@
 //
 //   binary       ce_* headers, content-type, value  ─►  { …attributes, data | data_base64 }
 //   structured   value                              ─►  the value
-//   other        key, value                         ─►  { type: "logloom.record", id: "PARTITION-OFFSET", … }
+//   other        key, value                         ─►  { type: "logloom.record", id, source, … }
 
 import { membersOf } from '../../../wire/text/json-text.ts'
 
 export interface RecordPosition {
+  /** The ids of the log and the topic, which distinguish topics of the same name. */
+  readonly origin: string
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -65,7 +67,7 @@ export function controlEvent(
 export function positionAttributes({
   partition,
   offset,
-}: Omit<RecordPosition, 'topic'>): Attributes {
+}: Pick<RecordPosition, 'partition' | 'offset'>): Attributes {
   return { logloompartition: partition, logloomoffset: String(offset) }
 }
 
@@ -145,7 +147,7 @@ function membersWithout(text: string, names: ReadonlySet<string>): string {
 }
 
 function wrapRecord(
-  { topic, partition, offset }: RecordPosition,
+  { origin, topic, partition, offset }: RecordPosition,
   record: PlainRecord,
   extra: Extensions,
 ): string {
@@ -153,7 +155,8 @@ function wrapRecord(
   const contentType = contentTypeOf(value)
   const attributes = {
     specversion: '1.0',
-    id: `${partition}-${offset}`,
+    // Two copies of a log can give one offset to different records.
+    id: `${origin}-${partition}-${offset}-${timestamp}`,
     source: `/topics/${topic}`,
     type: 'logloom.record',
     ...timeOf(timestamp),
@@ -164,10 +167,11 @@ function wrapRecord(
   return eventText(attributes, dataText(value, contentType))
 }
 
-/** The `time` attribute, omitted if the timestamp is outside the range of Date. */
+/** The `time` attribute, omitted unless the year has four digits, as RFC 3339 requires. */
 function timeOf(timestamp: number): { time?: string } {
   const time = new Date(timestamp)
-  return Number.isNaN(time.getTime()) ? {} : { time: time.toISOString() }
+  const year = time.getUTCFullYear()
+  return year >= 0 && year <= 9999 ? { time: time.toISOString() } : {}
 }
 
 function contentTypeOf(value: Uint8Array | null): string | undefined {

@@ -13,7 +13,13 @@ import { LogloomError, type WireError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
 import { closeCode } from '../connection.ts'
-import { controlEvent, type PlainRecord, positionAttributes, recordEvent } from './event-json.ts'
+import {
+  controlEvent,
+  type PlainRecord,
+  positionAttributes,
+  type RecordPosition,
+  recordEvent,
+} from './event-json.ts'
 import { type EventRequest, eventSubprotocol } from './event-request.ts'
 
 /** Credit window per partition. */
@@ -31,8 +37,9 @@ export class EventSocket implements ServerSocket {
   onDrain: () => void = () => {}
   private readonly inner: ServerSocket
   private readonly request: EventRequest
-  /** Partition by subscription id. */
-  private readonly partitions = new Map<number, number>()
+  private readonly logId: () => number
+  /** By subscription id. */
+  private readonly partitions = new Map<number, Omit<RecordPosition, 'offset'>>()
   /** The latest known partition count. */
   private partitionCount = 0
   private initialPartitionCount: number | undefined
@@ -41,7 +48,8 @@ export class EventSocket implements ServerSocket {
   private ended = false
   private readonly clock: Clock
 
-  constructor(inner: ServerSocket, request: EventRequest, clock: Clock) {
+  constructor(inner: ServerSocket, request: EventRequest, clock: Clock, logId: () => number) {
+    this.logId = logId
     this.clock = clock
     this.inner = inner
     this.request = request
@@ -153,7 +161,11 @@ export class EventSocket implements ServerSocket {
     else if (frame.id === helloId) this.subscribe()
     else if (typeof frame.id === 'number') {
       this.isSubscribing = false
-      this.partitions.set(frame['sub'] as number, frame.id - 1)
+      this.partitions.set(frame['sub'] as number, {
+        origin: `${this.logId()}-${frame['topicId'] as number}`,
+        topic: this.request.topic,
+        partition: frame.id - 1,
+      })
       this.initialPartitionCount ??= frame['partitions'] as number
       this.onPartitionCount(frame['partitions'] as number)
     }
@@ -179,11 +191,10 @@ export class EventSocket implements ServerSocket {
 
   private deliver(frame: Frame): void {
     const sub = frame['sub'] as number
-    const { topic } = this.request
-    const partition = this.partitions.get(sub) as number
+    const { origin, topic, partition } = this.partitions.get(sub) as RecordPosition
     if (frame['partitions'] !== undefined) this.onPartitionCount(frame['partitions'] as number)
     for (const item of frame['items'] as readonly Frame[]) {
-      const position = { topic, partition, offset: item['offset'] as number }
+      const position = { origin, topic, partition, offset: item['offset'] as number }
       this.sendText(
         item['gap'] === undefined
           ? recordEvent(position, item as unknown as PlainRecord)
@@ -203,16 +214,13 @@ export class EventSocket implements ServerSocket {
   }
 }
 
-function gapEvent(
-  position: { topic: string; partition: number; offset: number },
-  item: Frame,
-): string {
-  const { topic, partition, offset } = position
+function gapEvent(position: RecordPosition, item: Frame): string {
+  const { origin, topic, partition, offset } = position
   const { gap, next, cause } = item
   const data = { gap, offset, next, cause }
   return controlEvent(
     'gap',
-    `${partition}-${offset}-gap`,
+    `${origin}-${partition}-${offset}-gap`,
     topic,
     data,
     positionAttributes(position),

@@ -175,7 +175,10 @@ function recordText(
   const headerFields =
     headers.length === 0 ? '"headers":{}' : JSON.stringify(jsonHeaders(headers)).slice(1, -1)
   const keyText = decoded.key?.json ?? JSON.stringify(jsonBytes(key))
-  const valueJson = decoded.value?.json ?? valueText(value, asJson)
+  const embedded = decoded.value?.json ?? valueText(value, asJson)
+  // A stored `null` stays a string, or it would look like a tombstone.
+  const valueJson =
+    value !== null && embedded.trim() === 'null' ? JSON.stringify(embedded) : embedded
   const position = `"partition":${partition},"offset":${offset},"timestamp":${timestamp}`
   return `{${position},"key":${keyText},${headerFields},"value":${valueJson}${schemaMembers(decoded)}}`
 }

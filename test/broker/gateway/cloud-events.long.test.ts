@@ -129,7 +129,7 @@ describe('records as CloudEvents', () => {
     const events = await reader.first(7)
     expect(events[0]).toEqual({
       specversion: '1.0',
-      id: '0-0',
+      id: expect.stringMatching(/^\d+-\d+-0-0-\d+$/) as string,
       source: '/topics/plain',
       type: 'logloom.record',
       time: expect.stringMatching(/^\d{4}-.*Z$/) as string,
@@ -238,23 +238,43 @@ describe('records as CloudEvents', () => {
     ])
   })
 
+  it('have another id after the topic is recreated, and no time beyond the year 9999', async () => {
+    const one = await client()
+    const ids = new Set<unknown>()
+    for (let i = 0; i < 2; i++) {
+      await one.producer().send('t', { value: 'x', timestamp: Date.UTC(10_000, 0) })
+      for (let reads = 0; reads < 2; reads++) {
+        const [event] = await read('/topics/t/events?from=0').first(1)
+        expect(event).not.toHaveProperty('time')
+        ids.add(event?.['id'])
+      }
+      await one.admin().deleteTopic('t')
+    }
+    expect(ids.size).toBe(2)
+  })
+
   it('that were lost or compacted produce a gap event', async () => {
     const sent: string[] = []
     const requested: Record<string, unknown>[] = []
     const peer = new FakeSocket(bytes => sent.push(Buffer.from(bytes).toString()))
-    const socket = new EventSocket(peer, { topic: 't', partition: 0, from: 'beginning' }, nodeClock)
+    const socket = new EventSocket(
+      peer,
+      { topic: 't', partition: 0, from: 'beginning' },
+      nodeClock,
+      () => 7,
+    )
     socket.onMessage = bytes => requested.push(unpackFrame(bytes))
     socket.start(undefined)
     await expect.poll(() => requested.length).toBe(1)
     socket.send(packFrame({ id: requested[0]?.['id'] }))
     await expect.poll(() => requested.length).toBe(2)
-    socket.send(packFrame({ id: requested[1]?.['id'], sub: 5, partitions: 9 }))
+    socket.send(packFrame({ id: requested[1]?.['id'], sub: 5, partitions: 9, topicId: 8 }))
     const items = [{ gap: 'lost', offset: 4, next: 2 ** 33 }]
     socket.send(packFrame({ op: 'deliver', sub: 5, items, next: 2 ** 33, bytes: 0, end: 2 ** 33 }))
     expect(sent.map(text => JSON.parse(text) as unknown)).toEqual([
       {
         specversion: '1.0',
-        id: '0-4-gap',
+        id: '7-8-0-4-gap',
         source: '/topics/t',
         type: 'logloom.gap',
         datacontenttype: 'application/json',
@@ -287,7 +307,7 @@ describe('records as CloudEvents', () => {
     fc.assert(
       fc.property(record, each => {
         const event = JSON.parse(
-          recordEvent({ topic: 't', partition: 3, offset: 2 ** 40 }, each),
+          recordEvent({ origin: '7-8', topic: 't', partition: 3, offset: 2 ** 40 }, each),
         ) as Record<string, unknown>
         for (const needed of ['specversion', 'id', 'source', 'type']) {
           expect(event[needed], needed).toBeTypeOf('string')

@@ -4,6 +4,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { checkSqlPage } from '../../../client/connection/validate-response.ts'
+import { JsonNumber } from '../../../client/index.ts'
 import { decodeRows, parametersOf } from '../../../client/sql/values.ts'
 import { mayWrite, uniqueNames } from '../../../wire/sql.ts'
 
@@ -48,7 +49,7 @@ describe('rows', () => {
     [
       'JSON',
       '[9007199254740993,0.12345678901234566,NaN]',
-      ['9007199254740993', 0.12345678901234566, 'NaN'],
+      [JsonNumber.from('9007199254740993'), 0.12345678901234566, 'NaN'],
     ],
     ['JSON', '{"a":"\\" 9007199254740993 NaN","b":1}', { a: '" 9007199254740993 NaN', b: 1 }],
   ])('decode %s %s', (type, cell, value) => {

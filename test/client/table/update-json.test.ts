@@ -1,19 +1,25 @@
-// A read-modify-write of a JSON row changes nothing that its function does not.
+// A read-modify-write of a JSON row changes nothing that its function does not, even if its codec rounds numbers.
 //
 // Areas: broker/applications/tables
 
 import { expect, it } from 'vitest'
+import { topic } from '../../../client/index.ts'
 import { errorWith } from '../../support/client/table/setup.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { client } = useMemoryBroker()
+
+const roundingCodec = {
+  serialize: (value: unknown) => JSON.stringify(value),
+  deserialize: (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString()) as { n: number },
+}
 
 async function rowWith(id: string) {
   const one = await client()
   await one.admin().createTable('t')
   const text = one.table('t')
   await text.put('k', `{"id":${id},"n":1}`)
-  return { one, text, json: one.table<{ id?: unknown; n: number }>('t', { as: 'json' }) }
+  return { one, text, json: one.table(topic<{ id?: unknown; n: number }>('t', roundingCodec)) }
 }
 
 it.each(['1234567890123456789', '1234567890123456768', '0.12345678901234567891'])(

@@ -60,7 +60,7 @@ describe('exports in docs/reference/sdk.md', () => {
       code => /^\w+(?=\()/.exec(code)?.[0],
     )
     const functions = Object.keys(sdk).filter(
-      name => !['LogloomError', 'errorTable'].includes(name),
+      name => !['LogloomError', 'errorTable', 'JsonNumber', 'jsonNull'].includes(name),
     )
     expect(sorted(named.filter(name => name !== undefined))).toEqual(sorted(functions))
     expect(codeIn(section('Functions'))).toEqual(
