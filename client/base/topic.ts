@@ -177,5 +177,5 @@ const schemaDeserializers = new WeakSet<object>()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 function decodeJson(bytes: Uint8Array): unknown {
-  return parseJson(decoder.decode(bytes))
+  return parseJson(decoder.decode(bytes), bytes)
 }

@@ -67,7 +67,7 @@ export function rowDecoderOf(topic: ReadableTopic, { as, keyAs }: DecodeOptions)
   const key =
     (keyAs ?? as) === 'bytes' ? unchanged : textDecoder(`a key of ${name}`, "use keyAs: 'bytes'")
   if (as === 'bytes') return { key, value: unchanged }
-  if (as === 'json') return { key, value: bytes => parseJson(strict.decode(bytes)) }
+  if (as === 'json') return { key, value: bytes => parseJson(strict.decode(bytes), bytes) }
   if (as === undefined && typeof topic !== 'string')
     return { key, value: topic.deserialize, end: topic.end }
   return { key, value: textDecoder(`a value of ${name}`, "use as: 'bytes'") }

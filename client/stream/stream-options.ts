@@ -61,7 +61,7 @@ export function readableTopic(name: string, as: NonNullable<StreamOptions['as']>
   const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
   const decoders = {
     text: (bytes: Uint8Array) => utf8.decode(bytes, { stream: true }),
-    json: (bytes: Uint8Array): unknown => parseJson(utf8.decode(bytes)),
+    json: (bytes: Uint8Array): unknown => parseJson(utf8.decode(bytes), bytes),
     // A view would keep the received message in memory.
     bytes: (bytes: Uint8Array) => bytes.slice(),
   }

@@ -42,7 +42,7 @@ describe('parseJson', () => {
 
   it('returns a number if its digits survive, and otherwise the exact text', () => {
     fc.assert(
-      fc.property(numbers, places, fc.nat(3), (number, place, indent) => {
+      fc.property(numbers, places, fc.nat(16), (number, place, indent) => {
         const parsed = parseJson(' '.repeat(indent) + place.replaceAll('%', number))
         const isScalar = typeof parsed === 'number' || parsed instanceof JsonNumber
         const found = isScalar

@@ -1,13 +1,24 @@
 // Parses JSON without rounding a number. The SDK decodes all JSON of applications with it.
 //
 // A number with at most 15 digits and an exponent of at most two always survives as a double. A scan looks for the
-// others, and only a text that has one which does not survive pays for a reviver.
+// others, and only a text that has one which may not survive pays for a reviver.
 
 import { JsonNumber, survivesAsNumber, unsupportedRuntime } from './json-number.ts'
+import { isShortestDouble } from './shortest-double.ts'
 
-/** Like `JSON.parse`, but a number that a double would change is a {@link JsonNumber}. @throws SyntaxError */
-export function parseJson(text: string): unknown {
-  return mayRound(text) ? JSON.parse(text, keepDigits) : JSON.parse(text)
+const longRun = 16
+const longExponent = /\d[eE][-+]?\d{3,}(?![^\s,\]}])/
+const encoder = /* @__PURE__ */ new TextEncoder()
+const decoder = /* @__PURE__ */ new TextDecoder()
+
+/**
+ * Like `JSON.parse`, but a number that a double would change is a {@link JsonNumber}.
+ * @param utf8 the bytes of `text`, which are faster to scan
+ * @throws SyntaxError
+ */
+export function parseJson(text: string, utf8: Uint8Array = encoder.encode(text)): unknown {
+  const mayRound = hasLongInexact(utf8) || longExponent.test(text)
+  return mayRound ? JSON.parse(text, keepDigits) : JSON.parse(text)
 }
 
 function keepDigits(_key: string, value: unknown, context?: { readonly source: string }): unknown {
@@ -17,39 +28,33 @@ function keepDigits(_key: string, value: unknown, context?: { readonly source: s
   return source.length < longRun && !/e/i.test(source) ? value : JsonNumber.from(source)
 }
 
-const longRun = 16
-const longExponent = 3
+const quote = 34
+const minus = 45
+const point = 46
+const isDigitOrPoint = (byte = 0): boolean => byte <= 57 && (byte >= 48 || byte === point)
+const isE = (byte = 0): boolean => (byte | 32) === 101
+const isInExponent = (byte = 0): boolean => byte >= 43 && byte <= 57 && byte !== 44
+/** A number follows the start, a byte order mark, whitespace, a comma, a colon or a square bracket. */
+const mayPrecedeNumber = (byte = 0): boolean =>
+  byte <= 32 || byte === 44 || byte === 58 || byte === 91 || byte === 0xbf
 
-const isDigitOrPoint = (code: number): boolean => (code >= 48 && code <= 57) || code === 46
-const isSign = (code: number): boolean => code === 43 || code === 45
-const isE = (code: number): boolean => (code | 32) === 101
-const isInNumber = (code: number): boolean => isDigitOrPoint(code) || isSign(code) || isE(code)
-/** Whitespace, a comma, a colon, a square bracket or a closing brace. */
-const isDelimiter = (code: number): boolean =>
-  code <= 32 || code === 44 || code === 58 || code === 91 || code === 93 || code === 125
-
-/** False if every number survives. A string that contains such a number between delimiters also makes it true. */
-function mayRound(text: string): boolean {
-  const { length } = text
-  // Both kinds of suspect have three digits in a row.
-  for (let at = longExponent - 1; at < length; at += longExponent) {
-    if (!isDigitOrPoint(text.charCodeAt(at))) continue
+/** Whether a long run of digits does not survive. The run may also be inside a string. */
+function hasLongInexact(bytes: Uint8Array): boolean {
+  const { length } = bytes
+  const half = longRun / 2
+  for (let at = longRun - 1; at < length; at += longRun) {
+    if (!isDigitOrPoint(bytes[at])) continue
+    // A long run extends at least half its length in one direction.
+    const isLongBefore = isDigitOrPoint(bytes[at - half]) && isDigitOrPoint(bytes[at - half / 2])
+    if (!isLongBefore && (at + half >= length || !isDigitOrPoint(bytes[at + half]))) continue
     let from = at
-    while (from > 0 && isDigitOrPoint(text.charCodeAt(from - 1))) from--
-    while (at < length && isDigitOrPoint(text.charCodeAt(at))) at++
-    if (at - from < longExponent || (at - from < longRun && !startsExponent(text, from))) continue
-    while (from > 0 && isInNumber(text.charCodeAt(from - 1))) from--
-    while (at < length && isInNumber(text.charCodeAt(at))) at++
-    const isToken =
-      (from === 0 || isDelimiter(text.charCodeAt(from - 1))) &&
-      (at === length || isDelimiter(text.charCodeAt(at)))
-    if (isToken && !survivesAsNumber(text.slice(from, at))) return true
+    while (from > 0 && isDigitOrPoint(bytes[from - 1])) from--
+    while (at < length && isDigitOrPoint(bytes[at])) at++
+    if (at - from < longRun || bytes[at] === quote) continue
+    if (!mayPrecedeNumber(bytes[bytes[from - 1] === minus ? from - 2 : from - 1])) continue
+    if (isE(bytes[at])) for (at++; isInExponent(bytes[at]); ) at++
+    else if (isShortestDouble(bytes, from, at)) continue
+    if (!survivesAsNumber(decoder.decode(bytes.subarray(from, at)))) return true
   }
   return false
-}
-
-function startsExponent(text: string, at: number): boolean {
-  if (at < 2) return false
-  const before = text.charCodeAt(at - 1)
-  return isE(isSign(before) ? text.charCodeAt(at - 2) : before)
 }
