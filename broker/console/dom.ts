@@ -109,10 +109,13 @@ export function field(text: string, control: HTMLElement, isWide = false): HTMLL
 }
 
 /** A form that calls `work` on submit. */
-export function form(work: () => Promise<void>, ...children: readonly Child[]): HTMLFormElement {
+export function form(
+  work: (event: Event) => Promise<void>,
+  ...children: readonly Child[]
+): HTMLFormElement {
   const onsubmit = (event: Event): void => {
     event.preventDefault()
-    void work()
+    void work(event)
   }
   return h('form', { onsubmit }, ...children)
 }

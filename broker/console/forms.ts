@@ -1,9 +1,10 @@
-// Forms that change something. A form is submitted once at a time, and keeps its input if the request fails.
+// Forms that change something. A form keeps its input if the request fails.
 
 import { quantities } from '../../wire/text/units.ts'
-import { type Child, field, fill, h, modal } from './dom.ts'
+import { type Child, field, h, modal } from './dom.ts'
 import type { ClusterOperation } from './stats.ts'
-import { refresh, showError, type ViewContext } from './view.ts'
+import { detectRepeats, submitOnce } from './submission.ts'
+import { type Session, showError, type ViewContext } from './view.ts'
 
 export interface Action {
   /** Label of the submit button. */
@@ -11,8 +12,12 @@ export interface Action {
   readonly body: readonly Child[]
   /** For an irreversible action: the name that the user must type first. */
   readonly typed?: string
-  /** Makes the change, and returns a message for the user. */
+  /** Finds out what the change applies to, and shows that in the body. The form cannot be submitted before. */
+  readonly prepare?: () => Promise<void>
+  /** Makes the change, and returns a message for the user. It must read its inputs before it waits. */
   readonly run: () => Promise<string>
+  /** The view to show after success, if the change removes the current one's subject. */
+  readonly leavesTo?: string
 }
 
 export interface DialogAction extends Action {
@@ -33,34 +38,47 @@ export interface ButtonOptions {
 
 /** A form that shows its outcome. In a dialog, `close` is called on Cancel, and on success unless it `staysOpen`. */
 export function actionForm(
-  { submit, body, typed, run, staysOpen }: Action & Pick<DialogAction, 'staysOpen'>,
+  session: Session,
+  {
+    submit,
+    body,
+    typed,
+    prepare,
+    run,
+    leavesTo,
+    staysOpen,
+  }: Action & Pick<DialogAction, 'staysOpen'>,
   close?: () => void,
 ): HTMLFormElement {
   const outcome = h('div', { class: 'outcome', 'aria-live': 'polite' })
-  const style = typed === undefined ? 'main' : 'main danger'
-  const button = h('button', { class: style, disabled: typed !== undefined }, submit)
-  const name = input('typed', {
-    oninput: () => {
-      // An input cannot hold line breaks, but a group's name can.
-      button.disabled = name.value !== typed?.replace(/[\r\n]/g, '')
-    },
-  })
-  const send = async (): Promise<void> => {
-    element.ariaBusy = 'true'
-    fill(outcome, h('p', { class: 'dim' }, 'Waiting for the broker…'))
-    try {
-      const message = await run()
-      if (staysOpen !== true) close?.()
-      fill(element.isConnected ? outcome : toast(), h('p', { class: 'good' }, message))
-    } catch (error) {
-      showError(element.isConnected ? outcome : toast(), error)
-    }
-    element.ariaBusy = 'false'
-    refresh()
+  const button = h('button', { class: typed === undefined ? 'main' : 'main danger' }, submit)
+  let isPrepared = prepare === undefined
+  const update = (): void => {
+    // An input cannot hold line breaks, but a group's name can.
+    button.disabled = !isPrepared || name.value !== (typed?.replace(/[\r\n]/g, '') ?? '')
   }
+  const name = input('typed', { oninput: update })
+  update()
+  prepare?.().then(
+    () => {
+      isPrepared = true
+      update()
+    },
+    (error: unknown) => showError(outcome, error),
+  )
+  const openedAt = location.hash
+  const onSuccess = (): void => {
+    if (staysOpen !== true) close?.()
+    if (leavesTo === undefined || location.hash !== openedAt) return
+    // A new view removes the message, so it is shown first. Assigning the hash would show it later.
+    history.pushState(null, '', leavesTo)
+    dispatchEvent(new HashChangeEvent('hashchange'))
+  }
+  const isRepeat = detectRepeats()
   const onsubmit = (event: Event): void => {
     event.preventDefault()
-    if (element.ariaBusy !== 'true') void send()
+    if (isRepeat(event, JSON.stringify([...new FormData(element)]))) return
+    void submitOnce(session, { element, outcome, run, onSuccess })
   }
   const cancel = h(
     'button',
@@ -79,14 +97,6 @@ export function actionForm(
   return element
 }
 
-/** Shows a box for the outcome of an action whose form is gone, until the user dismisses it or leaves the view. */
-export function toast(): HTMLElement {
-  const area = document.getElementById('toast') ?? h('div')
-  const content = h('div')
-  fill(area, content, h('button', { type: 'button', onclick: () => fill(area) }, 'Dismiss'))
-  return content
-}
-
 /** A button that opens the action's dialog. */
 export function actionButton(
   context: ViewContext,
@@ -96,7 +106,9 @@ export function actionButton(
 ): HTMLElement {
   const open = (): Promise<void> => {
     const action = describe()
-    return modal(action.title, undefined, end => [actionForm(action, () => end(undefined))])
+    return modal(action.title, undefined, end => [
+      actionForm(context, action, () => end(undefined)),
+    ])
   }
   return writeButton(context, label, open, options)
 }
@@ -144,10 +156,14 @@ export function checkbox(label: string, control: HTMLInputElement): HTMLElement 
   return h('label', { class: 'check' }, control, label)
 }
 
-/** Parses a duration or a size with its unit. @returns undefined if the input is empty */
+/** Parses a size, or a duration, which needs a unit. @returns undefined if the input is empty */
 export function quantityOf({ value }: HTMLInputElement, kind: 'ms' | 'bytes'): number | undefined {
   if (value.trim() === '') return undefined
   const { parse, examples } = quantities[kind]
+  if (kind === 'ms' && /^\s*[\d.]+\s*$/.test(value))
+    throw new Error(
+      `${value} needs a unit, as in ${value.trim()}s, ${value.trim()}h or ${value.trim()}d`,
+    )
   const parsed = parse(value.trim())
   if (parsed !== undefined) return parsed
   throw new Error(`${value} is not a ${kind === 'ms' ? 'duration' : 'size'} such as ${examples}`)

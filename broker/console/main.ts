@@ -8,6 +8,7 @@ import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
 import { sqlView } from './sql/page.ts'
 import { Stats } from './stats.ts'
+import { ignoreDoubleClicks } from './submission.ts'
 import { type Session, showError, type View } from './view.ts'
 import { brokersView } from './views/brokers.ts'
 import { connectionsView } from './views/connections.ts'
@@ -94,6 +95,7 @@ function brokerUrl(): string {
 }
 
 async function start(): Promise<void> {
+  ignoreDoubleClicks()
   const session = await signIn(brokerUrl(), main, state => fill(status, state))
   const { client } = session
   const stats = new Stats(client.admin())

@@ -1,6 +1,6 @@
 // Parses a start position from a form: beginning, end, an offset, a time, or the last N records.
 
-import { isoTimeExample, parseTime } from '../../wire/text/iso-time.ts'
+import { explainSeconds, isoTimeExample, parseTime } from '../../wire/text/iso-time.ts'
 
 export type PositionKind = 'beginning' | 'end' | 'offset' | 'time' | 'last'
 
@@ -18,11 +18,14 @@ export function parsePosition(
   text: string,
 ): 'beginning' | 'end' | number | { readonly timestamp: number } | { readonly last: number } {
   const input = text.trim()
-  if (kind === 'last') return { last: nonNegativeInteger(input || '100') }
-  if (kind === 'offset') return nonNegativeInteger(input || '0')
+  if (kind === 'last') return { last: nonNegativeInteger(input) }
+  if (kind === 'offset') return nonNegativeInteger(input)
   if (kind !== 'time') return kind
+  const seconds = explainSeconds(input)
+  if (seconds !== undefined) throw new Error(`${input} ${seconds}`)
   const timestamp = parseTime(input)
-  if (timestamp === undefined)
+  // A year, or a time in microseconds, is a number too.
+  if (timestamp === undefined || /^(\d{1,11}|\d{15,})$/.test(input))
     throw new Error(
       `"${input}" is not a valid time: use ${isoTimeExample}, -1h for an hour ago, or milliseconds`,
     )
@@ -31,8 +34,8 @@ export function parsePosition(
 
 /** @throws Error with a message for the user */
 export function nonNegativeInteger(text: string): number {
-  const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 0)
-    throw new Error(`${text} is not a non-negative integer`)
+  const value = /^\s*\d+\s*$/.test(text) ? Number(text) : Number.NaN
+  if (text.trim() === '') throw new Error('Enter a number.')
+  if (!Number.isSafeInteger(value)) throw new Error(`${text} is not a non-negative integer`)
   return value
 }

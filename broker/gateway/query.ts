@@ -1,6 +1,6 @@
 // Parses the query string of a read: `partition=N&from=…`, with the same syntax as `logloom consume`.
 
-import { parseTime, timeFormatsHelp } from '../../wire/text/iso-time.ts'
+import { explainSeconds, parseTime, timeFormatsHelp } from '../../wire/text/iso-time.ts'
 import type { OffsetSpec } from '../core/engine/read/reader.ts'
 import { invalid } from './http/http-error.ts'
 
@@ -51,6 +51,8 @@ export function parseStart(text: string): OffsetSpec {
   const last = text.startsWith('-') ? uintOf(text.slice(1)) : undefined
   if (last !== undefined) return { last }
   if (text.startsWith('@')) {
+    const seconds = explainSeconds(text.slice(1), '@')
+    if (seconds !== undefined) throw invalid(`from=${text} ${seconds}`)
     const timestamp = parseTime(text.slice(1))
     if (timestamp !== undefined) return { timestamp }
   }

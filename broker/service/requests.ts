@@ -192,6 +192,10 @@ export interface ResetOffsetsRequest extends GroupRef {
   /** Default: everything that the group has committed. */
   readonly topics?: readonly TopicPartitions[] | undefined
   readonly to: OffsetSpec | { readonly shift: number }
+  /** The rows of a dry run, which replace `topics` and `to`. */
+  readonly offsets?:
+    | readonly { readonly topic: string; readonly partition: number; readonly to: number }[]
+    | undefined
   readonly dryRun?: boolean | undefined
 }
 

@@ -56,6 +56,13 @@ export function parseTime(text: string, nowMs = Date.now()): number | undefined 
   return Number.isSafeInteger(at) && at >= 0 ? at : undefined
 }
 
+/** Ten digits must be seconds: as milliseconds, they would fall in early 1970. @returns the remedy, if they are */
+export function explainSeconds(text: string, prefix = ''): string | undefined {
+  if (!/^\d{10}$/.test(text)) return undefined
+  const iso = new Date(Number(text) * 1000).toISOString()
+  return `looks like seconds: use milliseconds, ${prefix}${text}000, or ${prefix}${iso}`
+}
+
 /** In UTC, without milliseconds. */
 export function formatIsoSeconds(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')

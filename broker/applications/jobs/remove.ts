@@ -60,11 +60,17 @@ interface RemoveFinishedRequest extends ClearRequest {
 const requestMs = 500
 const keyBytesMax = 512
 
-export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
+export const clearJobsOperation: ApplicationOperation<
+  ClearRequest & { readonly boundsOnly: boolean }
+> = {
   api: 'admin',
-  parse: frame => ({ topic: str(frame, 'topic'), cursor: parseCursor(frame) }),
+  parse: frame => ({
+    topic: str(frame, 'topic'),
+    cursor: parseCursor(frame),
+    boundsOnly: optBool(frame, 'boundsOnly') ?? false,
+  }),
   rule: topicRule('delete'),
-  async handle(context, { topic: name, cursor }, caller) {
+  async handle(context, { topic: name, cursor, boundsOnly }, caller) {
     const topic = await findQueue(context, name, 'clearing a job queue')
     const { broker } = context
     const startPass = (bound: number, count: number): Cursor => {
@@ -73,6 +79,7 @@ export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
     }
     if (cursor === undefined) {
       const { nextSequence, scheduled } = broker.machineOf(jobState).store.counters(topic.id)
+      if (boundsOnly) return respond(startPass(nextSequence, 0))
       const first = { ...startPass(nextSequence, 0), hasSchedules: scheduled > 0 }
       // After the bounds are taken, so that the moment before the event has each job that is removed.
       const event = eventBy(caller, 'clearQueue', { topicIds: [topic.id] })

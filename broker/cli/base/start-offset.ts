@@ -5,7 +5,7 @@
 // A time selects the first record at or after it.
 
 import { InvalidArgumentError } from 'commander'
-import { parseTime, timeFormatsHelp } from '../../../wire/text/iso-time.ts'
+import { explainSeconds, parseTime, timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 
 export type StartOffset =
   'beginning' | 'end' | number | { readonly last: number } | { readonly timestamp: number }
@@ -24,13 +24,8 @@ export function parseStartOffset(text: string): StartOffset {
     return { last: Math.abs(Number(text)) }
   const time = text.startsWith('@') ? text.slice(1) : ''
   const timestamp = parseTime(time)
-  if (timestamp !== undefined && !isInSeconds(time)) return { timestamp }
-  if (timestamp !== undefined)
-    throw new InvalidArgumentError(
-      `This looks like seconds: use milliseconds, ${text}000, or @${new Date(timestamp * 1000).toISOString()}.`,
-    )
+  const seconds = explainSeconds(time, '@')
+  if (seconds !== undefined) throw new InvalidArgumentError(`This ${seconds}.`)
+  if (timestamp !== undefined) return { timestamp }
   throw new InvalidArgumentError(`It must be ${offsetFormats}, or ${timeFormatsHelp}.`)
 }
-
-/** Ten digits must be seconds: as milliseconds, they would fall in early 1970. */
-const isInSeconds = (time: string): boolean => /^\d{10}$/.test(time)

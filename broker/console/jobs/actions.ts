@@ -1,12 +1,13 @@
 // The buttons that change a job queue: retry, discard, run, cancel, clear, remove finished ids, pause and resume.
 
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
 import {
   previewClear,
   previewDiscardAll,
   previewRemoveFinished,
 } from '../../../wire/text/previews/job-previews.ts'
-import { type Child, h } from '../dom.ts'
+import { type Child, fill, h } from '../dom.ts'
 import { counted } from '../format.ts'
 import { actionButton, type DialogAction } from '../forms.ts'
 import { previewBox, undoBox } from '../preview.ts'
@@ -41,26 +42,45 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
   return actionButton(context, label, describe, { subject: name })
 }
 
-/** Retry all and Discard all, if there are failed jobs. */
+/** Retry all and Discard all, if there are failed jobs. They spare the jobs that fail while the dialog is open. */
 export function failedJobsButtons(
   context: QueueContext,
-  queue: JobQueueListing,
+  { failed }: JobQueueListing,
 ): readonly HTMLElement[] {
-  const { topic, failed } = queue
-  const button = (verb: Resolution): HTMLElement => {
+  const { client, topic } = context
+  const describe = (verb: Resolution): DialogAction => {
     const { label, done } = resolutions[verb]
-    return actionButton(context, `${label} all`, () => ({
+    const effect = h('div', { class: 'preview' })
+    let to = 0
+    return {
       title: `${label} all failed jobs?`,
       submit: `${label} all`,
-      body: [
-        verb === 'discard'
-          ? previewBox(context, () => previewDiscardAll(queue))
-          : effectOf(verb, `all failed jobs (currently ${counted(failed, 'job')})`),
-      ],
+      body: [effect],
       ...(verb === 'discard' && { typed: topic }),
-      run: async () => `${done} ${counted(await context.client.jobs(topic)[verb]('all'), 'job')}.`,
-    }))
+      prepare: async () => {
+        const newest = { state: 'failed', reverse: true, limit: 1 } as const
+        to = ((await client.admin().listJobs(topic, newest)).jobs[0]?.offset ?? -1) + 1
+        const queue = await currentQueue(context)
+        fill(
+          effect,
+          verb === 'discard'
+            ? previewBox(context, () => previewDiscardAll(queue))
+            : effectOf(verb, counted(queue.failed, 'failed job')),
+        )
+      },
+      run: async () => {
+        let total = 0
+        for (let from: unknown = 0; from !== undefined; ) {
+          const response = await call(context, `${verb}Jobs`, { from, to })
+          total += Number(response['count'])
+          from = response['from']
+        }
+        return `${done} ${counted(total, 'job')}.`
+      },
+    }
   }
+  const button = (verb: Resolution): HTMLElement =>
+    actionButton(context, `${resolutions[verb].label} all`, () => describe(verb))
   return failed === 0 ? [] : [button('retry'), button('discard')]
 }
 
@@ -99,25 +119,52 @@ export function runButton(context: QueueContext, id: string, repeats: boolean): 
   return actionButton(context, 'Run now', describe, { subject: id })
 }
 
-export function removeButtons(
-  context: QueueContext,
-  queue: JobQueueListing,
-): readonly HTMLElement[] {
-  const { client, topic } = context
-  const clear = (): DialogAction => ({
-    title: `Clear ${topic}?`,
-    submit: 'Clear',
-    body: [previewBox(context, () => previewClear(queue))],
-    typed: topic,
-    run: async () => `Removed ${counted(await client.jobs(topic).clear(), 'job')}.`,
-  })
-  const removeFinished = (): DialogAction => ({
-    title: 'Remove the ids of finished jobs?',
-    submit: 'Remove',
-    body: [previewBox(context, () => previewRemoveFinished(topic, ''))],
-    typed: topic,
-    run: async () => `Removed ${counted(await client.jobs(topic).removeFinished(), 'id')}.`,
-  })
+/** Both buttons fix what they remove when their dialog opens (protocol.md 17.6). */
+export function removeButtons(context: QueueContext): readonly HTMLElement[] {
+  const { topic } = context
+  const removeFrom = async (op: string, first: Frame, fields: Frame = {}): Promise<number> => {
+    let response = first
+    while (response['cursor'] !== undefined)
+      response = await call(context, op, { ...fields, cursor: response['cursor'] })
+    return Number(response['count'])
+  }
+  const clear = (): DialogAction => {
+    const effect = h('div', { class: 'preview' })
+    let bounds: Frame = {}
+    return {
+      title: `Clear ${topic}?`,
+      submit: 'Clear',
+      body: [effect],
+      typed: topic,
+      prepare: async () => {
+        bounds = await call(context, 'clearJobs', { boundsOnly: true })
+        const queue = await currentQueue(context)
+        fill(
+          effect,
+          previewBox(context, () => previewClear(queue)),
+        )
+      },
+      run: async () => {
+        // This request only records the event that lets the user undo it.
+        await call(context, 'clearJobs', {})
+        return `Removed ${counted(await removeFrom('clearJobs', bounds), 'job')}.`
+      },
+    }
+  }
+  const removeFinished = (): DialogAction => {
+    const [op, all] = ['removeFinishedJobs', { all: true }]
+    let bounds: Frame = {}
+    return {
+      title: 'Remove the ids of finished jobs?',
+      submit: 'Remove',
+      body: [previewBox(context, () => previewRemoveFinished(topic, ''))],
+      typed: topic,
+      prepare: async () => {
+        bounds = await call(context, op, all)
+      },
+      run: async () => `Removed ${counted(await removeFrom(op, bounds, all), 'id')}.`,
+    }
+  }
   return [
     actionButton(context, 'Clear', clear),
     actionButton(context, 'Remove finished ids', removeFinished),
@@ -142,6 +189,14 @@ export function pauseButton(
       return `${label}d ${topic}.`
     },
   }))
+}
+
+const call = ({ connection, topic }: QueueContext, op: string, fields: Frame): Promise<Frame> =>
+  connection.call(op, { topic, ...fields }, { failFast: false })
+
+async function currentQueue(context: QueueContext): Promise<JobQueueListing> {
+  const { queues } = await call(context, 'describeJobs', {})
+  return (queues as readonly [JobQueueListing])[0]
 }
 
 const effectOf = (verb: Resolution, jobs: Child): HTMLElement =>

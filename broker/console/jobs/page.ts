@@ -119,10 +119,7 @@ function queueView(context: QueueContext, selected: string, id: string | undefin
   repeat(context, 2000, errors, async () => {
     const queue = (await listQueues(context)).find(each => each.topic === topic)
     // Pausing would create a missing topic, so the buttons need an existing queue.
-    refill(
-      actions,
-      ...(queue ? [pauseButton(context, queue), ...removeButtons(context, queue)] : []),
-    )
+    refill(actions, ...(queue ? [pauseButton(context, queue), ...removeButtons(context)] : []))
     refill(
       bulkActions,
       ...(queue && selected === 'failed' ? failedJobsButtons(context, queue) : []),

@@ -1,9 +1,9 @@
 // Links from a topic or a group to the job queue that it belongs to.
 
 import { h } from '../dom.ts'
-import { toast } from '../forms.ts'
 import { href } from '../route.ts'
 import { ifSupported } from '../stats.ts'
+import { toast } from '../submission.ts'
 import { showError, type ViewContext } from '../view.ts'
 
 /** A link that stays hidden unless the topic of a job queue satisfies `matches`. */

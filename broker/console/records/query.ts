@@ -43,7 +43,8 @@ export function searchOptionsOf({ at, from, key, partition, q }: Query): SearchO
     text: q,
     ...(key !== '' && { key }),
     order: from === 'newest' ? 'newest' : 'oldest',
-    from: from === 'newest' ? 'beginning' : parsePosition(from, at),
+    from:
+      from === 'newest' ? 'beginning' : parsePosition(from, at || (from === 'offset' ? '0' : '')),
     partition: partition === '' ? undefined : nonNegativeInteger(partition),
   }
 }

@@ -3,10 +3,12 @@
 // Only the user runs a statement. A URL can name a topic or table, which fills the editor, but it cannot hold SQL.
 
 import type { TopicListing } from '../../../client/index.ts'
+import { cellKindOf, mayWrite } from '../../../wire/sql.ts'
 import { pagedTable } from '../data-table.ts'
 import { badge, card, field, fill, form, h, heading, note, panel } from '../dom.ts'
 import { checkbox, input } from '../forms.ts'
 import { nonNegativeInteger } from '../start-position.ts'
+import { detectRepeats } from '../submission.ts'
 import { polled, showError, type View, type ViewContext } from '../view.ts'
 import { ResultPanel } from './result.ts'
 
@@ -39,11 +41,14 @@ export const sqlView: View = (context, [name]) => {
   const position = input('position', { placeholder: 'latest', inputmode: 'numeric', size: 10 })
   const bulk = input('bulk', { title: 'Lets a large write commit in several transactions' })
   const result = new ResultPanel(context)
-  const run = (): Promise<void> =>
-    result.run(editor.value, () => ({
+  const isRepeat = detectRepeats()
+  const run = async (event: Event): Promise<void> => {
+    if (isRepeat(event, editor.value) && mayWrite(editor.value)) return
+    await result.run(editor.value, () => ({
       asOf: position.value.trim() === '' ? undefined : nonNegativeInteger(position.value),
       bulk: bulk.checked,
     }))
+  }
   const choose = (topic: string): void => {
     if (isStarter(editor.value)) editor.value = starterFor(topic)
     else editor.setRangeText(quoted(topic), editor.selectionStart, editor.selectionEnd, 'end')

@@ -7,30 +7,24 @@ import { query } from '../../../wire/text/previews/preview.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { buttons, field, fill, form, h, modal, note } from '../dom.ts'
 import { count } from '../format.ts'
-import { actionButton, type DialogAction, input, select, toast, writeButton } from '../forms.ts'
+import { actionButton, type DialogAction, input, select, writeButton } from '../forms.ts'
 import { previewBox } from '../preview.ts'
 import { href } from '../route.ts'
 import { type PositionKind, parsePosition, placeholders } from '../start-position.ts'
-import { refresh, showError, type ViewContext } from '../view.ts'
+import { submitOnce } from '../submission.ts'
+import { showError, type ViewContext } from '../view.ts'
 
 type Target = ResetOffsetsOptions['to']
 
 export function groupActions(context: ViewContext, group: string): readonly HTMLElement[] {
-  const reset = async (): Promise<void> => {
-    const moved = await resetDialog(context, group)
-    if (moved === undefined) return
-    const message = `Reset the offsets of ${pluralize(moved, 'partition')}.`
-    fill(toast(), h('p', { class: 'good' }, message))
-    refresh()
-  }
   return [
-    writeButton(context, 'Reset offsets', reset),
+    writeButton(context, 'Reset offsets', () => resetDialog(context, group)),
     actionButton(context, 'Delete group', () => deleteGroup(context, group)),
   ]
 }
 
 function deleteGroup(context: ViewContext, group: string): DialogAction {
-  const { client, connection, signal } = context
+  const { client, connection } = context
   const preview = async () =>
     previewGroupDeletion(await query(connection, 'describeGroup', { group }))
   return {
@@ -38,17 +32,17 @@ function deleteGroup(context: ViewContext, group: string): DialogAction {
     submit: 'Delete',
     typed: group,
     body: [previewBox(context, preview)],
+    leavesTo: href('groups'),
     run: async () => {
       await client.admin().deleteGroup(group)
-      if (!signal.aborted) location.hash = href('groups')
       return `Deleted ${group}.`
     },
   }
 }
 
-/** Opens the reset dialog. @returns the number of partitions reset, or undefined if canceled */
-function resetDialog(context: ViewContext, group: string): Promise<number | undefined> {
-  const { client } = context
+/** Applies the offsets of the preview, since a position such as the end moves while the dialog is open. */
+function resetDialog(context: ViewContext, group: string): Promise<void> {
+  const { client, connection } = context
   const to = select('to', {
     beginning: 'Beginning',
     end: 'End',
@@ -60,11 +54,14 @@ function resetDialog(context: ViewContext, group: string): Promise<number | unde
   const position = input('where', { disabled: true })
   const topics = input('topics', { placeholder: 'all' })
   const previewArea = h('div', { 'aria-live': 'polite' })
-  return modal<number | undefined>(`Reset offsets for ${group}`, undefined, end => {
+  return modal(`Reset offsets for ${group}`, undefined, end => {
     const applyButton = h('button', { type: 'button', class: 'main', disabled: true }, 'Apply')
-    let previewed: ResetOffsetsOptions | undefined
+    const outcome = h('div', { class: 'outcome', 'aria-live': 'polite' })
+    let previewed: readonly OffsetReset[] = []
+    let version = 0
     const clearPreview = (): void => {
-      previewed = undefined
+      version++
+      fill(outcome)
       applyButton.disabled = true
       fill(previewArea)
     }
@@ -77,9 +74,11 @@ function resetDialog(context: ViewContext, group: string): Promise<number | unde
     topics.addEventListener('input', clearPreview)
     const preview = async (): Promise<void> => {
       clearPreview()
+      const own = version
       try {
         const request = { to: targetOf(to.value, position.value), ...topicsOf(topics.value) }
         const { offsets } = await client.admin().resetOffsets(group, { ...request, dryRun: true })
+        if (own !== version) return
         const { to: target } = request
         const isClamped = typeof target === 'number' && offsets.some(({ to: at }) => at !== target)
         fill(
@@ -93,32 +92,34 @@ function resetDialog(context: ViewContext, group: string): Promise<number | unde
               `Offset ${target} is out of range for some partitions; they will be reset to their beginning or end.`,
             ),
         )
-        previewed = request
+        previewed = offsets
         applyButton.disabled = offsets.length === 0
       } catch (error) {
         showError(previewArea, error)
       }
     }
-    const apply = async (): Promise<void> => {
-      if (previewed === undefined) return
-      applyButton.disabled = true
-      try {
-        end((await client.admin().resetOffsets(group, previewed)).offsets.length)
-      } catch (error) {
-        showError(previewArea, error)
-      }
+    const run = async (): Promise<string> => {
+      const offsets = previewed.map(({ topic, partition, to }) => ({ topic, partition, to }))
+      await connection.call('resetOffsets', { group, offsets }, { failFast: false })
+      return `Reset the offsets of ${pluralize(offsets.length, 'partition')}.`
     }
-    applyButton.addEventListener('click', () => void apply())
+    const element = form(
+      preview,
+      field('Reset to', to),
+      field('Position', position),
+      field('Topics (comma-separated)', topics, true),
+      h('button', {}, 'Preview'),
+    )
+    const onSuccess = (): void => end(undefined)
+    applyButton.addEventListener(
+      'click',
+      () => void submitOnce(context, { element, outcome, run, onSuccess }),
+    )
     return [
       note('Stop all members of the group first.'),
-      form(
-        preview,
-        field('Reset to', to),
-        field('Position', position),
-        field('Topics (comma-separated)', topics, true),
-        h('button', {}, 'Preview'),
-      ),
+      element,
       previewArea,
+      outcome,
       buttons(() => end(undefined), applyButton),
     ]
   })
@@ -150,7 +151,7 @@ function difference({ from, to, skipped = 0 }: OffsetReset): string {
 function targetOf(kind: string, position: string): Target {
   if (kind !== 'shift') return parsePosition(kind as PositionKind, position)
   const shift = Number(position.trim())
-  if (position.trim() === '' || !Number.isSafeInteger(shift))
+  if (!/^[+-]?\d+$/.test(position.trim()) || !Number.isSafeInteger(shift))
     throw new Error(`"${position}" is not a number of records: use 10 or -10`)
   return { shift }
 }

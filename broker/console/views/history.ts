@@ -13,7 +13,7 @@ import { copyText } from '../clipboard.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { card, fill, h, heading, note, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime } from '../format.ts'
-import { toast } from '../forms.ts'
+import { toast } from '../submission.ts'
 import { clusterDenial, polled, showError, type View } from '../view.ts'
 
 const eventsMax = 1000

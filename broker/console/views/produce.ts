@@ -11,7 +11,7 @@ export function produceButton(context: ViewContext, topic: string): HTMLElement 
   const headers = h('textarea', {
     name: 'headers',
     rows: 2,
-    placeholder: 'name=value, one per line',
+    placeholder: 'name: value, one per line',
   })
   const tombstone = input('tombstone', {
     onchange: () => {
@@ -50,11 +50,13 @@ export function produceButton(context: ViewContext, topic: string): HTMLElement 
   return actionButton(context, 'Produce a record', () => action, { isMain: true })
 }
 
-/** Parses lines of `name=value`. Names may repeat. */
+/** Parses lines of `name: value` or `name=value`. Names may repeat. @throws Error with a message for the user */
 function headersOf(text: string): readonly (readonly [string, string])[] {
   const lines = text.split('\n').filter(line => line.trim() !== '')
   return lines.map(line => {
-    const [name = '', ...value] = line.split('=')
-    return [name.trim(), value.join('=').trim()]
+    // In `a:b=c`, either sign could end the name.
+    const [, name, value = ''] = /^\s*([^:=\s][^:=]*)(?:=|:\s|:(?!.*=))(.*)$/s.exec(line) ?? []
+    if (name === undefined) throw new Error(`"${line}" is not a header: write it as "name: value"`)
+    return [name.trim(), value.trim()]
   })
 }

@@ -20,23 +20,24 @@ export function expiryOf({ expiresAt, leased }: RawRow): string {
   return leased === true ? 'with its lease' : 'never'
 }
 
-export function addRowForm(table: RawTable): HTMLElement {
+export function addRowForm(context: ViewContext, table: RawTable): HTMLElement {
   const key = input('key', { required: true })
   const value = h('textarea', { name: 'value', rows: 2 })
   const ttl = ttlInput('never')
-  return actionForm({
+  return actionForm(context, {
     submit: 'Add',
     body: [field('Key', key), field('Value', value, true), field('Expires in', ttl)],
     run: async () => {
       const options = { ifRevision: null, ...ttlOf(ttl) }
-      const { revision } = await table.put(utf8(key.value), utf8(value.value), options)
-      return `Added ${key.value} at revision ${revision}.`
+      const name = key.value
+      const { revision } = await table.put(utf8(name), utf8(value.value), options)
+      return `Added ${name} at revision ${revision}.`
     },
   })
 }
 
 /** Shows the whole row in a dialog, in which a text value can be edited. */
-export function openRow(table: RawTable, row: RawRow): Promise<void> {
+export function openRow(context: ViewContext, table: RawTable, row: RawRow): Promise<void> {
   const text = displayBytes(row.value)
   const value = h('textarea', { name: 'value', rows: 6, spellcheck: 'false' })
   value.value = text
@@ -58,7 +59,7 @@ export function openRow(table: RawTable, row: RawRow): Promise<void> {
       {},
       h('summary', {}, 'Edit'),
       row.leased === true && h('p', { class: 'warn' }, 'Saving detaches the row from its lease.'),
-      actionForm({ submit: 'Save', body, run }, () => end(undefined)),
+      actionForm(context, { submit: 'Save', body, run }, () => end(undefined)),
     )
     return [
       h(

@@ -35,7 +35,7 @@ export const tableView: View = (context, [name = '']) => {
     summary,
     h('p', {}, 'See the ', changelog, ' for its changes and settings, or to delete it.'),
     rowBrowser(context, rows),
-    card('Add a row', addRowForm(rows)),
+    card('Add a row', addRowForm(context, rows)),
   )
   repeat(context, 2000, errors, async () => {
     // A token for some of the rows cannot see the table's size.
@@ -125,7 +125,7 @@ function rowsTable(
 ): HTMLElement {
   const short = (value: Uint8Array): string => truncate(displayBytes(value), cellLengthMax)
   const open = (row: RawRow): HTMLElement => {
-    const onclick = (): void => void openRow(source, row)
+    const onclick = (): void => void openRow(context, source, row)
     return h('button', { type: 'button', class: 'row mono', onclick }, short(row.key))
   }
   const remove = (row: RawRow): HTMLElement =>

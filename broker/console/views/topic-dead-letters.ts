@@ -1,14 +1,28 @@
 // The Dead letters tab of a topic: the letters that have not been replayed, and the buttons that replay them.
 
-import type { DeadLetter, DeadLetterOptions } from '../../../client/index.ts'
+import type { DeadLetter } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
-import { type Child, field, form, h, note, panel, refill } from '../dom.ts'
+import { type Child, field, fill, form, h, note, panel, refill } from '../dom.ts'
 import { count, counted, dateTime, displayBytes, truncate } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { refresh, repeat } from '../view.ts'
 import type { TopicContext } from './topic-context.ts'
 
+type Selection = Partial<Record<'group' | 'key' | 'error', string>>
+
 const listedMax = 200
+const replayedMax = 100_000
+/** The limit of `replayDeadLetters`. */
+const offsetsPerCall = 10_000
+const letterErrors = [
+  'UNKNOWN_GROUP',
+  'UNKNOWN_TOPIC',
+  'INVALID_RECORD',
+  'MESSAGE_TOO_LARGE',
+  'LOG_LOST',
+] as const
 /** Each poll reads the topic. */
 const pollIntervalMs = 10_000
 const textLengthMax = 120
@@ -16,12 +30,14 @@ const textLengthMax = 120
 export function deadLettersTab(context: TopicContext): HTMLElement {
   const { client, signal, topic } = context
   const controls = { group: input('group'), key: input('key'), error: input('error') }
-  let selection: DeadLetterOptions = {}
-  const select = async (): Promise<void> => {
-    const given = Object.entries(controls).filter(([, { value }]) => value !== '')
-    selection = Object.fromEntries(given.map(([name, { value }]) => [name, value]))
-    refresh()
-  }
+  const selected = (): Selection =>
+    Object.fromEntries(
+      Object.entries(controls).flatMap(([name, { value }]) =>
+        value === '' ? [] : [[name, value]],
+      ),
+    )
+  const select = async (): Promise<void> => refresh()
+  for (const control of Object.values(controls)) control.addEventListener('input', refresh)
   const [errors, replayAll, list] = [h('div'), h('span'), h('div')]
   const columns: readonly Column<DeadLetter>[] = [
     textColumn('Position', l => `${l.partition}:${l.offset}`),
@@ -35,7 +51,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
     actionsColumn(({ offset, origin, partition }) => {
       const describe = () =>
-        replayAction(context, 'this dead letter', { partition, offsets: [offset] })
+        replayAction(context, 'this dead letter', new Map([[partition, [offset]]]))
       return (
         origin !== null &&
         actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
@@ -43,14 +59,12 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     }),
   ]
   repeat(context, pollIntervalMs, errors, async () => {
-    const [listed, letters] = [selection, [] as DeadLetter[]]
+    const [listed, letters] = [selected(), [] as DeadLetter[]]
     for await (const letter of client.admin().listDeadLetters(topic, { ...listed, signal }))
       if (letters.push(letter) > listedMax) break
     const isCut = letters.length > listedMax
-    const amount = isCut ? `more than ${count(listedMax)}` : count(letters.length)
     const label = Object.keys(listed).length === 0 ? 'all' : 'all selected'
-    const describe = () =>
-      replayAction(context, `${label} dead letters (currently ${amount})`, listed)
+    const describe = () => replayAllAction(context, selected())
     const canReplay = letters.some(({ origin }) => origin !== null)
     replayAll.replaceChildren(
       ...(canReplay ? [actionButton(context, `Replay ${label}`, describe, { isMain: true })] : []),
@@ -73,10 +87,37 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
   return panel(form(select, ...fields, h('button', {}, 'Select'), replayAll), errors, list)
 }
 
+/** Counts the letters when the dialog opens, and replays only those. */
+function replayAllAction(context: TopicContext, selection: Selection): DialogAction {
+  const { client, signal, topic } = context
+  const what = h('span', {}, 'the dead letters, which are being counted,')
+  const offsets = new Map<number, number[]>()
+  const prepare = async (): Promise<void> => {
+    let total = 0
+    for await (const { partition, offset } of client
+      .admin()
+      .listDeadLetters(topic, { ...selection, signal })) {
+      if (!what.isConnected) return
+      getOrInsert(offsets, partition, () => []).push(offset)
+      if (++total === replayedMax) break
+    }
+    const filters = Object.entries(selection).map(([name, value]) => `the ${name} "${value}"`)
+    const first = total === replayedMax ? 'the first ' : ''
+    fill(
+      what,
+      first,
+      counted(total, 'dead letter'),
+      filters.length > 0 && ` with ${filters.join(' and ')}`,
+    )
+  }
+  return { ...replayAction(context, what, offsets), prepare }
+}
+
+/** `offsets` are those of the letters, by partition. */
 function replayAction(
   { client, topic }: TopicContext,
   what: Child,
-  selection: DeadLetterOptions,
+  offsets: ReadonlyMap<number, readonly number[]>,
 ): DialogAction {
   return {
     title: 'Replay dead letters?',
@@ -96,12 +137,28 @@ function replayAction(
       ),
     ],
     run: async () => {
-      const { replayed, skipped, warnings } = await client
-        .admin()
-        .replayDeadLetters(topic, selection)
+      let [replayed, skipped] = [0, 0]
+      const warnings = new Set<string>()
+      for (const [partition, all] of offsets) {
+        for (let at = 0; at < all.length; at += offsetsPerCall) {
+          const selection = { partition, offsets: all.slice(at, at + offsetsPerCall) }
+          const result = await client
+            .admin()
+            .replayDeadLetters(topic, selection)
+            .catch((error: unknown) => {
+              // The SDK fails if it can replay none, which must not hold up the other partitions.
+              if (!hasCode(error, letterErrors)) throw error
+              return { replayed: 0, skipped: selection.offsets.length, warnings: [error.message] }
+            })
+          replayed += result.replayed
+          skipped += result.skipped
+          for (const warning of result.warnings) warnings.add(warning)
+        }
+      }
+      if (replayed === 0 && skipped > 0) throw new Error([...warnings].join('; '))
       const rest = skipped > 0 ? `, and skipped ${count(skipped)}` : ''
       const outcome = `Replayed ${counted(replayed, 'dead letter')}${rest}.`
-      return [outcome, ...warnings.map(warning => `Warning: ${warning}.`)].join(' ')
+      return [outcome, ...[...warnings].map(warning => `Warning: ${warning}.`)].join(' ')
     },
   }
 }

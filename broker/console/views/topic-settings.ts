@@ -132,15 +132,15 @@ function setProtection({ client, topic }: TopicContext, isOn: boolean): DialogAc
 }
 
 function deleteTopic(context: TopicContext): DialogAction {
-  const { client, connection, topic, signal } = context
+  const { client, connection, topic } = context
   return {
     title: 'Delete the topic?',
     submit: 'Delete',
     typed: topic,
     body: [previewBox(context, () => previewDeletions(connection, [topic]))],
+    leavesTo: href('topics'),
     run: async () => {
       await client.admin().deleteTopic(topic)
-      if (!signal.aborted) location.hash = href('topics')
       return `Deleted ${topic}.`
     },
   }

@@ -4,7 +4,7 @@ import type { TopicListing } from '../../../client/index.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, fill, heading, panel } from '../dom.ts'
 import { bytes } from '../format.ts'
-import { actionButton, type DialogAction, input, select } from '../forms.ts'
+import { actionButton, type DialogAction, input, quantityOf, select } from '../forms.ts'
 import { linkColumn } from '../route.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
 import { topicView } from './topic.ts'
@@ -63,9 +63,12 @@ function createTopic({ client }: ViewContext): DialogAction {
       field('Retention', retention, true),
     ],
     run: async () => {
+      const retentionMs = retention.value.trim() === '-1' ? -1 : quantityOf(retention, 'ms')
+      if (retentionMs !== undefined && policy.value === 'compact')
+        throw new Error('A retention has no effect with the policy compact. Choose compact,delete.')
       const config = {
         ...(policy.value !== 'delete' && { 'cleanup.policy': policy.value }),
-        ...(retention.value.trim() !== '' && { 'retention.ms': retention.value }),
+        ...(retentionMs !== undefined && { 'retention.ms': retention.value.trim() }),
       }
       const options = { partitions: Number(partitions.value), config }
       return `Created ${(await client.admin().createTopic(name.value.trim(), options)).topic}.`

@@ -52,8 +52,18 @@ export const groupParsers = {
   resetOffsets: frame => {
     const { to } = frame
     const isShift = typeof to === 'object' && to !== null && 'shift' in to
+    const group = str(frame, 'group')
+    if (frame['offsets'] !== undefined) {
+      const offsets = rows(frame, 'offsets', row => ({
+        topic: str(row, 'topic'),
+        partition: uint(row, 'partition'),
+        to: uint(row, 'to'),
+      }))
+      const topics = offsets.map(({ topic, partition }) => ({ topic, partitions: [partition] }))
+      return { group, topics, offsets, to: { shift: 0 }, dryRun: optBool(frame, 'dryRun') }
+    }
     return {
-      group: str(frame, 'group'),
+      group,
       topics: optArray(frame, 'topics')?.map((entry, i) => topicPartitions(frame, entry, i)),
       to: isShift ? { shift: optInt(to, 'shift') ?? 0 } : offsetSpec(frame, 'to'),
       dryRun: optBool(frame, 'dryRun'),

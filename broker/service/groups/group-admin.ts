@@ -89,7 +89,13 @@ export const describeGroup: OpHandler<'describeGroup'> = async (context, request
 /** `to` is a start position as in a read, or `{ shift: N }` relative to each current offset. */
 export async function resetOffsets(
   context: ServiceContext,
-  { group: groupName, topics, to: target, dryRun = false }: ResetOffsetsRequest,
+  {
+    group: groupName,
+    topics,
+    to: target,
+    offsets: given = [],
+    dryRun = false,
+  }: ResetOffsetsRequest,
   caller: Caller,
 ): Promise<ServiceResponse<'resetOffsets'>> {
   const { access } = caller
@@ -109,13 +115,17 @@ export async function resetOffsets(
       : await distinctPartitions(context, name, topics)
   for (const topicId of new Set(partitions.map(entry => entry.topicId)))
     requireRead(access, broker.deliveredTopic(topicId)?.name ?? '')
+  const exact = new Map(
+    await mapSliced(given, ({ topic, partition, to }) => [`${partition} ${topic}`, to] as const),
+  )
   const resets = await mapSliced(partitions, async state => {
     const { topicId, partition } = state
     const from =
       share === undefined
         ? group && committed(group, topicId, partition)?.offset
         : share.partitions.get(topicPartitionKey(topicId, partition))?.start
-    const wanted = await targetOf(context, target, state, from)
+    const own = exact.get(`${partition} ${broker.deliveredTopic(topicId)?.name}`)
+    const wanted = await targetOf(context, own ?? target, state, from)
     // The offset in a replay topic only advances.
     const to = broker.topicById(topicId) === undefined ? Math.max(wanted, from ?? 0) : wanted
     const skipped = broker.countSkipped(state, Math.min(from ?? to, to), Math.max(from ?? to, to))
