@@ -4,7 +4,7 @@
 // no timers or sockets open.
 
 import { onFirstAbort } from '../wire/async/abortable.ts'
-import { checkTopicName, mayBeInLockFunction } from '../wire/index.ts'
+import { checkTopicName, mayBeInLockFunction, nextLoopIteration } from '../wire/index.ts'
 import { Admin } from './admin/admin.ts'
 import { checkOptions, checkRun, signalOnly } from './base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
@@ -404,6 +404,7 @@ export class Client {
    * background.
    *
    * Idempotent. A later call can shorten the timeout.
+   * @throws RECORDS_REJECTED like {@link Producer.flush}, once the client has closed
    */
   close(options: CloseOptions = {}): Promise<void> {
     const deadline = this.#closeDeadline
@@ -411,7 +412,18 @@ export class Client {
     const hasTimeout = options.timeoutMs !== undefined
     if (hasTimeout && this.#closing) this.#propagateDeadline()
     this.#closing ??= this.#close(hasTimeout)
-    return hasTimeout ? this.#closing : this.#waitUnlessReentrant(this.#closing)
+    const closing = this.#closing
+    return (hasTimeout ? closing : this.#waitUnlessReentrant(closing)).then(() =>
+      this.#reportUnobserved(closing),
+    )
+  }
+
+  #reportUnobserved(closing: Promise<void>): void {
+    const { unobserved } = this.#producers
+    unobserved.report()
+    if (this.#connection.closedBy) return
+    // The caller could not wait for the flush, so a later failure is an unhandled rejection, like that of a `send`.
+    void closing.then(nextLoopIteration).then(unobserved.report)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -6,6 +6,7 @@
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
 import { invalidRequest } from '../wire/errors.ts'
+import { withoutUndefined } from '../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
@@ -22,7 +23,7 @@ import type { CommandOptions } from './producer/command-lane.ts'
 import type { Producer } from './producer/producer.ts'
 import { type BatchEntry, type SendBatchOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
-import { checkRecord } from './producer/record-fields.ts'
+import { copyInput, recordInput } from './producer/record-input.ts'
 import { unsupportedSendOptions } from './producer/unsupported-options.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
@@ -152,12 +153,17 @@ export class Transaction {
     this.#attempt.assertOpen()
     const name = topicName(topic)
     checkOptions(txSendOptions, options)
-    checkRecord(record, options.partition ?? (Object(record) as typeof options).partition)
     // A record that was read from a topic is partitioned by its key, not by its original partition.
-    const isRead = 'offset' in record
-    const entry = { ...record, ...(isRead && { partition: undefined }), topic, ...options }
-    this.#entries.push(entry as BatchEntry<unknown>)
-    if (record.key) this.#attempt.send(name, record.key)
+    const own = Object(record) as { readonly partition?: number }
+    const partition = options.partition ?? ('offset' in own ? undefined : own.partition)
+    // The caller may change the record before the commit.
+    const input = copyInput(recordInput(topic, record, partition))
+    this.#entries.push({
+      ...input,
+      topic: name,
+      ...withoutUndefined({ partition }),
+    } as BatchEntry<unknown>)
+    if (input.key) this.#attempt.send(name, input.key)
   }
 
   /**

@@ -66,14 +66,16 @@ export class WriteClient {
    * Flushes the producers within `timeoutMs` (default 30000), and closes the connection.
    *
    * Idempotent. A later call can shorten the timeout.
+   * @throws RECORDS_REJECTED like {@link Producer.flush}, once the client has closed
    */
   close(options: CloseOptions = {}): Promise<void> {
     checkOptions(closeOptions, options)
-    if (this.#closing && options.timeoutMs === undefined) return this.#closing
+    const { report } = this.#producers.unobserved
+    if (this.#closing && options.timeoutMs === undefined) return this.#closing.then(report)
     const timeoutMs = numberOption('timeoutMs', options.timeoutMs, 30_000, 0)
     const flushed = this.#producers.close({ timeoutMs })
     this.#closing ??= this.#disconnectAfter(flushed)
-    return this.#closing
+    return this.#closing.then(report)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { defaultHint, type ErrorCode, LogloomError } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
+import { afterPartialWrite } from '../../wire/partial-write.ts'
 
 /** True if retrying a read-only request may help. */
 export function isTransient(error: unknown): boolean {
@@ -69,7 +70,9 @@ export function partialFailure(cause: LogloomError, results: readonly unknown[])
   if (isPartial && details['outcome']) details['outcome'] = 'unknown'
   return new LogloomError(cause.code as ErrorCode, cause.message, details, {
     cause: cause.cause,
-    hint: isPartial && details['outcome'] ? 'see details.written' : cause.hint,
+    hint: isPartial
+      ? afterPartialWrite(cause, 'send only the records in details.notWritten again').hint
+      : cause.hint,
     retriable: cause.retriable && !isPartial,
   })
 }

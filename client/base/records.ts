@@ -62,10 +62,20 @@ export function ackOf(
 /** A handle to a record that was passed to {@link Producer.enqueue}. */
 export interface Ticket {
   /**
-   * Resolves when the record is acknowledged, and rejects if it fails. The promise is created on first access and is
-   * safe to ignore: it never causes an unhandled rejection.
+   * Resolves when the record is acknowledged, and rejects if it fails. Reading this property makes the failure yours to
+   * handle: `flush` and `close` do not report it, and it never causes an unhandled rejection.
    */
   readonly acked: Promise<Ack>
+}
+
+/** The number of failed records that nobody has observed. */
+export interface FailureCount {
+  subtract(observed: number): void
+}
+
+/** Counts the failures of records whose tickets have not been read. */
+export interface FailureCounter {
+  add(error: LogloomError, count: number): FailureCount
 }
 
 /** A record's batch outcome, and its index in that batch. */
@@ -85,6 +95,10 @@ export class Outcome {
   #callbacks: (() => void)[] | undefined
   /** Tickets that are being awaited. There can be one per record, so they are stored without closures. */
   #tickets: PendingTicket[] | undefined
+  /** The records whose failure nobody would learn of, and where it is counted. */
+  #unobserved = 0
+  #counter: FailureCounter | undefined
+  #failures: FailureCount | undefined
 
   get settled(): boolean {
     return this.first !== undefined || this.error !== undefined || this.#isMoved
@@ -122,6 +136,31 @@ export class Outcome {
     else this.#tickets = [ticket]
   }
 
+  /** Adds a record whose failure goes to `counter`, unless {@link observe} is called for it. */
+  addUnobserved(counter: FailureCounter): void {
+    if (this.error) this.#failures = counter.add(this.error, 1)
+    this.#counter = counter
+    this.#unobserved++
+  }
+
+  observe(): void {
+    this.#unobserved--
+    this.#failures?.subtract(1)
+  }
+
+  #countFailures(): void {
+    if (this.#unobserved === 0 || this.first) return
+    const errors = this.#slots?.flatMap((_, index) => this.#errorOf(index) ?? [])
+    const error = this.error ?? errors?.[0]
+    const count = Math.min(this.#unobserved, errors?.length ?? this.#unobserved)
+    if (error) this.#failures ??= this.#counter?.add(error, count)
+  }
+
+  #errorOf(index: number): LogloomError | undefined {
+    const slot = this.#slots?.[index]
+    return slot ? slot.outcome.#errorOf(slot.index) : this.error
+  }
+
   succeed(first: Ack): void {
     this.first = first
     this.#wake()
@@ -133,6 +172,7 @@ export class Outcome {
   }
 
   #wake(): void {
+    this.#countFailures()
     const tickets = this.#tickets
     const callbacks = this.#callbacks
     this.#tickets = undefined
@@ -150,20 +190,31 @@ export class PendingTicket implements Ticket {
   #resolve: ((ack: Ack) => void) | undefined
   #reject: ((error: Error) => void) | undefined
   #write: PendingWrite | undefined
+  /** Undefined once the failure has a receiver. */
+  #counter: FailureCounter | undefined
 
-  /** The ticket ends `write` with its result. */
-  constructor(write?: PendingWrite) {
+  /** The ticket ends `write` with its result. A failure goes to `counter`, unless {@link acked} is read. */
+  constructor(write?: PendingWrite, counter?: FailureCounter) {
     this.#write = write
+    this.#counter = counter
   }
 
   /** Binds the ticket to record `index` of the batch that `outcome` describes. */
   bind(outcome: Outcome, index: number): void {
     this.#outcome = outcome
     this.#index = index
+    if (this.#counter) outcome.addUnobserved(this.#counter)
     if (this.#resolve || this.#write) outcome.subscribe(this)
   }
 
   get acked(): Promise<Ack> {
+    if (this.#counter) this.#outcome?.observe()
+    this.#counter = undefined
+    return this.result
+  }
+
+  /** Like {@link acked}, for the SDK's own use, which is no receiver of a failure. */
+  get result(): Promise<Ack> {
     if (!this.#promise) this.toPromise().catch(() => {})
     return this.#promise as Promise<Ack>
   }

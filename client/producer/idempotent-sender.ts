@@ -6,7 +6,6 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, type HeadersInput, LogloomError, type RecordInput } from '../../wire/index.ts'
-import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import { type Ack, Outcome, type PendingTicket, sealedAndRetriedOf } from '../base/records.ts'
@@ -55,15 +54,7 @@ const keyCharactersMax = 255
 /** Whether the record has an idempotency key. @throws INVALID_REQUEST if the key is invalid, or cannot be applied */
 export function hasIdempotencyKey(options: SendOptions, producer: ProducerOptions): boolean {
   const { idempotencyKey: key, expect, partition } = options
-  if (key === undefined) {
-    if ('idempotencyKey' in options)
-      warnOnce(
-        'send',
-        'no key',
-        () => 'send: idempotencyKey is undefined, so a retry can duplicate',
-      )
-    return false
-  }
+  if (key === undefined) return false
   const invalid = (problem: string, hint: string): LogloomError =>
     invalidRequest(`send: idempotencyKey ${problem}`, { field: 'idempotencyKey', hint })
   if (typeof key !== 'string' || key === '' || key.length > keyCharactersMax) {

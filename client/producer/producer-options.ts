@@ -53,7 +53,7 @@ export interface ProducerOptions {
   readonly partitioner?: Partitioner | undefined
   /**
    * Reports failed records, for callers that do not keep tickets. It is called once per failed batch, or once for a
-   * record that never reached a batch. Exceptions that it throws are ignored.
+   * record that never reached a batch. If it throws, `flush` or `close` reports the records, as they do without it.
    */
   readonly onRejected?: ((error: LogloomError, batch: RejectedBatch) => void) | undefined
 }
@@ -110,7 +110,7 @@ export interface SendOptions {
 export const sendOptions: KnownOptions<SendOptions> = {
   call: 'send',
   names: { partition: true, expect: true, idempotencyKey: true, signal: true },
-  selectors: ['expect'],
+  selectors: ['expect', 'idempotencyKey'],
   unsupported: unsupportedSendOptions,
 }
 
@@ -162,7 +162,6 @@ export interface ProducerSettings {
   readonly idempotent: boolean
   readonly maxRequestSize: number
   readonly partitioner: Partitioner | undefined
-  readonly onRejected: (error: LogloomError, batch: RejectedBatch) => void
 }
 
 /** Validates options and applies defaults. @throws INVALID_REQUEST, UNSUPPORTED_CODEC */
@@ -190,17 +189,5 @@ export function producerSettings(o: ProducerOptions, deliveryTimeoutMs: number):
     idempotent: o.enableIdempotence !== false && acks !== 0,
     maxRequestSize: numberOption('maxRequestSize', o.maxRequestSize, Number.MAX_SAFE_INTEGER, 1),
     partitioner: o.partitioner,
-    onRejected: guarded(o.onRejected),
-  }
-}
-
-/** Wraps the callback so that its exceptions cannot interrupt the handling of a batch. */
-function guarded(callback: ProducerOptions['onRejected']): ProducerSettings['onRejected'] {
-  return (error, batch) => {
-    try {
-      callback?.(error, batch)
-    } catch {
-      // Documented: exceptions from `onRejected` are ignored.
-    }
   }
 }

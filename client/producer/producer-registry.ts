@@ -1,6 +1,8 @@
 // The producers that a client must flush when it closes. It releases idle ones, least recently used first, so that
 // `client.producer().send(…)` in a request handler does not leak. A released producer registers again when it is used.
 
+import { UnobservedFailures } from './unobserved-failures.ts'
+
 export interface RegisteredProducer {
   close(options: { timeoutMs?: number }): Promise<void>
 }
@@ -13,6 +15,8 @@ const releaseChecks = 2
 export class ProducerRegistry {
   /** Once it is set, a released producer closes instead of registering again. */
   isClosed = false
+  /** Of all producers, including the released ones. */
+  readonly unobserved = new UnobservedFailures()
   /** Least recently used first, each with the function that releases it if it is idle. */
   readonly #producers = new Map<RegisteredProducer, () => boolean>()
 

@@ -60,17 +60,19 @@ import {
   type ProducerOptions,
   type ProducerSettings,
   producerSettings,
+  type RejectedBatch,
   type SendBatchOptions,
   type SendOptions,
   sendBatchOptions,
 } from './producer-options.ts'
-import { ProducerRegistry } from './producer-registry.ts'
+import { ProducerRegistry, type RegisteredProducer } from './producer-registry.ts'
 import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { copyInput, recordInput } from './record-input.ts'
 import { decodeRecalled, recallStaleBatches, repartition } from './repartition.ts'
 import { RouteCache, type RouteCacheOwner } from './route-cache.ts'
 import { SendWindow } from './send-window.ts'
 import { TopicRoute } from './topic-route.ts'
+import { UnobservedFailures } from './unobserved-failures.ts'
 import { WaitingRecord } from './waiting-record.ts'
 
 /** Memory overhead of a record whose ack is being awaited (measured, then rounded up). */
@@ -97,6 +99,9 @@ export class Producer {
   readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
   readonly #registry: ProducerRegistry
+  readonly #unobserved: UnobservedFailures
+  /** Closes without reporting failures, which the client does for all its producers. */
+  readonly #registered: RegisteredProducer = { close: options => this.#close(options) }
   readonly #isInternal: boolean
   /** Undefined unless the application has set a linger, which an ack must not wait for. */
   readonly #endLinger: (() => void) | undefined
@@ -137,6 +142,7 @@ export class Producer {
     this.#options = { ...options }
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
     this.#registry = defaults.registry ?? new ProducerRegistry()
+    this.#unobserved = new UnobservedFailures(this.#registry.unobserved)
     const { clock, requestTimeoutMs } = connection
     const { acks, maxInflightBytes, maxBlockMs, lingerMs } = this.#settings
     this.#ids = this.#settings.idempotent
@@ -216,7 +222,7 @@ export class Producer {
     this.#isFlushScheduled = true
     void nextLoopIteration().then(() => {
       this.#isFlushScheduled = false
-      return this.flush()
+      return this.#flush()
     })
   }
 
@@ -263,7 +269,8 @@ export class Producer {
 
   /**
    * Buffers a record synchronously. This is cheaper than {@link send}, because no promise is created unless you read
-   * the ticket's `acked`. An invalid record is reported through its ticket and `onRejected`.
+   * the ticket's `acked`. A failure is reported through the ticket and `onRejected`, or else by {@link flush} or
+   * {@link close}.
    * @throws LIMIT_EXCEEDED if the buffer is full (await {@link ready} first); CONNECTION_CLOSED after close
    */
   enqueue<T = PlainValue>(
@@ -274,7 +281,8 @@ export class Producer {
     checkSendOptions(options)
     this.#throwIfClosing()
     this.#window.assertCapacity()
-    const ticket = new PendingTicket(this.#beginWrite())
+    const counter = this.#options.onRejected ? undefined : this.#unobserved
+    const ticket = new PendingTicket(this.#beginWrite(), counter)
     this.#enqueue(topic, record, options, ticket, 0)
     return ticket
   }
@@ -296,7 +304,7 @@ export class Producer {
   }
 
   #touch(): void {
-    if (this.#stopListening) this.#registry.touch(this, this.#tryRelease)
+    if (this.#stopListening) this.#registry.touch(this.#registered, this.#tryRelease)
   }
 
   readonly #tryRelease = (): boolean => {
@@ -330,7 +338,7 @@ export class Producer {
     this.#cancelSweep = undefined
     this.#commands?.suspend()
     for (const { name } of this.#routes.values()) this.#metadata.release(name)
-    this.#registry.delete(this)
+    this.#registry.delete(this.#registered)
   }
 
   #throwIfClosing(): void {
@@ -355,7 +363,7 @@ export class Producer {
       const { key, value } = record
       const isIdempotent = hasIdempotencyKey(options, this.#options)
       const span = this.#tracing?.send(name, { key, value, headers: input.headers })
-      span?.end(ticket.acked)
+      span?.end(ticket.result)
       const traced = span === undefined ? input : { ...input, headers: span.headers }
       if (isIdempotent || this.#idempotentSender?.isIdle === false) {
         this.#register()
@@ -509,10 +517,15 @@ export class Producer {
 
   /**
    * Sends all buffered records without lingering, and resolves when every record sent before the call has succeeded or
-   * failed, including those still waiting for buffer space. Failures are reported by the records' own promises, not by
-   * `flush`.
+   * failed, including those still waiting for buffer space.
+   * @throws RECORDS_REJECTED if enqueued records have failed, and neither their tickets nor `onRejected` reported it
    */
   async flush(): Promise<void> {
+    await this.#flush()
+    this.#unobserved.report()
+  }
+
+  async #flush(): Promise<void> {
     const published = [...this.#publishing]
     const finish = this.#linger.suspend()
     try {
@@ -551,9 +564,14 @@ export class Producer {
   /**
    * Stops accepting records, flushes for at most `timeoutMs` (default: the delivery timeout), then rejects any that
    * remain. Idempotent. A later call can shorten the timeout.
+   * @throws RECORDS_REJECTED like {@link flush}, once the producer has closed
    */
   close(options: { timeoutMs?: number } = {}): Promise<void> {
     checkOptions(closeOptions, options)
+    return this.#close(options).then(this.#unobserved.report)
+  }
+
+  #close(options: { timeoutMs?: number }): Promise<void> {
     const isFirst = this.#closing === undefined
     const requestedMs =
       options.timeoutMs === undefined
@@ -621,7 +639,7 @@ export class Producer {
   }
 
   async #drain(): Promise<void> {
-    await this.flush()
+    await this.#flush()
     if (!this.#closedBy && this.#isIdle) this.#recycleId()
     this.#terminate(closedError('producer'))
   }
@@ -704,7 +722,7 @@ export class Producer {
         (record, deadlineMs) => this.#assignPartition(route, record, { partitions, deadlineMs }),
         ({ route: { partition } }, cause) => {
           const error = asLogloomError(cause)
-          this.#settings.onRejected(error, { topic: name, partition, count: 1 })
+          this.#onRejected(error, { topic: name, partition, count: 1 })
           return error
         },
       )
@@ -783,7 +801,16 @@ export class Producer {
     const outcome = new Outcome()
     outcome.fail(error)
     ticket.bind(outcome, 0)
-    this.#settings.onRejected(error, { topic, partition: partition ?? -1, count: 1 })
+    this.#onRejected(error, { topic, partition: partition ?? -1, count: 1 })
+  }
+
+  #onRejected(error: LogloomError, batch: RejectedBatch): void {
+    try {
+      this.#options.onRejected?.(error, batch)
+    } catch {
+      // The exception must not interrupt the handling of a batch, and the callback has not handled the failure.
+      this.#unobserved.add(error, batch.count)
+    }
   }
 
   #rejectPending(route: TopicRoute, error: LogloomError): void {
@@ -872,7 +899,7 @@ export class Producer {
         if (error) {
           const { topic, partition } = batch.route
           this.#metadata.updateFromError(topic, error)
-          this.#settings.onRejected(error, { topic, partition, count: batch.count })
+          this.#onRejected(error, { topic, partition, count: batch.count })
         }
         const route = this.#routes.get(batch.route.topic)
         if (route && batch.outcome.first) route.hasAck = true

@@ -176,3 +176,22 @@ describe('a transaction', () => {
     )
   }, 60_000)
 })
+
+it('writes each record as it was at the call of tx.send', async () => {
+  const one = await client()
+  const record = { value: { state: 'paid' }, headers: { step: '1' } }
+  await one.transaction(tx => {
+    tx.send('orders', record)
+    record.value.state = 'shipped'
+    record.headers.step = '2'
+    tx.send('orders', record)
+  })
+  const stored = await Array.fromAsync(one.read('orders', { until: 'end' }), each => [
+    each.value,
+    each.header('step'),
+  ])
+  expect(stored).toEqual([
+    ['{"state":"paid"}', '1'],
+    ['{"state":"shipped"}', '2'],
+  ])
+})

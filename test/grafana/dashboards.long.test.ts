@@ -338,7 +338,7 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   const goesOn = (): boolean => stopped === undefined
   const producers = urls.map(async url => {
     const own = await connect(url)
-    const producer = own.producer()
+    const producer = own.producer({ onRejected: () => {} })
     for (let n = 0; goesOn(); n++) {
       producer.enqueue('busy', { key: `k${n % 50}`, value: 'x'.repeat(200) })
       producer.enqueue('keyed', { key: `k${n % 5}`, value: String(n) })

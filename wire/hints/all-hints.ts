@@ -41,7 +41,8 @@ export const hints = {
     'check the name; removing the protection needs the alterConfigs permission on the topic',
   READ_ONLY: 'send writes to a broker that was started without --read-only',
   OUT_OF_ORDER_SEQUENCE: 'resend all unacknowledged requests of this lane in order',
-  UNKNOWN_PRODUCER: 'the producer id expired: start a new one with initProducer',
+  UNKNOWN_PRODUCER:
+    'the producer id expired, and the write may have taken effect: check before you send it with a new id',
   PRODUCER_FENCED: 'a newer instance of this producer took over',
   INVALID_TXN_STATE:
     'abort the transaction and begin a new one; `logloom transaction list` shows open transactions',
@@ -68,7 +69,7 @@ export const hints = {
   TRIM_BLOCKED:
     'the range holds live records of the listed topics; pass force (--force) to drop them',
   HISTORY_CHANGED:
-    'repeat the lost writes, or check the address if this is unexpected; reads resume from what has survived',
+    'check which writes have survived before you repeat any, or the address if this is unexpected; reads resume',
   STATE_DIVERGED:
     'save all broker logs and report this bug; then move the state directory of the stopped broker aside ' +
     'and restart it to rebuild its state from another broker and the log',

@@ -17,7 +17,10 @@ export const hints = {
   MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
   UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
   LIMIT_EXCEEDED: 'stay below the limit named in the message',
-  OUTCOME_UNKNOWN: 'resend the request with the same producer identity to learn its outcome',
+  OUTCOME_UNKNOWN:
+    'it may have taken effect: check before you send it again, unless it has an idempotency key',
+  RECORDS_REJECTED:
+    'only these records failed, so do not send all again; `onRejected` or `ticket.acked` tells you which',
   TIMEOUT: 'the deadline passed without a response; the outcome is unknown',
   LOG_UNAVAILABLE:
     'too few nodes are reachable, or the storage backend is not responding; retry, and see `logloom health`',

@@ -9,6 +9,7 @@ import { fstatSync } from 'node:fs'
 import { type Client, connect, LogloomError, type Producer } from '../../../client/index.ts'
 import { nextSlice } from '../../../wire/async/time-slice.ts'
 import { checkTopicName } from '../../../wire/index.ts'
+import { afterPartialWrite } from '../../../wire/partial-write.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import { causeText } from '../base/broker-client.ts'
@@ -363,7 +364,12 @@ function withWrittenCount({ records, rejected }: ProduceStats, error: unknown): 
   if (!(error instanceof LogloomError)) return error
   const written = records - rejected
   const message = `${error.message}; ${pluralize(written, 'record was', 'records were')} already written`
-  return LogloomError.fromWire({ ...error.toWire(), message })
+  return withRerunAdvice(LogloomError.fromWire({ ...error.toWire(), message }), written)
+}
+
+function withRerunAdvice(error: LogloomError, written: number): LogloomError {
+  const remedy = 'remove the written records from the input, or a second run writes them twice'
+  return written > 0 ? afterPartialWrite(error, remedy) : error
 }
 
 function partialFailure(
@@ -377,5 +383,6 @@ function partialFailure(
     input === 'json' && first.code === 'UNKNOWN_PARTITION'
       ? 'create the topic with enough partitions for the input, or use --repartition'
       : first.hint
-  return LogloomError.fromWire({ ...details, code: first.code, message, retriable, hint })
+  const error = LogloomError.fromWire({ ...details, code: first.code, message, retriable, hint })
+  return withRerunAdvice(error, stats.records - stats.rejected)
 }

@@ -4,6 +4,7 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { afterPartialWrite } from '../../../wire/partial-write.ts'
 import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import { grantedKeys } from '../../core/security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
@@ -119,12 +120,12 @@ class PartWriter {
       this.http.input.end()
       await this.sendDeferredLines()
       if (!response.headersSent) throw error
-      // All acknowledged parts are written, so the client can resume after them.
+      const remedy = 'the acknowledged lines are written: send only those after the last `lines`'
       await endEarly(
         this.clock,
         message,
         response,
-        `${errorBody(toClientError(context, error, 'http'))}\n`,
+        `${errorBody(afterPartialWrite(toClientError(context, error, 'http'), remedy))}\n`,
       )
     }
   }

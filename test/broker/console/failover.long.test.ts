@@ -73,7 +73,7 @@ describe.skipIf(isSkipped)(`the console after a node is killed (needs ${chromium
   beforeAll(async () => {
     cluster = await ClusterOfProcesses.start(join(directory, 'cluster'))
     client = await connect(cluster.urls[survivor] as string, { balance: false })
-    const producer = client.producer()
+    const producer = client.producer({ onRejected: () => {} })
     timer = setInterval(() => producer.enqueue('t', { value: 'x' }), 50)
     browser = await openBrowser()
     victimBrowser = await openBrowser()

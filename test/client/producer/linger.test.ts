@@ -39,7 +39,7 @@ async function start(options: ProducerOptions = {}) {
     clearInterval(ticking)
     await broker.stop()
   })
-  const producer = client.producer(options)
+  const producer = client.producer({ onRejected: () => {}, ...options })
   const send = () => producer.send('t', { value: 'v' })
   /** The number of batches that the producer has sent by the end of this iteration. */
   const batchesSent = async (): Promise<number> => {

@@ -55,7 +55,7 @@ describe('a producer', () => {
     expect(outcomes.map(({ status }) => status)).toEqual(Array(10).fill('rejected'))
     expect(calls).toBe(10)
     expect(producer.inflightBytes).toBe(0)
-    await producer.close()
+    await expect(producer.close()).rejects.toMatchObject({ details: { count: 10 } })
   })
 
   it.each([

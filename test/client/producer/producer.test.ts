@@ -425,7 +425,7 @@ describe('producing', () => {
     const ticket = producer.enqueue('missing', { value: 'v' })
     expect(ticket.acked).toBeInstanceOf(Promise)
     producer.enqueue('missing', { value: 'v' })
-    await producer.flush()
+    await expect(producer.flush()).rejects.toMatchObject({ details: { count: 1 } })
     await new Promise(resolve => setImmediate(resolve))
     process.off('unhandledRejection', note)
     expect(unhandled).toEqual([])
