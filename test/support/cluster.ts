@@ -18,6 +18,8 @@ export interface ClusterProcessOptions {
   readonly cli?: string
   /** Extra `logloom start` flags for all nodes. */
   readonly args?: readonly string[]
+  /** Extra environment variables for all nodes. */
+  readonly env?: Readonly<Record<string, string>>
   /** Extra flags for node `i`, read at each start with this build. */
   readonly nodeArgs?: (i: number) => readonly string[]
   /** Gives each node a ZooKeeper port. With `upgraded`, only while it runs this build: `cli` lacks the flag. */
@@ -48,6 +50,7 @@ export class ClusterOfProcesses {
   private zookeeper: boolean | 'upgraded' = false
   private cli = cliPath
   private args: readonly string[] = []
+  private env: Readonly<Record<string, string>> = {}
   private nodeArgs: ClusterProcessOptions['nodeArgs']
   /** Mount point of the last node's small disk. */
   smallDisk: string | undefined
@@ -80,6 +83,7 @@ export class ClusterOfProcesses {
       smallDisk = false,
       cli = cliPath,
       args = [],
+      env = {},
       nodeArgs,
       zookeeper = false,
     }: ClusterProcessOptions = {},
@@ -98,6 +102,7 @@ export class ClusterOfProcesses {
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
+    cluster.env = env
     cluster.nodeArgs = nodeArgs
     cluster.zookeeper = zookeeper
     if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
@@ -135,6 +140,7 @@ export class ClusterOfProcesses {
       data: join(this.directory, this.names[i] as string, 'data'),
       port: this.ports[i] as number,
       cli,
+      env: this.env,
       args: [
         '--node',
         this.names[i] as string,

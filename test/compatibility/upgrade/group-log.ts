@@ -1,4 +1,4 @@
-// Consumer group logs in test/fixtures, with the state hash after each entry. Written by write-group-log.ts.
+// Logs in test/fixtures, with the state hash after each entry. Written by write-group-log.ts.
 
 import { gunzipSync, gzipSync } from 'node:zlib'
 

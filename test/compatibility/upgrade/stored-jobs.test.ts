@@ -58,7 +58,7 @@ async function expectRewind(url: string): Promise<void> {
 describe.each(formats)('jobs of %s', format => {
   const pathOf = (suffix: string): string => join(fixtures, format, `jobs.${suffix}`)
   const expected = JSON.parse(readFileSync(pathOf('json'), 'utf8')) as JobFixture
-  const number = Number(format.slice('format-'.length))
+  const number = Number.parseInt(format.slice('format-'.length), 10)
   const [hasControls, hasSkippedRanges] = [number >= 14, number >= 20]
 
   it.each(['with', 'without'])('open %s the state store, and run', async store => {
