@@ -26,6 +26,7 @@ it.each([
   '0.20.0',
   '0.21.0',
   '0.22.0',
+  '0.23.0',
 ] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,

@@ -41,10 +41,7 @@ const commits = {
 
 export type ReleaseName = keyof typeof commits
 
-/** The oldest first. */
-export const releaseNames = Object.keys(commits) as readonly ReleaseName[]
-
-export const lastRelease = '0.23.0'
+export const lastRelease = '0.24.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
@@ -68,7 +65,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.23.0', work)
+  return withRelease('0.24.0', work)
 }
 
 function build(commit: string, folder: string): void {

@@ -28,8 +28,6 @@ interface Conditions {
   readonly default: string
 }
 
-type Target = string | { readonly node?: Target; readonly default: Target }
-
 export function readEntryPoints(checkout: string): readonly EntryPoint[] {
   const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as {
     readonly exports: Readonly<Record<string, string | Conditions>>
@@ -39,16 +37,6 @@ export function readEntryPoints(checkout: string): readonly EntryPoint[] {
     const source = toSource(target.default)
     return [{ specifier: join('logloom', subpath), source, built: (target.node ?? target).default }]
   })
-}
-
-/** The source file that Node loads for each specifier in the `imports` of package.json, such as `#platform`. */
-export function readSubpathImports(checkout: string): ReadonlyMap<string, string> {
-  const { imports = {} } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as {
-    readonly imports?: Readonly<Record<string, Target>>
-  }
-  const resolve = (target: Target): string =>
-    typeof target === 'string' ? toSource(target) : resolve(target.node ?? target.default)
-  return new Map(Object.entries(imports).map(([specifier, target]) => [specifier, resolve(target)]))
 }
 
 /** @throws if an entry point does not name its exports */

@@ -2,13 +2,13 @@ import { expect, it } from 'vitest'
 import { type AcceptedDifference, evaluateResults, toResults, type Verdict } from './results.ts'
 
 const differences: readonly AcceptedDifference[] = [
-  { reason: 'intended', checks: [['a.test.ts: reads', 'expected 1']] },
+  { reason: 'intended', checks: [['exports: reads', 'expected 1']] },
 ]
 const evaluate = (name: string, ...failures: readonly string[]): Verdict =>
-  evaluateResults(toResults(name, failures), differences, part => part === 'a.test.ts')
+  evaluateResults(toResults(name, failures), differences)
 
 it('accepts a listed difference without counting it as passed', () => {
-  expect(evaluate('a.test.ts: reads', 'expected 1 to be 2')).toMatchObject({
+  expect(evaluate('exports: reads', 'expected 1 to be 2')).toMatchObject({
     passed: 0,
     accepted: [expect.stringContaining('intended')],
     failed: [],
@@ -16,21 +16,14 @@ it('accepts a listed difference without counting it as passed', () => {
 })
 
 it('rejects another failure of a listed check', () => {
-  expect(evaluate('a.test.ts: reads', 'expected 1', 'timeout').failed).toEqual([
+  expect(evaluate('exports: reads', 'expected 1', 'timeout').failed).toEqual([
     expect.stringContaining('timeout'),
   ])
 })
 
 it.each([
-  ['a.test.ts: reads', 'does not fail'],
-  ['a.test.ts: writes', 'did not run'],
+  ['exports: reads', 'does not fail'],
+  ['exports: writes', 'did not run'],
 ])('rejects a stale entry if only %s passes', (name, problem) => {
   expect(evaluate(name).failed).toEqual([expect.stringContaining(problem)])
-})
-
-it('ignores the entries of parts that are not selected', () => {
-  expect(evaluateResults(toResults('exports: x', []), differences, () => false)).toMatchObject({
-    passed: 1,
-    failed: [],
-  })
 })

@@ -12,9 +12,9 @@ export interface Folders {
 }
 
 export interface Result {
-  /** The part (a test file, `samples` or `exports`), a colon, and the check. */
+  /** The part (`samples` or `exports`), a colon, and the check. */
   readonly name: string
-  /** Undefined if the check has passed. A skipped test is a failure. */
+  /** Undefined if the check has passed. */
   readonly failure: string | undefined
 }
 
@@ -36,11 +36,10 @@ export function toResults(name: string, failures: readonly string[]): readonly R
   return (failures.length > 0 ? failures : [undefined]).map(failure => ({ name, failure }))
 }
 
-/** An accepted difference in a selected part fails if it does not occur. */
+/** An accepted difference fails if it does not occur. */
 export function evaluateResults(
   results: readonly Result[],
   differences: readonly AcceptedDifference[],
-  isSelected: (part: string) => boolean,
 ): Verdict {
   const expected = differences.flatMap(({ reason, checks }) =>
     checks.map(([name, message]) => ({ name, message, reason })),
@@ -57,10 +56,10 @@ export function evaluateResults(
     const differs = results.some(
       result => result.name === name && result.failure?.includes(message),
     )
-    if (differs || !isSelected(name.replace(/:.*/s, ''))) continue
+    if (differs) continue
     const problem = results.some(result => result.name === name)
       ? `does not fail with "${message}"`
-      : 'did not run; if a newer release has the same test, list it only there'
+      : 'did not run'
     failed.push(`${name}\n  is listed in accepted-differences.ts, but ${problem}`)
   }
   const passed = results.filter(({ failure }) => failure === undefined).length

@@ -64,14 +64,6 @@ export function listDeclared(statement: SyntaxNode): readonly string[] {
   return 'id' in node && node.id !== null ? listNames(node.id) : []
 }
 
-/** Whether an import, an export or one of their specifiers has the `type` modifier. */
-export function isTypeOnly(node: SyntaxNode): boolean {
-  return (
-    ('importKind' in node && node.importKind === 'type') ||
-    ('exportKind' in node && node.exportKind === 'type')
-  )
-}
-
 /** Applies edits that do not overlap. */
 export function applyEdits(source: string, edits: readonly Edit[]): string {
   return edits
