@@ -30,7 +30,7 @@ import {
   consumerOptions,
   consumerSettings,
 } from './consumer/consumer-options.ts'
-import { DeadLetters, type SendMode } from './consumer/dead-letter.ts'
+import { DeadLetters, type QueueDeadLetters, type SendMode } from './consumer/dead-letter.ts'
 import { waitBriefly } from './consumer/loop-body.ts'
 import { JobClient } from './jobs/job-client.ts'
 import { Jobs } from './jobs/jobs.ts'
@@ -111,7 +111,7 @@ export class Client {
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
     this.#sql = { connection, writes: new Set(), assertUsable: () => this.#assertUsable() }
-    this.#deadLetters = new DeadLetters(connection, this.#metadata, mode => {
+    this.#deadLetters = new DeadLetters(connection, mode => {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },
@@ -233,7 +233,7 @@ export class Client {
     return this.#newQueue(options, this.#deadLetters)
   }
 
-  #newQueue(options: QueueOptions, deadLetters: Pick<DeadLetters, 'send'>): Queue<never, never> {
+  #newQueue(options: QueueOptions, deadLetters: QueueDeadLetters): Queue<never, never> {
     this.#assertOpen()
     checkOptions(queueOptions, options)
     const queue = new Queue<never, never>(this.#connection, deadLetters, queueSettings(options), {

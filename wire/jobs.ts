@@ -2,6 +2,8 @@
 
 /** `true` on a topic of jobs, `failed` on the topic of its failed jobs. Retention then keeps the unfinished ones. */
 export const jobsConfigKey = 'logloom.jobs'
+/** Set on an ordinary topic that gets jobs, so that the default retention spares the unfinished ones. */
+export const keepsJobsConfigKey = 'logloom.jobs.keep'
 /** While `true`, share groups acquire no records of the topic. */
 export const pausedConfigKey = 'logloom.jobs.paused'
 

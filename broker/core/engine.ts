@@ -16,7 +16,6 @@ import {
 import { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
 import { Checkpointer } from './engine/checkpoints/checkpointer.ts'
 import { LogTrimmer } from './engine/checkpoints/log-trimmer.ts'
-import { ExpiryFindings } from './engine/expiry-findings.ts'
 import { GroupWatch } from './engine/group-watch.ts'
 import { HashChecks, hashCheckEvery } from './engine/hash-checks.ts'
 import { isUnavailable } from './engine/healer.ts'
@@ -35,6 +34,7 @@ import { Reader } from './engine/read/reader.ts'
 import { nearTailMs, TailCache } from './engine/read/tail-cache.ts'
 import { ReadBarrier, tailTimeoutMs } from './engine/read-barrier.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
+import { ScannedFindings } from './engine/scanned-findings.ts'
 import { HeapGate } from './engine/space/heap-gate.ts'
 import { addsRecords } from './engine/space/space-gate.ts'
 import { SpaceMonitor } from './engine/space/space-monitor.ts'
@@ -93,7 +93,7 @@ export class Engine {
   readonly barrier: ReadBarrier
   readonly memberWatch: MemberWatch
   readonly shareWatch = new GroupWatch()
-  readonly expiry = new ExpiryFindings()
+  readonly scanned = new ScannedFindings()
   readonly hashes: HashChecks
   readonly listeners = new Map<PartitionState, Set<() => void>>()
   readonly corruptRanges = new Map<number, string>()

@@ -1,5 +1,6 @@
 // Collects the health findings of an engine's parts.
 
+import { findExpired } from './engine/expiry-findings.ts'
 import {
   corruptionFindings,
   logFindings,
@@ -11,11 +12,17 @@ import { chainLimitFindings, stateLimitFindings } from './engine/limit-findings.
 import { clockFindings } from './engine/time/clock-findings.ts'
 import type { Engine } from './engine.ts'
 import { type Finding, finding } from './host/health.ts'
+import { findUnfinished } from './maintenance/unfinished-findings.ts'
 import { longRunLevel } from './state/feature-level.ts'
 
 export function findingsOf(engine: Engine): readonly Finding[] {
   const { machine, clockGuard } = engine
-  return [...quickFindingsOf(engine), ...engine.expiry.findings(machine, () => clockGuard.now)]
+  const now = (): number => clockGuard.now
+  const scanned = engine.scanned.findings(function* () {
+    const expired = yield* findExpired(machine, now)
+    return [...expired, ...(yield* findUnfinished(machine, engine.settings, now))]
+  })
+  return [...quickFindingsOf(engine), ...scanned]
 }
 
 /** All but those that need a scan of the groups, none of which makes the broker unavailable. */

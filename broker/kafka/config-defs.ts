@@ -28,7 +28,7 @@ export const brokerNames: ReadonlyMap<string, string> = new Map([
 ])
 
 type NumberSetting = {
-  [Name in keyof Settings]: Settings[Name] extends number ? Name : never
+  [Name in keyof Settings]-?: Settings[Name] extends number ? Name : never
 }[keyof Settings]
 
 const int = (name: NumberSetting) => ['int', (s: Settings) => String(s[name]), name] as const

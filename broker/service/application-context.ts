@@ -16,7 +16,8 @@ import type { ApplicationHooks } from './topic-hooks.ts'
 
 type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isLeader' | 'isReadOnly'
 type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now' | 'doubtMs'
-type TopicMember = 'topics' | 'topicById' | 'topicByName' | 'managedTopic' | 'managedTopics'
+type TopicMember =
+  'topics' | 'topicById' | 'deliveredTopic' | 'topicByName' | 'managedTopic' | 'managedTopics'
 type StateMember =
   | 'machineOf'
   | 'group'

@@ -82,9 +82,10 @@ export const mayAcknowledge: Rule<AcknowledgeRequest> = (access, { group: name, 
 export const mayShareConsume: Rule<{
   readonly group: string
   readonly topics?: readonly string[] | undefined
-}> = (access, { group: name, topics = [] }) => {
+  readonly awaited?: readonly string[] | undefined
+}> = (access, { group: name, topics = [], awaited = [] }) => {
   access.require('group', name, 'read')
-  for (const each of topics) access.require('topic', each, 'read')
+  for (const each of [...topics, ...awaited]) access.require('topic', each, 'read')
 }
 
 /** An entry of `topics` is a name or `{ topic, partitions }`. */

@@ -174,6 +174,10 @@ export interface JoinGroupRequest extends MemberRef {
   readonly notify?: boolean | undefined
   /** The client reads replay topics. */
   readonly replays?: boolean | undefined
+  /** Has the broker store the group's start in each partition without an offset. */
+  readonly autoOffsetReset?: string | undefined
+  /** The topics that the member does not read, and that need no start. */
+  readonly excluded?: readonly string[] | undefined
 }
 
 export interface CommittedOffset extends PartitionRef {
@@ -293,6 +297,7 @@ export interface Requests {
     readonly autoOffsetReset?: string | undefined
     readonly deliveryCountLimit?: number | undefined
     readonly keepsDead?: boolean | undefined
+    readonly awaited?: readonly string[] | undefined
   }
   readonly shareFetch: ShareFetchRequest
   readonly shareAcknowledge: AcknowledgeRequest & { readonly backpressure?: boolean | undefined }

@@ -40,6 +40,10 @@ export interface EndUserRules {
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
   checkLoglet?(spec: string): void | Promise<void>
+  /** Called before a client deletes a group, and for a dry run. */
+  checkGroupDeletion?(group: string): void
+  /** Called once all checks of that deletion have passed. */
+  prepareGroupDeletion?(group: string): Promise<void>
   /** The settings that a new topic gets unless `given` has them. */
   defaultConfig?(given: TopicState['config']): TopicState['config']
   /** Its restrictions on an end user who writes to this topic, if it has any. */

@@ -11,7 +11,7 @@ import { applications as registered } from '../applications/index.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { type OpenBackends, openBackends } from '../core/backends/open-backends.ts'
 import { invalidConfig } from '../core/config/setting-value.ts'
-import type { OptionalSettings, Settings } from '../core/config/settings.ts'
+import type { OptionalSettings, SettingName, Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { restrictAccess } from '../core/host/restrict-access.ts'
@@ -57,7 +57,8 @@ export interface StartBrokerOptions extends OptionalSettings {
   readonly randomTopicIds?: boolean
 }
 
-const otherOptions: Record<Exclude<keyof StartBrokerOptions, keyof Settings>, true> = {
+const otherOptions: Record<Exclude<keyof StartBrokerOptions, SettingName>, true> = {
+  chosenRetention: true,
   logger: true,
   engines: true,
   onFatal: true,

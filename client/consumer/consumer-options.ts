@@ -19,8 +19,11 @@ const rebalanceTimeoutMsMax = 3_600_000
 export interface ConsumerErrorInfo extends PartitionOffset {
   /** This member's attempts at the record so far. */
   readonly deliveryCount: number
-  /** `stopped` means that the consumer ends with an error, and that the record is delivered again at its next start. */
-  readonly outcome: 'retry' | 'deadLetter' | 'stopped'
+  /**
+   * `stopped` means that the consumer ends with an error, and that the record is delivered again at its next start.
+   * `uncommitted` means that the automatic commit of `offset` has failed.
+   */
+  readonly outcome: 'retry' | 'deadLetter' | 'stopped' | 'uncommitted'
 }
 
 /** Options of {@link Client.consumer}. Either `topics` or `pattern` is required. */
@@ -43,8 +46,8 @@ export interface ConsumerOptions extends DecodeOptions {
   /** How long in-flight work and listeners may take in a rebalance, in ms. Default: 300000. */
   readonly rebalanceTimeoutMs?: number | undefined
   /**
-   * Where to start in a partition that has no committed offset. `beginning` and `end` are aliases of `earliest` and
-   * `latest`. Default: `latest`, as in Kafka.
+   * Where to start in a topic that existed before the group subscribed to it. Later topics are read from the beginning.
+   * `beginning` and `end` are aliases of `earliest` and `latest`. Default: `latest`, as in Kafka.
    */
   readonly autoOffsetReset?: PartitionEnd | 'error' | undefined
   /**
@@ -75,8 +78,8 @@ export interface ConsumerOptions extends DecodeOptions {
    */
   readonly stalledAfterMs?: number | undefined
   /**
-   * Called when a handler throws, and for each record that is dead-lettered or stops the consumer. Default: a
-   * rate-limited warning.
+   * Called when a handler throws or an automatic commit fails, and for each record that is dead-lettered or stops the
+   * consumer. Default: a rate-limited warning.
    */
   readonly onError?: ((error: unknown, info: ConsumerErrorInfo) => unknown) | undefined
 }

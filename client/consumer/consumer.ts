@@ -36,7 +36,7 @@ import { SubscriptionSet } from '../reader/subscription-set.ts'
 import { ConsumerEvents, type ConsumerListener } from './consumer-events.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import type { DeadLetters } from './dead-letter.ts'
-import { DeadLetterPolicy, warnOfTopicName } from './dead-letter-policy.ts'
+import { DeadLetterPolicy, rejectTopicName } from './dead-letter-policy.ts'
 import {
   type AssignedPartition,
   type Assignment,
@@ -125,7 +125,9 @@ export class Consumer<V = string, K = string> {
     this.#settings = settings
     this.#onClosed = onClosed
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
-    this.#committer = new OffsetCommitter(connection, settings.groupId, () => this.#joined())
+    this.#committer = new OffsetCommitter(connection, settings.groupId, this.#reporter, () =>
+      this.#joined(),
+    )
     connection.writes ??= new WriteTracker()
     this.#writes = new RecordWrites({
       tracker: connection.writes,
@@ -329,7 +331,7 @@ export class Consumer<V = string, K = string> {
     const { deadLetter } = options
     const onFailure = this.#deadLetterPolicy.forHandler(
       typeof deadLetter === 'function'
-        ? this.#writes.wrap(warnOfTopicName(deadLetter))
+        ? this.#writes.wrap(rejectTopicName(deadLetter))
         : deadLetter,
       [...this.#typed.keys()],
     )
@@ -498,7 +500,7 @@ export class Consumer<V = string, K = string> {
     const reason = closedError('consumer')
     for (const held of all) held.abort.abort(reason)
     // Commit even if reading a partition failed. Partitions lost with the membership are no longer in the list.
-    if (this.#settings.autoCommit) await deadline.wait(this.#committer.commitProcessed(all))
+    if (this.#settings.autoCommit) await this.#committer.commitAtClose(all, deadline)
     this.#reporter.close()
     await this.#member?.close(deadline)
     deadline.end()
@@ -516,6 +518,7 @@ export class Consumer<V = string, K = string> {
     if (this.#claimed) throw invalidRequest('a consumer can only be used once: create another one')
     this.#claimed = true
     this.#start()
+    this.#deadLetterPolicy.open()
   }
 
   #start(): void {
@@ -525,6 +528,7 @@ export class Consumer<V = string, K = string> {
       onAssignment: assignment => this.#assign(assignment),
       onLost: error => this.#lose([...this.#held.values()], error),
       beforeCommit: offsets => this.#writes.beforeCommit(offsets),
+      excluded: () => this.#deadLetterPolicy.topics,
       onCrashes: warning => this.#reporter.warn('crashed', () => warning),
       onCommitted: offsets => {
         for (const entry of offsets) {
@@ -649,8 +653,7 @@ export class Consumer<V = string, K = string> {
     await Promise.all(revoked.map(held => held.idle()))
     await Promise.all(revoked.map(held => this.#writes.flush(held)))
     const still = revoked.filter(held => this.#holds(held))
-    if (this.#settings.autoCommit)
-      await this.#committer.inBackground(() => this.#committer.commitProcessed(still))
+    if (this.#settings.autoCommit) await this.#committer.autoCommit(still)
     const regained: AssignedPartition[] = []
     for (const held of still) {
       if (!this.#holds(held)) continue
@@ -720,9 +723,10 @@ export class Consumer<V = string, K = string> {
         held.onStart(start)
         held.lastDeliveryMs = this.#connection.clock.nowMs()
         this.#advanced.add(held)
-        // Commit the start offset. Otherwise the partition's next owner might resolve `latest` to a later offset.
-        if (offset === undefined && this.#settings.autoCommit && held.committed === undefined)
-          this.#committer.commitStart(held)
+        // The broker has not stored this start. The partition's next owner might resolve `latest` to a later offset.
+        const isNeeded = this.#settings.autoCommit || autoOffsetReset === 'latest'
+        if (offset === undefined && isNeeded && held.committed === undefined)
+          this.#committer.commitStart(held, start)
         else this.#commitAtEpochEnd(held)
       },
       onReadable: () => {
@@ -849,8 +853,7 @@ export class Consumer<V = string, K = string> {
     this.#advanced.add(held)
     if (held.isIdle) this.#commitAtEpochEnd(held)
     const deferred = held.replayCommits?.takeDeferred()
-    if (deferred !== undefined)
-      void this.#committer.inBackground(() => this.#committer.commit([deferred]))
+    if (deferred !== undefined) void this.#committer.inBackground([deferred])
     if (held.partner?.hasBuffered !== true) return
     this.#ready.add(held.partner)
     this.#changed.notify()
@@ -871,7 +874,29 @@ export class Consumer<V = string, K = string> {
     if (offset === undefined || revoking || !this.#holds(held)) return
     // A failed commit is retried on the next tick.
     const offsets = () => [{ topic, partition, generation, offset }]
-    void this.#committer.inBackground(() => this.#committer.commit(offsets))
+    void this.#committer.inBackground(offsets)
+  }
+
+  /** An application that does not commit there would wait forever, and never get the topic's newer records. */
+  #checkEpochEnd(held: HeldPartition): void {
+    this.#commitAtEpochEnd(held)
+    const nowMs = this.#connection.clock.nowMs()
+    const isBlocking = held.blocksEpoch && held.epochEndOffset(true) === undefined
+    held.blockedSinceMs = isBlocking ? (held.blockedSinceMs ?? nowMs) : undefined
+    const { rebalanceTimeoutMs: limit } = this.#settings
+    if (held.blockedSinceMs === undefined || nowMs - held.blockedSinceMs <= limit) return
+    const { topic, partition } = held
+    this.#fail(
+      new LogloomError(
+        'TIMEOUT',
+        `${topic} has more partitions, which group ${this.groupId} reads once it has committed the earlier records, ` +
+          `but ${topic}[${partition}] was not committed within ${limit} ms (rebalanceTimeoutMs)`,
+        { topic, partition, limit },
+        {
+          hint: 'commit the records that you have processed, also when no more arrive, or leave autoCommit on',
+        },
+      ),
+    )
   }
 
   #holds(held: HeldPartition): boolean {
@@ -890,9 +915,8 @@ export class Consumer<V = string, K = string> {
     this.#cancelTick = clock.schedule(Math.min(autoCommitIntervalMs, stalledAfterMs), () => {
       if (this.#closing !== undefined) return
       const due = this.#uncommitted().filter(({ revoking }) => !revoking)
-      // A rejection means that the partition moved, which a push reports. Other failures are retried on the next tick.
-      if (autoCommit) this.#committer.commitProcessed(due).catch(() => {})
-      else for (const held of due) this.#commitAtEpochEnd(held)
+      if (autoCommit) void this.#committer.autoCommit(due)
+      else for (const held of due) this.#checkEpochEnd(held)
       const inBody = this.#inBody === undefined ? [] : [this.#inBody]
       this.#reporter.check(this.#runner?.running ?? inBody, this.#held.values())
       // The check costs requests, and its only result is an event.

@@ -4,8 +4,8 @@
 // A consumer never reads its own dead-letter topics, even if its pattern matches them.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { type LogloomError, warn } from '../../wire/index.ts'
-import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { sleep } from '../base/clock.ts'
 import { isTransient } from '../base/failures.ts'
 import { unwrapTopic } from '../base/topic.ts'
@@ -45,6 +45,16 @@ export class DeadLetterPolicy {
     this.#settings = settings
     const { onInvalid } = settings
     if (typeof onInvalid === 'object') this.#topics.add(onInvalid.deadLetter)
+  }
+
+  get topics(): readonly string[] {
+    return [...this.#topics]
+  }
+
+  /** Call this once the application consumes. */
+  open(): void {
+    for (const topic of this.#topics)
+      this.#deadLetters.openExisting(topic, this.#settings.groupId, this.#reporter)
   }
 
   /** True if this consumer writes dead letters to the topic. */
@@ -117,16 +127,17 @@ export class DeadLetterPolicy {
   }
 }
 
-/** Wraps a dead-letter function, which may have been written as if it chose a topic. */
-export function warnOfTopicName(deadLetter: GiveUp): GiveUp {
+/** Wraps a dead-letter function, which may have been written as if it chose a topic. The record would be lost. */
+export function rejectTopicName(deadLetter: GiveUp): GiveUp {
   return (record, error) => {
     const result = deadLetter(record, error)
-    if (typeof result === 'string')
-      warnOnce(
-        'deadLetter',
-        'result',
-        () => 'the result of deadLetter is ignored: the function must store the record',
-      )
-    return result
+    if (typeof result !== 'string') return result
+    throw invalidRequest(
+      'deadLetter returned a string, but such a function must store the record itself',
+      {
+        field: 'deadLetter',
+        hint: 'pass the name of a topic instead of a function, or return nothing once the record is stored',
+      },
+    )
   }
 }

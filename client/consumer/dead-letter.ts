@@ -5,16 +5,21 @@
 // before it counts as processed, so none is lost, but a crash in between can write it twice. The added headers
 // replace those of an earlier failure. If the letter is too large for the topic, the error's details are dropped, and
 // then it is compressed, as its producer may have done. The headers that a replay needs are dropped last, with a
-// warning. An auto-created dead-letter topic gets the `max.message.bytes` of the record's topic, and room for them.
+// warning.
 
-import { invalidRequest } from '../../wire/errors.ts'
+import {
+  errorMessageLengthMax,
+  errorStackLengthMax,
+  failureHeaders,
+  failureHeadersBytesMax,
+} from '../../wire/dead-letters.ts'
+import { hasCode, invalidRequest } from '../../wire/errors.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { checkTopicName, type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { failureHeaderPrefix } from '../../wire/jobs.ts'
-import { ifMissing, isMissingTopic, isTooLarge } from '../base/failures.ts'
-import type { PartitionOffset } from '../base/positions.ts'
+import { isTooLarge, isTransient } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
-import { type MetadataCache, messageBytesOf } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
@@ -32,32 +37,30 @@ export interface FailureInfo {
   /** The number of deliveries, if known. */
   readonly deliveryCount?: number
   readonly error: unknown
+  readonly isJob?: boolean
 }
 
-const messageLengthMax = 1024
 const causesMax = 8
-const stackLengthMax = 4096
 /** The first of the added headers, which a replay needs. */
 const replayHeaderCount = 5
-/** The size of the added headers, unless an error has much text that is not ASCII. */
-const addedBytesMax = 8192
+/** How long an opened topic is trusted not to have been deleted and auto-created again. */
+const openedMs = 1000
 
 /** The ways to send a dead letter, tried in this order until it fits. */
 const sendModes = ['traced', 'plain', 'compressed'] as const
 export type SendMode = (typeof sendModes)[number]
 
+/** A job queue has only `send`. */
+export type QueueDeadLetters = Pick<DeadLetters, 'send'> &
+  Partial<Pick<DeadLetters, 'openExisting'>>
+
 export class DeadLetters {
   readonly #connection: Connection
-  readonly #metadata: MetadataCache
+  readonly #opened = new Map<string, { readonly untilMs: number; readonly done: Promise<void> }>()
   readonly #producer: (mode: SendMode) => Producer
 
-  constructor(
-    connection: Connection,
-    metadata: MetadataCache,
-    producer: (mode: SendMode) => Producer,
-  ) {
+  constructor(connection: Connection, producer: (mode: SendMode) => Producer) {
     this.#connection = connection
-    this.#metadata = metadata
     this.#producer = producer
   }
 
@@ -73,8 +76,16 @@ export class DeadLetters {
     const original = originalOf(record)
     const headers = original.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
     checkDeadLetterTopic(to, [original.topic])
-    await this.#createLike(to, original.topic)
-    const all = originHeaders(original, timestamp, failure)
+    const { group, deliveryCount } = failure
+    // The topic of a job queue's failures is opened with the queue.
+    if (failure.isJob !== true) await this.#openOnce(to, group, original.topic)
+    const all = failureHeaders({
+      ...original,
+      group,
+      timestamp,
+      deliveryCount,
+      ...errorFields(failure.error),
+    })
     /** Drops added headers until it fits, but keeps the first `keptMin`. @returns the error if it does not fit */
     const trySend = async (mode: SendMode, count: number, keptMin: number): Promise<unknown> => {
       const producer = this.#producer(mode)
@@ -102,27 +113,51 @@ export class DeadLetters {
     const name = `${original.topic}[${original.partition}] ${original.offset}`
     warn(
       `the dead letter of ${name} has no room for its origin, so it cannot be replayed: ` +
-        `raise max.message.bytes of ${to} by ${addedBytesMax}`,
+        `raise max.message.bytes of ${to} by ${failureHeadersBytesMax}`,
       'LOGLOOM_MISTAKE',
     )
   }
 
-  /** If the broker would auto-create `topic`, creates it with room for the dead letters of `like`. */
-  async #createLike(topic: string, like: string): Promise<void> {
-    const metadata = this.#metadata
+  /** For a member that starts: the topic may have letters that were written without opening it. */
+  openExisting(
+    topic: string,
+    group: string,
+    reporter: { warn(kind: string, message: () => string): void },
+  ): void {
+    this.#open(topic, group).catch((error: unknown) => {
+      // The next letter opens it, and the member's other requests report an outage.
+      if (isTransient(error) || hasCode(error, ['CONNECTION_CLOSED'])) return
+      reporter.warn(
+        'deadLetter',
+        () => `cannot use ${topic} for dead letters: ${errorMessage(error)}`,
+      )
+    })
+  }
+
+  /**
+   * Tells the broker that `topic` holds dead letters, so that its default retention spares them. With `source`, the
+   * broker also creates it, if it would auto-create it.
+   */
+  async #open(topic: string, group: string, source?: string): Promise<void> {
     try {
-      await metadata.load(topic)
+      await this.#connection.call('openDeadLetters', { topic, group, ...(source && { source }) })
     } catch (error) {
-      // The write that follows reports other errors.
-      if (!isMissingTopic(error) || error.details['autoCreate'] !== true) return
-      const source = await this.#connection
-        .call('describeTopic', { topic: like, brief: true })
-        .catch(ifMissing({}))
-      const bytesMax = Math.min(messageBytesOf(source) + addedBytesMax, metadata.anyBatchBytesMax)
-      if (!(bytesMax > metadata.batchBytesMax(topic))) return
-      const config = { 'max.message.bytes': String(bytesMax) }
-      await this.#connection.call('createTopic', { topic, config, ifNotExists: true })
+      // A broker of the previous release has no such operation. The next letter tries again.
+      if (!hasCode(error, ['UNKNOWN_OP'])) throw error
     }
+  }
+
+  /** A burst of letters shares one request. */
+  #openOnce(topic: string, group: string, source: string): Promise<void> {
+    const nowMs = this.#connection.clock.nowMs()
+    for (const [name, { untilMs }] of this.#opened) if (untilMs <= nowMs) this.#opened.delete(name)
+    return getOrInsert(this.#opened, topic, () => ({
+      untilMs: nowMs + openedMs,
+      done: this.#open(topic, group, source).catch((error: unknown) => {
+        this.#opened.delete(topic)
+        throw error
+      }),
+    })).done
   }
 }
 
@@ -148,25 +183,9 @@ export function checkDeadLetterTopic(to: string, topics: readonly string[]): voi
 
 type OriginHeaders = readonly (readonly [string, string])[]
 
-/** The most important headers first. */
-function originHeaders(
-  { topic, partition, offset }: PartitionOffset,
-  timestamp: number,
-  { group, deliveryCount, error }: FailureInfo,
-): OriginHeaders {
-  const stack = stackWithCauses(error)
-  return [
-    ['__dlq.errors.topic', topic],
-    ['__dlq.errors.partition', String(partition)],
-    ['__dlq.errors.offset', String(offset)],
-    ['__dlq.errors.group', group],
-    ['__dlq.errors.timestamp', String(timestamp)],
-    ...(deliveryCount === undefined
-      ? []
-      : [['__dlq.errors.delivery.count', String(deliveryCount)] as const]),
-    ['__dlq.errors.message', storedMessage(error)],
-    ...(stack === '' ? [] : [['__dlq.errors.stack', stack] as const]),
-  ]
+/** What a dead letter stores of an error. */
+export function errorFields(error: unknown): { readonly message: string; readonly stack: string } {
+  return { message: storedMessage(error), stack: stackWithCauses(error) }
 }
 
 /** Describes any value that a handler can throw. */
@@ -179,7 +198,7 @@ export function errorMessage(error: unknown): string {
 
 /** Applications compare and display it, so it has nothing but the error's own message. */
 export function storedMessage(error: unknown): string {
-  return errorMessage(error).slice(0, messageLengthMax)
+  return errorMessage(error).slice(0, errorMessageLengthMax)
 }
 
 /** The stack, followed by a line for each cause and each member of an AggregateError. Its length is bounded. */
@@ -195,13 +214,13 @@ export function stackWithCauses(error: unknown): string {
       if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
     }
     if (each === error) continue
-    let text = errorMessage(each).slice(0, messageLengthMax / 4)
+    let text = errorMessage(each).slice(0, errorMessageLengthMax / 4)
     if (code && !text.includes(code)) text = `${text} (${code})`.trimStart()
     // Wrappers often repeat the message of their cause.
     if (!(message + causes).includes(text)) causes += `\ncaused by: ${text}`
   }
-  causes = causes.slice(0, stackLengthMax / 2)
-  return (errorStack(error) ?? '').slice(0, stackLengthMax - causes.length) + causes
+  causes = causes.slice(0, errorStackLengthMax / 2)
+  return (errorStack(error) ?? '').slice(0, errorStackLengthMax - causes.length) + causes
 }
 
 function linksOf(error: unknown) {

@@ -45,7 +45,7 @@ interface RateLimit {
   lastMessage: () => string
 }
 
-export class FailureReporter<Info extends Attempt> {
+export class FailureReporter<Info extends RecordPosition> {
   readonly #connection: Connection
   readonly #options: ReporterOptions<Info>
   readonly #limits = new Map<string, RateLimit>()
@@ -60,7 +60,7 @@ export class FailureReporter<Info extends Attempt> {
   }
 
   /** `result` completes the warning after the record's position. Never throws, even if `onError` does. */
-  reportAttempt(info: Info, error: unknown, result: () => string): void {
+  reportAttempt(info: Info & Attempt, error: unknown, result: () => string): void {
     const kind = outcomeKinds[info.outcome]
     this.count(kind, info)
     if (!this.callOnError(info, error))

@@ -74,6 +74,8 @@ export interface GroupMemberEvents {
   readonly onCrashes: (warning: string) => void
   /** The member has failed permanently. */
   readonly onFailed: (error: LogloomError) => void
+  /** The topics that the member does not read, even if its pattern matches them. */
+  readonly excluded: () => readonly string[]
 }
 
 interface QueuedCommit {
@@ -100,6 +102,8 @@ export class GroupMember {
   #nextCommits: QueuedCommit[] | undefined
   /** True once a join has been sent. It may take effect even if its response is no longer awaited. */
   #isJoinSent = false
+  /** If the log has lost the group, a start that the broker stores would skip records. */
+  #hasDiverged = false
 
   constructor(connection: Connection, settings: ConsumerSettings, events: GroupMemberEvents) {
     this.#connection = connection
@@ -268,7 +272,7 @@ export class GroupMember {
   async #join(link: Link): Promise<void> {
     const { clock, backoff, requestTimeoutMs } = this.#connection
     const { groupId, groupInstanceId, topics, pattern, assignor } = this.#settings
-    const { sessionTimeoutMs, rebalanceTimeoutMs } = this.#settings
+    const { autoOffsetReset, sessionTimeoutMs, rebalanceTimeoutMs } = this.#settings
     for (let attempt = 0; !this.#stop.signal.aborted && this.#connection.link === link; attempt++) {
       const memberId = this.#id
       this.#stopPushes()
@@ -290,6 +294,7 @@ export class GroupMember {
           steps: true,
           notify: true,
           replays: true,
+          ...(!this.#hasDiverged && { autoOffsetReset, excluded: this.#events.excluded() }),
         }
         this.#isJoinSent = true
         const response = await link.request('joinGroup', fields, {
@@ -326,7 +331,11 @@ export class GroupMember {
   #onAssignmentFrame(link: Link, frame: Frame): void {
     if (this.#stop.signal.aborted || this.#connection.link !== link) return
     if (frame['error'] === undefined) {
-      this.#events.onAssignment(assignmentOf(frame))
+      const { autoCommit, autoOffsetReset } = this.#settings
+      // A group that never commits reads whatever is left from the beginning, and misses nothing if that has moved.
+      const isRestarted =
+        frame['onlyStarts'] === true && !autoCommit && autoOffsetReset === 'earliest'
+      this.#events.onAssignment(assignmentOf(frame, !isRestarted))
       return
     }
     const error = LogloomError.fromWire(frame['error'] as WireError)
@@ -348,6 +357,7 @@ export class GroupMember {
 
   /** Its commits may be lost with their output, so it starts over from those that have survived. */
   #replaceMember(link: Link, divergence: LogloomError): void {
+    this.#hasDiverged = true
     this.#remove(link, this.#id)
     this.#events.onLost(divergence)
     this.#takeNewId(divergence)
@@ -375,7 +385,7 @@ const leaveTimeoutMs = 5000
 /** Keeps a request below the broker's limit on elements per frame. */
 const partitionsPerRequest = 1500
 
-function assignmentOf(frame: Frame): Assignment {
+function assignmentOf(frame: Frame, hasOffsets: boolean): Assignment {
   const rows = (key: string): readonly Frame[] => (frame[key] as readonly Frame[] | undefined) ?? []
   const partitionOf = (row: Frame): OwnedPartition => ({
     topic: String(row['topic']),
@@ -385,7 +395,7 @@ function assignmentOf(frame: Frame): Assignment {
   return {
     assigned: rows('assigned').map(row => ({
       ...partitionOf(row),
-      offset: typeof row['offset'] === 'number' ? row['offset'] : undefined,
+      offset: hasOffsets && typeof row['offset'] === 'number' ? row['offset'] : undefined,
       until: Number(row['until'] ?? Number.POSITIVE_INFINITY),
       partitions: Number(row['partitions'] ?? Number.POSITIVE_INFINITY),
     })),

@@ -7,10 +7,11 @@ import { isMissingTopic } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadGap } from '../reader/read-options.ts'
 import type { ConsumerErrorInfo, ConsumerSettings } from './consumer-options.ts'
-import { FailureReporter, nameOf, type RecordPosition } from './failure-reporter.ts'
+import { errorMessage } from './dead-letter.ts'
+import { type Attempt, FailureReporter, nameOf, type RecordPosition } from './failure-reporter.ts'
 import type { HeldPartition } from './held-partition.ts'
 
-type Outcome = ConsumerErrorInfo['outcome']
+type Outcome = Exclude<ConsumerErrorInfo['outcome'], 'uncommitted'>
 
 /** Something that a check has seen before. */
 interface Seen {
@@ -41,7 +42,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     { deliveryCount = 1, attempts = 1, to = this.deadLetterTopic, stored = record } = {},
   ): void {
     const { topic, partition, offset } = record
-    const info = { topic, partition, offset, deliveryCount, outcome } as ConsumerErrorInfo
+    const info = { topic, partition, offset, deliveryCount, outcome } as ConsumerErrorInfo & Attempt
     this.reportAttempt(info, error, () => {
       const target = [
         '--topic',
@@ -59,6 +60,23 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       }[outcome]
       return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
     })
+  }
+
+  /** For a failed automatic commit. `offset` is the one that it would have stored. */
+  reportUncommitted({ topic, partition, offset }: RecordPosition, error: unknown): void {
+    const info = {
+      topic,
+      partition,
+      offset,
+      deliveryCount: 0,
+      outcome: 'uncommitted',
+    } as ConsumerErrorInfo
+    if (this.callOnError(info, error)) return
+    this.warn(
+      'uncommitted',
+      () =>
+        `cannot commit ${nameOf(info)}, so the records since the last commit may run twice: ${errorMessage(error)}`,
+    )
   }
 
   /** Counts the error that stops the reading of a partition. @returns the error for the application */

@@ -38,6 +38,8 @@ export class HeldPartition implements OwnedPartition {
   readonly replayCommits: ReplayCommits | undefined
   /** A partition's replay partition, and the reverse. They are assigned, paused and revoked together. */
   partner: HeldPartition | undefined
+  /** Since when {@link blocksEpoch} has been true, in ms. */
+  blockedSinceMs: number | undefined
   /** When the reader last delivered a batch, in ms. */
   lastDeliveryMs: number
   /** The rest of the previous batch, which was put back. */
@@ -127,6 +129,11 @@ export class HeldPartition implements OwnedPartition {
     return manual && this.#deliveredEnd !== undefined && committed < this.#deliveredEnd
       ? undefined
       : uncommitted
+  }
+
+  /** True if the group waits for the application to commit the end of an epoch, which this member has reached. */
+  get blocksEpoch(): boolean {
+    return (this.uncommitted ?? -1) >= this.#until && (this.committed ?? -1) < this.#until
   }
 
   get paused(): boolean {

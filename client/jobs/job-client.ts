@@ -8,7 +8,7 @@ import { Notifier } from '../base/notifier.ts'
 import type { Committer } from '../commit/committer.ts'
 import type { CallOptions, Connection } from '../connection/connection.ts'
 import { MetadataCache } from '../connection/metadata-cache.ts'
-import type { DeadLetters } from '../consumer/dead-letter.ts'
+import type { DeadLetters, QueueDeadLetters } from '../consumer/dead-letter.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { QueueOptions } from '../queue/queue-options.ts'
@@ -22,7 +22,7 @@ export interface JobClientOptions {
   readonly committer: Committer
   readonly deadLetters: DeadLetters
   newProducer(metadata: MetadataCache): Producer
-  newQueue(options: QueueOptions, deadLetters: Pick<DeadLetters, 'send'>): Queue<unknown, unknown>
+  newQueue(options: QueueOptions, deadLetters: QueueDeadLetters): Queue<unknown, unknown>
 }
 
 const openTopicsMax = 1000

@@ -101,11 +101,12 @@ function failedJobs(client: JobClient, attempts: number): Pick<DeadLetters, 'sen
         deliveryCount: Math.min(given.deliveryCount ?? attempts, attempts),
       }
       const id = jobIdOf(record)
-      if (id === undefined) return client.options.deadLetters.send(to, record, failure, ack)
+      if (id === undefined)
+        return client.options.deadLetters.send(to, record, { ...failure, isJob: true }, ack)
       const error = storedMessage(failure.error)
       const request = { tables: [], jobs: [{ ...actionOf('fail', id, record), error }] }
       const wrap = (own: Publisher): Publisher => client.options.committer.publisherOf(request, own)
-      return client.options.deadLetters.send(to, record, failure, ack, wrap)
+      return client.options.deadLetters.send(to, record, { ...failure, isJob: true }, ack, wrap)
     },
   }
 }

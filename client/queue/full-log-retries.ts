@@ -25,11 +25,11 @@ export class FullLogRetries {
   }
 
   /** @throws other errors at once, and STORAGE_FULL once `mayWait` returns false */
-  async send(
+  async send<R>(
     record: PartitionOffset,
-    write: () => Promise<void>,
+    write: () => Promise<R>,
     mayWait: (error: unknown) => boolean,
-  ): Promise<void> {
+  ): Promise<R> {
     const isOlder = ({ topic, partition, offset }: PartitionOffset): boolean =>
       offset < record.offset && partition === record.partition && topic === record.topic
     try {

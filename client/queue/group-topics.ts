@@ -5,6 +5,7 @@
 // A topic that did not exist at first is read from the beginning regardless of `autoOffsetReset`, because all its
 // records are newer than the queue. Missing topics do not hold up the existing ones.
 
+import { hasCode } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { isMissingTopic } from '../base/failures.ts'
@@ -92,7 +93,7 @@ export class GroupTopics {
     const remaining = new Set(names)
     while (remaining.size > 0) {
       const topics = [...remaining]
-      const rules = { deliveryCountLimit, keepsDead: deadLetter !== undefined }
+      const rules = { deliveryCountLimit, keepsDead: deadLetter !== false }
       const fields: Frame = { group, topics, autoOffsetReset, ...rules }
       try {
         await this.#connection.call('openShareGroup', fields, { signal })
@@ -105,8 +106,20 @@ export class GroupTopics {
         if (!remaining.delete(missing)) return
         if (this.#late.has(missing)) continue
         this.#late.add(missing)
+        await this.#await(missing, { group, ...rules }, signal)
         reportMissingTopic(this.#connection, missing, error, signal)
       }
+    }
+  }
+
+  /** Has the group remember a missing topic, which may be created while no worker runs. */
+  async #await(topic: string, fields: Frame, signal: AbortSignal): Promise<void> {
+    try {
+      const request = { ...fields, topics: [], awaited: [topic] }
+      await this.#connection.call('openShareGroup', request, { signal })
+    } catch (error) {
+      // A broker of the previous release needs an existing topic.
+      if (!hasCode(error, ['INVALID_REQUEST']) || error.details['field'] !== 'topics') throw error
     }
   }
 }

@@ -9,11 +9,12 @@ import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { limitPause, waitForMove } from '../connection/move-guards.ts'
-import type { DeadLetters } from '../consumer/dead-letter.ts'
+import type { QueueDeadLetters } from '../consumer/dead-letter.ts'
 import { originalOf } from '../consumer/replayed-record.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
 import { isLost } from './ack-requests.ts'
+import { DefaultDeadLetters } from './default-dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { Fetcher } from './fetcher.ts'
 import { FullLogRetries } from './full-log-retries.ts'
@@ -32,7 +33,7 @@ const leaveTimeoutMs = 5000
 
 export interface QueueMemberOptions extends RunSettings {
   readonly connection: Connection
-  readonly deadLetters: Pick<DeadLetters, 'send'>
+  readonly deadLetters: QueueDeadLetters
   readonly deliveryTimeoutMs: number
   /** These two are passed in, so that the browser's chunk does not duplicate their code. The member closes the lane. */
   readonly lane: CommandLane
@@ -100,6 +101,7 @@ export class QueueMember {
     const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
     const settler = new Settler({
       ...parts,
+      defaultDeadLetters: new DefaultDeadLetters(connection, settings.group),
       isClosed: () => this.#left.signal.aborted || connection.closedBy !== undefined,
       onFailure: error => dispatcher.fail(error),
     })
@@ -142,6 +144,8 @@ export class QueueMember {
     })
     this.#fetching = this.#fetcher.run().catch(this.fail)
     this.#scheduleRenewal()
+    const { deadLetter, group } = settings
+    if (deadLetter) this.#options.deadLetters.openExisting?.(deadLetter, group, this.reporter)
   }
 
   /** Stops the queue with this error. */

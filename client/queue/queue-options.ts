@@ -30,7 +30,7 @@ export interface QueueErrorInfo extends PartitionOffset {
   /** The record's stored value. */
   readonly bytes: Uint8Array | null
   readonly deliveryCount: number
-  /** `dropped` means that it is never delivered again, and that there is no dead-letter topic. */
+  /** `dropped` means that it is never delivered again, and that it has no dead letter. */
   readonly outcome: 'retry' | 'deadLetter' | 'dropped'
 }
 
@@ -55,13 +55,13 @@ export interface QueueOptions extends DecodeOptions {
    * and {@link Queue.run} starts the next record. Default: 300000.
    */
   readonly maxProcessingMs?: number | undefined
-  /** The number of delivery attempts after which a record is dead-lettered or archived. Default: 5. */
+  /** The number of delivery attempts after which a record is dead-lettered. Default: 5. */
   readonly deliveryCountLimit?: number | undefined
   /**
    * The topic for records that are rejected or reach the delivery limit. They are copied unchanged, atomically with
-   * their acknowledgment. Default: none, so they are archived and never delivered again.
+   * their acknowledgment. `false` drops them. Default: `__dlq.TOPIC`, which the broker creates and writes.
    */
-  readonly deadLetter?: TopicOrName | undefined
+  readonly deadLetter?: TopicOrName | false | undefined
   /**
    * The number of records to hold at a time, however slow the handlers are. Default: one per handler, plus those that
    * will start within about 50 ms or three round trips.
@@ -145,7 +145,8 @@ export interface QueueSettings {
   readonly deliveryCountLimit: number
   /** False if `deliveryCountLimit` is the default. */
   readonly hasDeliveryCountLimit: boolean
-  readonly deadLetter: string | undefined
+  /** Undefined for the default topic. */
+  readonly deadLetter: string | false | undefined
   readonly maxRecords: number | undefined
   readonly maxBytes: number
   readonly ackLingerMs: number | undefined
@@ -162,7 +163,8 @@ export function queueSettings(o: QueueOptions): QueueSettings {
   if (topics.length === 0) throw invalidRequest('a queue needs topics')
   const names = topics.map(topic => topicName(topic))
   for (const name of names) checkTopicName(name)
-  if (o.deadLetter !== undefined) checkDeadLetterTopic(unwrapTopic(o.deadLetter), names)
+  const deadLetter = o.deadLetter === false ? false : unwrapTopic(o.deadLetter)
+  if (deadLetter !== undefined && deadLetter !== false) checkDeadLetterTopic(deadLetter, names)
   if (o.onError !== undefined && typeof o.onError !== 'function') {
     throw invalidRequest('onError must be a function', { field: 'onError' })
   }
@@ -186,7 +188,7 @@ export function queueSettings(o: QueueOptions): QueueSettings {
       deliveryCountLimitMax,
     ),
     hasDeliveryCountLimit: o.deliveryCountLimit !== undefined,
-    deadLetter: unwrapTopic(o.deadLetter),
+    deadLetter,
     maxRecords:
       o.maxRecords === undefined
         ? undefined

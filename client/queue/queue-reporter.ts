@@ -1,5 +1,6 @@
 // The failures of a queue or a job worker.
 
+import { defaultDeadLetterTopic } from '../../wire/dead-letters.ts'
 import { isMissingTopic } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import {
@@ -35,8 +36,8 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
       const attempt = `attempt ${Math.min(info.deliveryCount, deliveryCountLimit)} of ${deliveryCountLimit}`
       const result = {
         retry: 'will be retried',
-        deadLetter: `was moved to ${deadLetter}`,
-        dropped: 'was dropped (set deadLetter to keep such records)',
+        deadLetter: `was moved to ${deadLetter || defaultDeadLetterTopic(info.topic)}`,
+        dropped: `was dropped, because ${deadLetter === false ? 'deadLetter is false' : 'it has expired'}`,
       }[outcome]
       const job = info.id === undefined ? '' : `(job ${JSON.stringify(info.id)}) `
       return `${job}failed on ${attempt} and ${result}`

@@ -21,7 +21,7 @@ import { WriteTracker } from '../base/pending-writes.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import { controlRoute } from '../connection/control-link.ts'
-import type { DeadLetters } from '../consumer/dead-letter.ts'
+import type { QueueDeadLetters } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
 import { originalOf } from '../consumer/replayed-record.ts'
 import { CommandLane } from '../producer/command-lane.ts'
@@ -47,7 +47,7 @@ import { type QueueHandler, type QueueRecord, recordsIn } from './queue-record.t
 export class Queue<V = string, K = string> {
   readonly #connection: Connection
   readonly #settings: QueueSettings
-  readonly #deadLetters: Pick<DeadLetters, 'send'>
+  readonly #deadLetters: QueueDeadLetters
   readonly #onClosed: (queue: Queue<never, never>) => void
   readonly #deliveryTimeoutMs: number
   readonly #decoders: ReadonlyMap<string, Decoder>
@@ -72,7 +72,7 @@ export class Queue<V = string, K = string> {
   /** Use {@link Client.queue} instead. */
   constructor(
     connection: Connection,
-    deadLetters: Pick<DeadLetters, 'send'>,
+    deadLetters: QueueDeadLetters,
     settings: QueueSettings,
     o: {
       readonly deliveryTimeoutMs: number
@@ -163,7 +163,7 @@ export class Queue<V = string, K = string> {
         handler: this.#connection.tracing?.wrapHandler(this.group, handler) ?? handler,
         decode: held => this.#decode(held),
         yieldIfNeeded: yieldCheckFor(this.#connection.clock),
-        hasDeadLetter: this.#settings.deadLetter !== undefined,
+        hasDeadLetter: this.#settings.deadLetter !== false,
         writes: this.#writes,
       })
     } finally {
@@ -239,13 +239,13 @@ export class Queue<V = string, K = string> {
 
   /**
    * Returns undefined if the record could not be decoded and was dead-lettered.
-   * @throws INVALID_REQUEST if it cannot be decoded and there is no dead-letter topic
+   * @throws INVALID_REQUEST if it cannot be decoded and `deadLetter` is false
    */
   async #decodeOrDeadLetter(held: HeldRecord): Promise<QueueRecord<V, K> | undefined> {
     try {
       return this.#decode(held)
     } catch (error) {
-      if (this.#settings.deadLetter === undefined) throw error
+      if (this.#settings.deadLetter === false) throw error
       await this.#settler.fail(held, error, true)
       return undefined
     }

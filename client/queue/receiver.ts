@@ -108,9 +108,7 @@ export class Receiver {
   /** An earlier member may have crashed on such a record, so it is not processed again. */
   #isDead(deliveryCount: number, suspect: Suspect | undefined): boolean {
     const { deadLetter, deliveryCountLimit } = this.#options.settings
-    return (
-      suspect?.isDead === true || (deliveryCount > deliveryCountLimit && deadLetter !== undefined)
-    )
+    return suspect?.isDead === true || (deliveryCount > deliveryCountLimit && deadLetter !== false)
   }
 
   #deadReason({ deliveryCount }: HeldRecord, suspect: Suspect | undefined): Error {

@@ -6,7 +6,7 @@
 
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
-import { invalidRequest } from '../../wire/errors.ts'
+import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
@@ -16,10 +16,16 @@ import { formatValue } from '../base/values.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
+import type { DefaultDeadLetters } from './default-dead-letters.ts'
 import type { FullLogRetries } from './full-log-retries.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
-import { type QueueSettings, recordLockDurationMsMax, releaseDelayMsMax } from './queue-options.ts'
+import {
+  type QueueErrorInfo,
+  type QueueSettings,
+  recordLockDurationMsMax,
+  releaseDelayMsMax,
+} from './queue-options.ts'
 import type { QueueReporter } from './queue-reporter.ts'
 
 export interface SettlerOptions {
@@ -31,6 +37,7 @@ export interface SettlerOptions {
   readonly acks: AckBatcher
   readonly records: HeldRecords
   readonly deadLetters: Pick<DeadLetters, 'send'>
+  readonly defaultDeadLetters: DefaultDeadLetters
   readonly fullLog: FullLogRetries
   /** Aborts when the queue starts to close. */
   readonly signal: AbortSignal
@@ -44,6 +51,7 @@ export interface SettlerOptions {
 /** The acknowledgment of a longer attempt does not linger, because the next handler may block the event loop. */
 const longAttemptMs = 100
 const retryDelayMs = 100
+const upgradeDelayMs = 60_000
 
 export class Settler {
   readonly #options: SettlerOptions
@@ -106,28 +114,38 @@ export class Settler {
     )
   }
 
-  /** Dead-letters the record, or drops it if there is no dead-letter topic. */
+  /** Dead-letters the record, or drops it with `deadLetter: false`. */
   async reject(held: HeldRecord, error: unknown, isRetried = false): Promise<void> {
-    const { clock, deadLetters, fullLog, reporter, settings } = this.#options
+    const { reporter, settings } = this.#options
+    let outcome: QueueErrorInfo['outcome'] = 'dropped'
+    try {
+      if (settings.deadLetter === false) await this.#acknowledge(held, 'reject', 0)
+      else if (await this.#deadLetter(held, error, isRetried)) outcome = 'deadLetter'
+    } catch (cause) {
+      if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
+      // A broker of the previous release cannot move the record. It stays in the queue until that is upgraded.
+      await this.#acknowledge(held, 'release', upgradeDelayMs)
+      outcome = 'retry'
+    }
+    reporter.reportOutcome(held, error, outcome)
+  }
+
+  /** @returns false if retention has deleted the record, so that the broker could not copy it */
+  #deadLetter(held: HeldRecord, error: unknown, isRetried: boolean): Promise<boolean> {
+    const { clock, deadLetters, defaultDeadLetters, fullLog, settings } = this.#options
     const { deadLetter, group } = settings
     const { raw, deliveryCount } = held
-    if (deadLetter === undefined) await this.#acknowledge(held, 'reject', 0)
-    else {
-      const failure = { group, deliveryCount, error }
-      const mayWait = (cause: unknown) =>
-        (isRetried || clock.nowMs() < held.deadlineMs) && this.#reportIfTransient(cause)
-      const write = (ack: Frame) => {
-        const once = () => deadLetters.send(deadLetter, raw, failure, ack)
-        return fullLog.send(raw, () => this.#inOrder?.run(once) ?? once(), mayWait)
-      }
-      const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
-      await this.acknowledgeWith(
-        [held],
-        send,
-        held.fetched.hasIsolation ? 'deadLettered' : 'accept',
-      )
+    const mayWait = (cause: unknown) =>
+      (isRetried || clock.nowMs() < held.deadlineMs) && this.#reportIfTransient(cause)
+    const once = async (ack: Frame): Promise<boolean> => {
+      if (!deadLetter) return defaultDeadLetters.send(held, ack['memberId'] as string, error)
+      const send = () => deadLetters.send(deadLetter, raw, { group, deliveryCount, error }, ack)
+      await (this.#inOrder?.run(send) ?? send())
+      return true
     }
-    reporter.reportOutcome(held, error, deadLetter === undefined ? 'dropped' : 'deadLetter')
+    const write = (ack: Frame) => fullLog.send(raw, () => once(ack), mayWait)
+    const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
+    return this.acknowledgeWith([held], send, held.fetched.hasIsolation ? 'deadLettered' : 'accept')
   }
 
   /**
@@ -265,7 +283,7 @@ export class Settler {
   }
 
   /** Giving up would run the handler again after its last attempt. */
-  async #retryTransient(send: () => Promise<void>): Promise<void> {
+  async #retryTransient<R>(send: () => Promise<R>): Promise<R> {
     for (; ; await sleep(this.#options.clock, retryDelayMs)) {
       try {
         return await send()

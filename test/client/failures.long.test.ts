@@ -75,7 +75,7 @@ const subjects: Readonly<Record<'group' | 'queue' | 'jobs', Subject>> = {
         autoOffsetReset: 'earliest',
         recordLockDurationMs: timeoutMs,
         maxProcessingMs: hangMs,
-        deadLetter: keepsLetters ? 'dlq' : undefined,
+        deadLetter: keepsLetters && 'dlq',
       })
       const retry = { attempts: 2, backoffMs: 1 }
       return {

@@ -45,6 +45,7 @@ const probes: readonly (readonly [level: number, command: Command, rejection?: s
   [22, commandOf(jobState, { type: 'expireJobs', topicId: missingTopic })],
   [23, { type: 'revokeSubject', minter: 'User:probe', subject: 'probe', time: 1, keepMs: 1 }],
   [25, commandOf(jobState, { type: 'skipJobs', topicId: missingTopic, partition: 0, before: 0 })],
+  [35, { type: 'retain', partitions: [[missingTopic, 0, 0]], ms: -1, bytes: -1, batchesMax: 1 }],
 ]
 
 export class RollingUpgrade {

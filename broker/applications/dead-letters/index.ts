@@ -1,10 +1,15 @@
-// Lists dead letters, and replays them to the group or queue that failed (docs/develop/failures.md, ADR 22).
+// Keeps and lists dead letters, and replays them to the group or queue that failed (docs/develop/failures.md, ADR 22).
 
-import type { DeadLetter, DeadLetterPage } from '../../../wire/dead-letters.ts'
+import {
+  type DeadLetter,
+  type DeadLetterPage,
+  deadLettersConfigKey,
+} from '../../../wire/dead-letters.ts'
 import { invalidField } from '../../../wire/errors.ts'
 import { array, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { commandOf } from '../../core/state/application.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
 import { rowsKeyBytesMax } from '../../core/state/rows/rows.ts'
 import type { Application, ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -12,6 +17,9 @@ import { topic as mayUseTopic } from '../../service/permissions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import { lostMessage } from '../../service/read/selected-records.ts'
+import { expiryTask } from './expiry.ts'
+import { keepOperation } from './keep.ts'
+import { openOperation } from './letter-topic.ts'
 import {
   failureField,
   type LetterSelection,
@@ -20,6 +28,7 @@ import {
   readPending,
 } from './pending.ts'
 import { replayDeadLetters } from './replay.ts'
+import { returnReplays } from './return-replays.ts'
 import { deadLetterState, pageRowsMax } from './state/machine.ts'
 import { topicKeyBytes } from './state/replayed-ranges.ts'
 
@@ -42,7 +51,32 @@ const replay: ApplicationOperation<LetterSelection> = {
 export const deadLetters: Application = {
   state: deadLetterState,
   start: context => ({
-    operations: { listDeadLetters: list, replayDeadLetters: replay },
+    operations: {
+      openDeadLetters: openOperation,
+      keepDeadLetters: keepOperation,
+      listDeadLetters: list,
+      replayDeadLetters: replay,
+    },
+    topicSettings: {
+      [deadLettersConfigKey]: {
+        type: 'boolean',
+        default: 'false',
+        values: ['true', 'false'],
+        doc: 'The topic holds dead letters. A retention time that nobody has set keeps the pending ones.',
+      },
+    },
+    rules: {
+      checkChange(command) {
+        // An older broker would store the setting, but not enforce it.
+        if ('config' in command && deadLettersConfigKey in command.config)
+          context.broker.levels.require(
+            `the topic setting ${deadLettersConfigKey}`,
+            safeDefaultsLevel,
+          )
+      },
+      prepareGroupDeletion: group => returnReplays(context, group),
+    },
+    tasks: [expiryTask(context)],
     restorePage: (_restore, page) => restorePage(context, page),
   }),
 }

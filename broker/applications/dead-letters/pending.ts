@@ -21,13 +21,13 @@ export interface LetterSelection {
   readonly from: number
   readonly to: number
   /** Ascending. */
-  readonly offsets: readonly number[] | undefined
-  readonly group: string | undefined
-  readonly source: string | undefined
-  readonly key: Uint8Array | undefined
-  readonly error: string | undefined
-  readonly since: number | undefined
-  readonly until: number | undefined
+  readonly offsets?: readonly number[] | undefined
+  readonly group?: string | undefined
+  readonly source?: string | undefined
+  readonly key?: Uint8Array | undefined
+  readonly error?: string | undefined
+  readonly since?: number | undefined
+  readonly until?: number | undefined
 }
 
 /** The group that a dead letter goes back to, and the topic that it came from. */
@@ -54,7 +54,7 @@ export interface PendingPage {
 }
 
 /** The records that one request reads, so that a command takes a few milliseconds to apply. */
-const pageRecordsMax = 200
+export const pageRecordsMax = 200
 /** A record of this size has a page to itself, so that a command stays below the size of an entry. */
 const largeRecordBytes = 256 << 10
 const offsetsMax = 10_000

@@ -1,13 +1,11 @@
 // `replayDeadLetters` (protocol.md 10.7): copies one page of dead letters to the replay topics of their groups.
 
-import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
-import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'
+import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { type ReplayPage, replayOffsetHeader } from '../../../wire/dead-letters.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { commandOf } from '../../core/state/application.ts'
-import type { PartitionBatch } from '../../core/state/commands.ts'
 import { consumerFailuresLevel } from '../../core/state/feature-level.ts'
 import { heapWeights } from '../../core/state/heap-size.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
@@ -19,6 +17,7 @@ import { lostError } from '../../service/read/selected-records.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import { appendRecords } from '../../service/write/append.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
+import { batchesOf } from './batches.ts'
 import {
   type LetterSelection,
   numberField,
@@ -44,8 +43,6 @@ const targetErrors = [
   'INVALID_RECORD',
   'MESSAGE_TOO_LARGE',
 ] as const
-/** Larger batches are compressed, as the record's producer may have done. */
-const plainBytesMax = 512 << 10
 
 export async function replayDeadLetters(
   context: ApplicationContext,
@@ -105,7 +102,11 @@ async function replayTarget(
     const { timestamp: _, ...record } = originalOf(letter)
     policy.checkRecord(record, index)
   }
-  const batches = await batchesOf(context, await openReplayTopic(context, group, source), letters)
+  const batches = await batchesOf(
+    context,
+    await openReplayTopic(context, group, source),
+    letters.map(letter => [letter.origin.partition, originalOf(letter)]),
+  )
   const ranges = rangesOf(letters)
   const mark = {
     type: 'markReplayed',
@@ -148,34 +149,6 @@ function originalOf({ origin, record }: Replayable): RecordInput {
     headers: [...headers, [replayOffsetHeader, String(origin.offset)]],
     timestamp: numberField(record, 'timestamp') ?? record.timestamp,
   }
-}
-
-/** @throws MESSAGE_TOO_LARGE */
-async function batchesOf(
-  { broker, settings }: ApplicationContext,
-  topic: TopicState,
-  letters: TargetLetters,
-): Promise<readonly PartitionBatch[]> {
-  const builders: [partition: number, BatchBuilder][] = []
-  const open = new Map<number, BatchBuilder>()
-  for (const letter of letters) {
-    // The source may have been created again with fewer partitions.
-    const partition = letter.origin.partition % topic.partitions.length
-    const record = originalOf(letter)
-    if (open.get(partition)?.tryAppend(record) === true) continue
-    const bytesMax = settings.topicBatchBytesMax
-    const builder = new BatchBuilder({ bytesMax, now: broker.clockGuard.time })
-    builder.tryAppend(record)
-    builders.push([partition, builder])
-    open.set(partition, builder)
-  }
-  const batches: PartitionBatch[] = []
-  for (const [partition, builder] of builders) {
-    const plain = builder.build()
-    const batch = plain.length > plainBytesMax ? await compressBatch(plain, 'gzip') : plain
-    batches.push({ topicId: topic.id, partition, batch, header: readBatchHeader(batch) })
-  }
-  return batches
 }
 
 function rangesOf(letters: TargetLetters): readonly OffsetRange[] {

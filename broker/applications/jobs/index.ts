@@ -1,16 +1,20 @@
 // Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/develop/jobs.md,
 // protocol.md 17).
 
+import { LogloomError } from '../../../wire/errors.ts'
 import {
   failedTopicName,
   failureHeaderPrefix,
   jobIdHeader,
   jobsConfigKey,
+  keepsJobsConfigKey,
   pausedConfigKey,
   repeatHeader,
   workersGroupName,
 } from '../../../wire/jobs.ts'
 import { afterCorrection } from '../../core/engine/time/after-correction.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
+import type { SharePartition } from '../../core/state/share/share-partition.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
 import { rejectionError } from '../../service/propose.ts'
@@ -52,6 +56,12 @@ export const jobs: Application = {
           values: ['true', 'failed'],
           doc: 'The topic holds jobs, or failed jobs. Retention and trims keep the unfinished ones.',
           listTopics: { true: { jobs: 'queue' }, failed: { jobs: 'failed' } },
+        },
+        [keepsJobsConfigKey]: {
+          type: 'boolean',
+          default: 'false',
+          values: ['true', 'false'],
+          doc: 'An ordinary topic has jobs. A retention time that nobody has set keeps the unfinished ones.',
         },
         [pausedConfigKey]: {
           type: 'boolean',
@@ -119,13 +129,29 @@ function rulesOf(broker: ApplicationBroker): ServiceRules {
         reservedHeaders: isWorker ? [] : [...reservedHeaders, failureHeaderPrefix],
       }
     },
+    checkGroupDeletion(group) {
+      const topic = broker.machineOf(jobState).topicRules.reservesGroup?.(group)
+      const partitions = broker.shareGroup(group)?.partitions.values() ?? []
+      const hasFinished = ({ topicId, partition, end }: SharePartition): boolean =>
+        topicId === topic?.id && end > (topic.partitions[partition]?.start ?? 0)
+      if (topic === undefined || ![...partitions].some(hasFinished)) return
+      throw new LogloomError(
+        'POLICY_VIOLATION',
+        `${group} knows which jobs of ${topic.name} are finished, so they would run again without it`,
+        { group, topic: topic.name },
+        {
+          hint: `delete the topic first, or run them again with \`logloom group reset ${group} --to beginning\``,
+        },
+      )
+    },
     checkChange(command, topic) {
       // An older broker would store the setting, but not enforce it.
       for (const key of 'config' in command ? Object.keys(command.config) : []) {
         if (!key.startsWith(jobsConfigKey)) continue
+        const level = key in limitSettings ? jobControlsLevel : jobsLevel
         broker.levels.require(
           `the topic setting ${key}`,
-          key in limitSettings ? jobControlsLevel : jobsLevel,
+          key === keepsJobsConfigKey ? safeDefaultsLevel : level,
         )
       }
       const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)

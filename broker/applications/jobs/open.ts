@@ -3,8 +3,15 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
+import {
+  failedTopicName,
+  jobsConfigKey,
+  keepsJobsConfigKey,
+  workersGroupName,
+} from '../../../wire/jobs.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
+import { isChosen } from '../../core/config/retention-defaults.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
 import { cleanupPolicy, numberOf } from '../../core/state/topics/topic-policy.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
@@ -51,13 +58,25 @@ async function openJobs(
     checkWorkersGroup(context, name)
     await openFailed(context, caller, topic)
   }
-  const keepsUnfinished = topic.config[jobsConfigKey] === 'true'
+  const isQueue = topic.config[jobsConfigKey] === 'true'
+  const hasDefaultTime = !('retention.ms' in topic.config) && !isChosen(settings, 'logRetentionMs')
+  const hasJobs = worker || caller.access?.may('topic', name, 'write') !== false
+  if (!isQueue && hasDefaultTime && hasJobs) await keepJobs(context, topic)
+  const retentionBytes = numberOf(topic, 'retention.bytes', settings.logRetentionBytes)
+  const isSpared = hasDefaultTime && topic.config[keepsJobsConfigKey] === 'true'
   return {
     topicId: topic.id,
-    keepsUnfinished,
+    keepsUnfinished: isQueue || (isSpared && retentionBytes < 0),
     retentionMs: numberOf(topic, 'retention.ms', settings.logRetentionMs),
-    retentionBytes: numberOf(topic, 'retention.bytes', settings.logRetentionBytes),
+    retentionBytes,
   }
+}
+
+/** `logloom.jobs` would also restrict the topic's writers and trims, and it may be a chat with scheduled messages. */
+async function keepJobs(context: ApplicationContext, { config, id }: TopicState): Promise<void> {
+  if (keepsJobsConfigKey in config || !context.broker.levels.has(safeDefaultsLevel)) return
+  const kept = { [keepsJobsConfigKey]: 'true' }
+  await proposeOrThrow(context, { type: 'alterTopic', topicId: id, config: kept })
 }
 
 async function openFailed(

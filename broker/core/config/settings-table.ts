@@ -3,6 +3,7 @@
 // without a final period; backticks mark code.
 
 import { wireLimits } from '../../../wire/limits.ts'
+import { retentionMsDefault } from './retention-defaults.ts'
 
 type SettingType = 'string' | 'number' | 'boolean' | 'list'
 
@@ -231,8 +232,8 @@ const topics = {
   numPartitions: count(1, 'default partition count of a new topic'),
   partitionsPerTopicMax: count(10_000, 'partitions per topic', { limit: '`INVALID_PARTITIONS`' }),
   logRetentionMs: ms(
-    604_800_000,
-    'default `retention.ms`: how long records are kept; -1: forever',
+    retentionMsDefault,
+    'default `retention.ms`: how long records are kept; -1: forever; unless it is set, unfinished work stays',
     { min: -1 },
   ),
   logRetentionBytes: bytes(
@@ -391,8 +392,9 @@ const requests = {
 
 const groups = {
   offsetsRetentionMs: ms(
-    604_800_000,
-    'how long to keep an empty group or unused queue; they do not expire in the first 5 minutes after startup',
+    retentionMsDefault,
+    "how long to keep an empty group or unused queue; unless it is set, the SDK's stay while their next unread " +
+      'record does; none expires in the first 5 minutes after startup',
   ),
   groupSweepIntervalMs: ms(1000, 'how often to check for timed-out members'),
   groupMinSessionTimeoutMs: ms(6000, 'minimum session timeout for Kafka clients', {

@@ -3,6 +3,7 @@
 
 import { memoryLimitBytes, scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../../wire/text/striping-advice.ts'
+import { type RetentionChoices, retentionSettings } from './retention-defaults.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import {
   type DeclaredSettings,
@@ -22,7 +23,9 @@ type ValueOf<S extends Setting> = S['type'] extends 'number'
       ? readonly string[]
       : string
 
-export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K]> }
+export type Settings = {
+  readonly [K in SettingName]: ValueOf<DeclaredSettings[K]>
+} & RetentionChoices
 
 /** The defaults of the settings that a program for release 0.14.0 does not know. */
 export const addedSettings = {
@@ -87,6 +90,9 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
     const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], table[name])
     resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
   }
+  // Settings that were resolved before have a value for each name, and say which ones were chosen.
+  resolved.chosenRetention =
+    flags['chosenRetention'] ?? retentionSettings.filter(name => isExplicit(name, sources))
   if (!isExplicit('topicBatchBytesMax', sources))
     resolved.topicBatchBytesMax = defaultTopicBatchBytesMax(resolved as Settings, sources)
   const limitBytes = Math.min(memoryLimitBytes(), declaredMemoryLimit(resolved as Settings))

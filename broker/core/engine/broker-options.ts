@@ -8,6 +8,7 @@ import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import type { Net } from '../../../loglets/ports/net.ts'
 import type { Clock, Disk, Random } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { type RetentionChoices, retentionMsDefault } from '../config/retention-defaults.ts'
 import type { ClockStore } from '../host/boot-clock.ts'
 import type { Finding } from '../host/health.ts'
 import type { SpaceSource } from '../host/log-space.ts'
@@ -24,7 +25,7 @@ import type { StateLimit } from './space/heap-gate.ts'
 import type { PeerClockSource } from './time/peer-clock.ts'
 
 /** Limits of the broker core. docs/reference/configuration.md explains what happens when each is reached. */
-export interface BrokerSettings {
+export interface BrokerSettings extends RetentionChoices {
   readonly appendsInFlightMax: number
   readonly entryBytesMax: number
   readonly tailCacheBytes: number
@@ -87,10 +88,10 @@ export const defaultBrokerSettings: BrokerSettings = {
   stateCommitIntervalMs: 30_000,
   producerIdExpirationMs: 86_400_000,
   clockJumpMaxMs: 10 * 60_000,
-  logRetentionMs: 7 * 86_400_000,
+  logRetentionMs: retentionMsDefault,
   logRetentionBytes: -1,
   retentionCheckIntervalMs: 30_000,
-  offsetsRetentionMs: 7 * 86_400_000,
+  offsetsRetentionMs: retentionMsDefault,
   groupSweepIntervalMs: 1000,
   reclaimBytesMin: 64 << 20,
   logSizeTargetPercent: 200,

@@ -1,7 +1,4 @@
 // Reports the groups that have lost unread records to retention or a trim, and have not skipped them yet.
-//
-// A health check must be quick however many offsets there are. So each one continues a scan by a bounded number of
-// steps, and reports what the latest complete scan has found.
 
 import { pluralize } from '../../../wire/text/plural.ts'
 import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
@@ -12,7 +9,6 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import { expiredUnread } from './group-lag.ts'
 
-const stepsPerCheck = 5000
 const groupsShownMax = 10
 
 interface Loss {
@@ -22,24 +18,7 @@ interface Loss {
   readonly records: number
 }
 
-export class ExpiryFindings {
-  private scan: Steps<readonly Finding[]> | undefined
-  private found: readonly Finding[] = []
-
-  findings(machine: StateMachine, now: () => number): readonly Finding[] {
-    this.scan ??= findAll(machine, now)
-    for (let steps = 0; steps < stepsPerCheck; steps++) {
-      const step = this.scan.next()
-      if (step.done !== true) continue
-      this.found = step.value
-      this.scan = undefined
-      break
-    }
-    return this.found
-  }
-}
-
-function* findAll(machine: StateMachine, now: () => number): Steps<readonly Finding[]> {
+export function* findExpired(machine: StateMachine, now: () => number): Steps<readonly Finding[]> {
   const found: Finding[] = []
   const add = (text: string): void => {
     if (found.length < groupsShownMax) found.push(finding('GROUP_RECORDS_EXPIRED', text))

@@ -83,6 +83,13 @@ export const findingCodes = {
       "a queue read them. Stop the group's members, and skip those records with `logloom group reset GROUP --to " +
       'shift:0`. A queue skips them when a worker runs. Then raise the retention, or add consumers.',
   },
+  UNFINISHED_WORK_KEPT: {
+    level: 'note',
+    runbook:
+      'Records or an idle group have outlived their retention, because [unfinished work ' +
+      'stays](../develop/failures.md#unfinished-work-stays) until someone decides about it. A topic grows meanwhile. ' +
+      'Finish the work, or give it up with the command that the finding names.',
+  },
 
   // The log
   LOG_UNAVAILABLE: {

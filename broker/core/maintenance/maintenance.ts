@@ -4,6 +4,7 @@ import { isStoreFull } from '../../../loglets/block/ballast.ts'
 import { type Segment, segmentAt } from '../../../loglets/chain.ts'
 import type { Lsn } from '../../../loglets/contract.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { isChosen } from '../config/retention-defaults.ts'
 import type { BrokerOptions, BrokerSettings } from '../engine/broker-options.ts'
 import type { LogTrimmer } from '../engine/checkpoints/log-trimmer.ts'
 import type { LogOperations } from '../engine/log-operations.ts'
@@ -67,6 +68,7 @@ export class Maintenance {
     this.retention = new Retention({
       ...common,
       defaults: { ms: settings.logRetentionMs, bytes: settings.logRetentionBytes },
+      sparesUnfinished: !isChosen(settings, 'logRetentionMs'),
       growthBytes: Math.max(1, settings.reclaimBytesMin),
       reporter: tasks.reporterOf('retention'),
     })
@@ -149,6 +151,7 @@ export class Maintenance {
         clock: options.clock,
         intervalMs: settings.groupSweepIntervalMs,
         retentionMs: settings.offsetsRetentionMs,
+        sparesUnread: !isChosen(settings, 'offsetsRetentionMs'),
         startedAt: deps.now(),
       }),
       ...(tiering === undefined ? [] : [tiering.run(signal)]),
@@ -159,7 +162,13 @@ export class Maintenance {
   private expireMembers(): Promise<void> {
     const { deps, options, settings } = this
     const retentionMs = Number.MAX_SAFE_INTEGER
-    const sweep = { ...deps, clock: options.clock, retentionMs, startedAt: deps.now() }
+    const sweep = {
+      ...deps,
+      clock: options.clock,
+      retentionMs,
+      sparesUnread: true,
+      startedAt: deps.now(),
+    }
     return deps.tasks.every('group-sweep', settings.groupSweepIntervalMs, async () => {
       await sweepGroupsOnce(sweep)
       await sweepShareGroupsOnce(sweep)

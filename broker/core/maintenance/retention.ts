@@ -5,13 +5,17 @@ import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { isReplayTopicName } from '../../../wire/topic-name.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
-import { integrityLevel, longRunLevel } from '../state/feature-level.ts'
+import type { RetainedPartition } from '../state/commands.ts'
+import { integrityLevel, longRunLevel, safeDefaultsLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { TaskContext } from './task-context.ts'
 
 export interface RetentionOptions extends TaskContext {
   readonly clock: Clock
   readonly defaults: RetentionDefaults
+  /** Whether `defaults.ms` is the default, which spares unfinished work. */
+  readonly sparesUnfinished: boolean
   readonly intervalMs: number
   /** Writing this many bytes triggers a check before the interval ends. */
   readonly growthBytes: number
@@ -80,7 +84,7 @@ export class Retention {
     // The command itself advances log time to this value.
     const time = now()
     const slicer = new TimeSlicer(clock, scanLimits)
-    let due: (readonly [topicId: number, partition: number])[] = []
+    let due: RetainedPartition[] = []
     const batchesMax = topics.isIndexMigrated ? retainBatchesMax : retainSinglesMax
     let budget = batchesMax
     const replayTopics = [...topics.internal.values()].filter(({ name }) => isReplayTopicName(name))
@@ -92,6 +96,7 @@ export class Retention {
           if (signal.aborted || machine.restores.holds.isActive(time)) return
           const { start } = partition
           const limit = machine.applications.trimLimit(topic, partition.partition)
+          const unfinished = this.unfinishedFrom(topic, partition.partition)
           const { from, batches } = retained(
             topics,
             topic,
@@ -100,6 +105,7 @@ export class Retention {
             time,
             budget,
             limit,
+            unfinished,
           )
           if (from <= start) break
           // Older brokers would count the downtime, so they get the result instead.
@@ -109,7 +115,8 @@ export class Retention {
             hasMore = partition.start > start
             continue
           }
-          due.push([topic.id, partition.partition])
+          const target = [topic.id, partition.partition] as const
+          due.push(unfinished === Infinity ? target : [...target, unfinished])
           budget -= batches + Math.ceil(batchesMax * partitionCost)
           if (budget > 0) break
           await this.retain(due, batchesMax)
@@ -118,6 +125,12 @@ export class Retention {
           hasMore = partition.start > start
         }
     if (due.length > 0) await this.retain(due, batchesMax)
+  }
+
+  private unfinishedFrom(topic: TopicState, partition: number): number {
+    const { machine, sparesUnfinished } = this.options
+    const isSpared = sparesUnfinished && machine.level >= safeDefaultsLevel
+    return isSpared ? machine.applications.unfinishedFrom(topic, partition) : Infinity
   }
 
   private get defaults(): RetentionDefaults {
@@ -129,7 +142,7 @@ export class Retention {
   }
 
   private async retain(
-    partitions: readonly (readonly [number, number])[],
+    partitions: readonly RetainedPartition[],
     batchesMax: number,
   ): Promise<void> {
     const { machine, clock, propose } = this.options

@@ -9,11 +9,14 @@ import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'
 import { downtimeMs, type TaskContext } from './task-context.ts'
+import { isGroupSpared, isQueueSpared } from './unread-groups.ts'
 
 export interface GroupSweepOptions extends TaskContext {
   readonly clock: Clock
   /** Unused groups are removed after this time (Kafka's offsets.retention.minutes). */
   readonly retentionMs: number
+  /** Whether that time is the default, which spares some groups (unread-groups.ts). */
+  readonly sparesUnread: boolean
   /** When this broker started serving, on the clock of `now`. */
   readonly startedAt: number
 }
@@ -29,37 +32,33 @@ const revocationsPerCommandMax = 250
 const idsPerCommandMax = 1000
 
 /** Finds members whose session has timed out, revoked partitions that were not released in time, and unused groups. */
-export async function sweepGroupsOnce(options: GroupSweepOptions): Promise<number> {
-  const { machine, now, isLeader, propose } = options
-  if (!isLeader()) return 0
-  const time = now()
-  const retentionMs = effectiveRetention(options, time)
-  const due = await findDueGroups(machine.groups.registry.byName.values(), {
-    clock: options.clock,
-    costOf: ({ members, claims }) => 1 + members.size + claims.size,
-    isDue: group => isDue(group, time, retentionMs),
+export function sweepGroupsOnce(options: GroupSweepOptions): Promise<number> {
+  const { machine, sparesUnread } = options
+  return sweepOnce(options, machine.groups.registry.byName.values(), {
+    type: 'sweepGroups',
+    costOf: ({ members, claims, offsets }) => 1 + members.size + claims.size + offsets.size,
+    hasTimeout: hasMemberTimeout,
+    isUnused: (group, time, retentionMs) =>
+      memberCount(group) === 0 &&
+      isExpired(group, time, retentionMs) &&
+      !(sparesUnread && isGroupSpared(machine.topics, group)),
     limit: groupsPerSweepMax,
   })
-  if (due.length > 0) await propose({ type: 'sweepGroups', ...sweepFields(options, due) })
-  return due.length
 }
 
 /** Finds expired locks and delays in share groups that no client is fetching from, and unused share groups. */
-export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<number> {
-  const { machine, now, isLeader, propose } = options
-  if (!isLeader()) return 0
-  const time = now()
-  const retentionMs = effectiveRetention(options, time)
-  const due = await findDueGroups(machine.shares.registry.byName.values(), {
-    clock: options.clock,
+export function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<number> {
+  const { machine, sparesUnread } = options
+  return sweepOnce(options, machine.shares.registry.byName.values(), {
+    type: 'sweepShareGroups',
     costOf: ({ partitions }) => 1 + partitions.size,
-    isDue: group =>
-      dueOf(group) <= time ||
-      (time - group.usedAt >= retentionMs && !machine.shares.isPermanent(group)),
+    hasTimeout: (group, time) => dueOf(group) <= time,
+    isUnused: (group, time, retentionMs) =>
+      time - group.usedAt >= retentionMs &&
+      !machine.shares.isPermanent(group) &&
+      !(sparesUnread && isQueueSpared(machine.topics, group)),
     limit: shareGroupsPerSweepMax,
   })
-  if (due.length > 0) await propose({ type: 'sweepShareGroups', ...sweepFields(options, due) })
-  return due.length
 }
 
 /** Removes API keys some time after they expire, so that short-lived keys do not accumulate, and old revocations. */
@@ -112,8 +111,7 @@ export async function abortOverdueOnce(context: TaskContext): Promise<number> {
   return aborted
 }
 
-function isDue(group: Group, time: number, retentionMs: number): boolean {
-  if (memberCount(group) === 0) return isExpired(group, time, retentionMs)
+function hasMemberTimeout(group: Group, time: number): boolean {
   for (const { detachedAt, sessionTimeoutMs } of group.members.values())
     if (detachedAt !== undefined && time - detachedAt >= sessionTimeoutMs) return true
   for (const { owner, revokedAt } of group.claims.values()) {
@@ -122,14 +120,6 @@ function isDue(group: Group, time: number, retentionMs: number): boolean {
       if (time - revokedAt >= member.rebalanceTimeoutMs) return true
   }
   return false
-}
-
-/** The clock may have jumped during the scan, so this computes the retention again. */
-function sweepFields(
-  options: GroupSweepOptions,
-  groups: readonly string[],
-): { readonly groups: readonly string[]; readonly retentionMs: number } {
-  return { groups, retentionMs: effectiveRetention(options, options.now()) }
 }
 
 /** Clients could not use their groups while the broker was down, so no group expires shortly after startup. */
@@ -142,28 +132,41 @@ function effectiveRetention(options: GroupSweepOptions, time: number): number {
   return isInGracePeriod ? Number.MAX_SAFE_INTEGER : retentionMs + downtimeMs(options)
 }
 
-interface DueOptions<G> {
-  readonly clock: Clock
+interface Sweep<G> {
+  readonly type: 'sweepGroups' | 'sweepShareGroups'
   /** The cost of checking a group; see `scanLimits`. */
   readonly costOf: (group: G) => number
-  readonly isDue: (group: G) => boolean
+  readonly hasTimeout: (group: G, time: number) => boolean
+  readonly isUnused: (group: G, time: number, retentionMs: number) => boolean
   readonly limit: number
 }
 
-/** Returns the names of up to `limit` groups that are due. Yields to the event loop during the scan. */
-async function findDueGroups<G extends { readonly name: string }>(
+/** Proposes the sweep of up to `limit` groups that are due. Yields to the event loop during the scan. */
+async function sweepOnce<G extends { readonly name: string }>(
+  options: GroupSweepOptions,
   groups: Iterable<G>,
-  { clock, costOf, isDue, limit }: DueOptions<G>,
-): Promise<readonly string[]> {
-  const due: string[] = []
+  { type, costOf, hasTimeout, isUnused, limit }: Sweep<G>,
+): Promise<number> {
+  const { clock, isLeader, now, propose } = options
+  if (!isLeader()) return 0
+  const time = now()
+  const retentionMs = effectiveRetention(options, time)
+  const [unused, timedOut]: [string[], string[]] = [[], []]
   let characters = 0
   const slicer = new TimeSlicer(clock, scanLimits)
   for (const group of groups) {
     if (slicer.step(costOf(group))) await slicer.next()
-    if (!isDue(group)) continue
-    due.push(group.name)
+    if (isUnused(group, time, retentionMs)) unused.push(group.name)
+    else if (hasTimeout(group, time)) timedOut.push(group.name)
+    else continue
     characters += group.name.length
-    if (due.length >= limit || characters >= nameCharactersPerSweepMax) break
+    if (unused.length + timedOut.length >= limit || characters >= nameCharactersPerSweepMax) break
   }
-  return due
+  // Apply knows nothing of spared groups, so it gets no retention for those that only have a timeout.
+  if (timedOut.length > 0)
+    await propose({ type, groups: timedOut, retentionMs: Number.MAX_SAFE_INTEGER })
+  // The clock may have jumped during the scan, so this computes the retention again.
+  if (unused.length > 0)
+    await propose({ type, groups: unused, retentionMs: effectiveRetention(options, now()) })
+  return unused.length + timedOut.length
 }

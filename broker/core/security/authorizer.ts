@@ -5,6 +5,7 @@
 // `Access` holds one connection's permissions. It caches decisions until the ACLs change, so a request costs one
 // lookup. It knows nothing about protocol operations.
 
+import { deadLetterSourceOf } from '../../../wire/dead-letters.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { replayedTopicName } from '../../../wire/topic-name.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
@@ -77,6 +78,8 @@ export class Authorizer {
       return this.isSuper(principal) || this.allowsTransactionalId(principal, permission, address)
     const { scope } = principal
     if (scope !== undefined && !allows(scope, permission)) return false
+    const source = copiedSource(permission)
+    if (source !== undefined && !this.allows(principal, source, address)) return false
     return this.allowsUnscoped(principal, permission, address)
   }
 
@@ -87,7 +90,10 @@ export class Authorizer {
 
   /** The principal's own permission, whatever the scope of its token. */
   allowsUnscoped(principal: Principal, permission: Permission, address?: bigint): boolean {
-    return this.isSuper(principal) || this.decide(principal, permission, address) === 'allow'
+    if (this.isSuper(principal)) return true
+    const source = copiedSource(permission)
+    if (source !== undefined && !this.allowsUnscoped(principal, source, address)) return false
+    return this.decide(principal, permission, address) === 'allow'
   }
 
   /** Requires `create` on the topic, or `create` on the cluster with no deny on the topic. */
@@ -286,6 +292,12 @@ export class Access {
     this.cache.length = 0
     this.count = 0
   }
+}
+
+/** Nobody chose to copy records to a default dead-letter topic, so its readers must be able to read their source. */
+function copiedSource({ resource, name, operation }: Permission): Permission | undefined {
+  const source = resource === 'topic' && operation === 'read' ? deadLetterSourceOf(name) : undefined
+  return source === undefined ? undefined : { resource, name: source, operation }
 }
 
 const slots = Object.fromEntries([

@@ -145,7 +145,8 @@ function* groupsOf(
   groups: readonly GroupCopy[],
   indexOf: ReadonlyMap<number, number>,
 ): Generator<RestoredGroup> {
-  for (const { name: group, assignor, offsets: all } of groups) {
+  for (const { name: group, assignor, history, offsets: all } of groups) {
+    let first = history && { history }
     let offsets: RestoredGroup['offsets'][number][] = []
     for (const { topicId, partitions, committed } of all) {
       const index = indexOf.get(topicId)
@@ -154,11 +155,12 @@ function* groupsOf(
         const row = [index, partitions[i] as number, offset, metadata, committedAt] as const
         offsets.push(leaderEpoch === undefined ? row : [...row, leaderEpoch])
         if (offsets.length < offsetsPerRow) continue
-        yield { group, assignor, offsets }
+        yield { group, assignor, ...first, offsets }
+        first = undefined
         offsets = []
       }
     }
-    if (offsets.length > 0) yield { group, assignor, offsets }
+    if (offsets.length > 0) yield { group, assignor, ...first, offsets }
   }
 }
 
@@ -166,12 +168,13 @@ function* shareGroupsOf(
   groups: readonly ShareGroupCopy[],
   indexOf: ReadonlyMap<number, number>,
 ): Generator<RestoredShareGroup> {
-  for (const { name: group, deliveryCountLimit, keepsDead, ...share } of groups) {
+  for (const { name: group, deliveryCountLimit, keepsDead, subscribed, ...share } of groups) {
     const topics = share.topics.flatMap(id => indexOf.get(id) ?? [])
     const row = { group, deliveryCountLimit, keepsDead, topics }
     let partitions: RestoredShareGroup['partitions'][number][] = []
     let size = 0
     let isFirst = true
+    const first = () => isFirst && subscribed.length > 0 && { subscribed }
     for (const { topicId, partition, end, counters, records, suspects } of share.partitions) {
       const index = indexOf.get(topicId)
       if (index === undefined) continue
@@ -179,12 +182,12 @@ function* shareGroupsOf(
       partitions.push(suspects.length === 0 ? fields : [...fields, suspects])
       size += 1 + records.length
       if (size < shareItemsPerRow) continue
-      yield { ...row, partitions }
+      yield { ...row, ...first(), partitions }
       isFirst = false
       partitions = []
       size = 0
     }
-    if (isFirst || partitions.length > 0) yield { ...row, partitions }
+    if (isFirst || partitions.length > 0) yield { ...row, ...first(), partitions }
   }
 }
 

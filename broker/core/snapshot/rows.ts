@@ -25,6 +25,12 @@ import { type ScramCredential, scramMechanisms } from '../security/scram-credent
 import { checkSubject, jwtMinter, type Revocation } from '../security/subject.ts'
 import { memberIdLengthMax, offsetMetadataLengthMax } from '../state/group-limits.ts'
 import { type Assignor, assignors } from '../state/groups/group.ts'
+import { checkPattern, patternLengthMax } from '../state/groups/pattern.ts'
+import {
+  rememberedPatternsMax,
+  rememberedTopicsMax,
+  type SubscriptionHistory,
+} from '../state/groups/subscription-history.ts'
 import { subjectOwnerOverhead } from '../state/producers/subject-owner.ts'
 import type {
   RestoredGroup,
@@ -102,10 +108,11 @@ export function topicRow(row: TopicRow): unknown {
 }
 
 /** Leader epochs have a field of their own, which releases up to 0.2.0 ignore. */
-export function groupRow({ group, assignor, offsets }: RestoredGroup): unknown {
+export function groupRow({ group, assignor, history, offsets }: RestoredGroup): unknown {
   const epochs = offsets.map(row => row[5] ?? null)
   const e = epochs.some(epoch => epoch !== null) ? { e: epochs } : {}
-  return { g: group, a: assignor, o: offsets.map(row => row.slice(0, 5)), ...e }
+  const s = history && { s: [history.topics, history.patterns, history.excluded] }
+  return { g: group, a: assignor, o: offsets.map(row => row.slice(0, 5)), ...e, ...s }
 }
 
 export function shareGroupRow(row: RestoredShareGroup): unknown {
@@ -117,7 +124,8 @@ export function shareGroupRow(row: RestoredShareGroup): unknown {
     packPairs(records),
     ...(suspects === undefined ? [] : [packPairs(suspects)]),
   ])
-  return { g: row.group, l: row.deliveryCountLimit, k: row.keepsDead, t: [...row.topics], p }
+  const s = row.subscribed && { s: row.subscribed }
+  return { g: row.group, l: row.deliveryCountLimit, k: row.keepsDead, t: [...row.topics], p, ...s }
 }
 
 export function groupConfigRow([group, config]: RestoredGroupConfig): unknown {
@@ -248,7 +256,7 @@ function configOf(value: unknown): Readonly<Record<string, string>> {
 }
 
 function groupOf(value: unknown): RestoredGroup {
-  const { g, a, o, e = [] } = mapOf(value)
+  const { g, a, o, e = [], s } = mapOf(value)
   const group = groupName(g)
   if (!assignors.includes(a as Assignor)) throw new RowsError(`group ${group} has no assignor`)
   const epochs = list(e, itemsPerRowMax)
@@ -264,16 +272,36 @@ function groupOf(value: unknown): RestoredGroup {
     const epoch = epochs[i] ?? null
     return epoch === null ? parsed : [...parsed, count(epoch, 'a leader epoch', 2 ** 31 - 1)]
   })
-  return { group, assignor: a as Assignor, offsets }
+  const history = s !== undefined && { history: historyOf(s) }
+  return { group, assignor: a as Assignor, ...history, offsets }
 }
 
+/** Apply runs the patterns, so they must pass the same check as a member's. */
+function historyOf(value: unknown): SubscriptionHistory {
+  const [topics, sources, excluded] = list(value, 3)
+  const patterns = list(sources, rememberedPatternsMax).map(each => {
+    const pattern = text(each, 'a pattern', patternLengthMax)
+    try {
+      checkPattern(pattern)
+    } catch (error) {
+      throw new RowsError((error as Error).message)
+    }
+    return pattern
+  })
+  return { topics: topicNamesOf(topics), patterns, excluded: topicNamesOf(excluded) }
+}
+
+const topicNamesOf = (value: unknown): readonly string[] =>
+  list(value, rememberedTopicsMax).map(name => text(name, 'a topic name', 249))
+
 function shareGroupOf(value: unknown): RestoredShareGroup {
-  const { g, l, k, t, p } = mapOf(value)
+  const { g, l, k, t, p, s } = mapOf(value)
   if (typeof k !== 'boolean') throw new RowsError('keepsDead must be a boolean')
   return {
     group: groupName(g),
     deliveryCountLimit: count(l, 'deliveryCountLimit', 1_000_000),
     keepsDead: k,
+    ...(s !== undefined && { subscribed: topicNamesOf(s) }),
     topics: list(t, partitionsMax).map(index => count(index, 'a topic', partitionsMax)),
     partitions: list(p, itemsPerRowMax).map(sharePartitionOf),
   }

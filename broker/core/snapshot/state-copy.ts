@@ -9,6 +9,7 @@ import type { ScramCredential } from '../security/scram-credential.ts'
 import type { Revocation } from '../security/subject.ts'
 import type { ApplicationSnapshot } from '../state/application.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
+import type { SubscriptionHistory } from '../state/groups/subscription-history.ts'
 import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/commands.ts'
 import type { ShareCounters } from '../state/share/commands.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
@@ -24,6 +25,7 @@ import { copyTopics, type EndOf, type TopicCopy } from './topic-copy.ts'
 export interface GroupCopy {
   readonly name: string
   readonly assignor: Assignor
+  readonly history: SubscriptionHistory | undefined
   readonly offsets: readonly {
     readonly topicId: number
     readonly partitions: readonly number[]
@@ -43,6 +45,7 @@ export interface ShareGroupCopy {
   readonly name: string
   readonly deliveryCountLimit: number
   readonly keepsDead: boolean
+  readonly subscribed: readonly string[]
   readonly topics: readonly number[]
   readonly partitions: readonly SharePartitionCopy[]
 }
@@ -147,7 +150,7 @@ export function selectTopics(copy: StateCopy, ids: ReadonlySet<number>): StateCo
 
 function* copyGroups(machine: StateMachine, endOf: EndOf): Steps<readonly GroupCopy[]> {
   const groups: GroupCopy[] = []
-  for (const { name, assignor, offsets: all } of machine.groups.registry.inOrder()) {
+  for (const { name, assignor, history, offsets: all } of machine.groups.registry.inOrder()) {
     const offsets: GroupCopy['offsets'][number][] = []
     for (const [topicId, ofTopic] of all) {
       const states = machine.topics.byId.get(topicId)?.partitions ?? []
@@ -162,7 +165,7 @@ function* copyGroups(machine: StateMachine, endOf: EndOf): Steps<readonly GroupC
       offsets.push({ topicId, partitions, committed })
       yield
     }
-    if (offsets.length > 0) groups.push({ name, assignor, offsets })
+    if (offsets.length > 0) groups.push({ name, assignor, history, offsets })
   }
   return groups
 }
@@ -201,13 +204,20 @@ function copySharePartition(state: SharePartition): SharePartitionCopy {
 function* copyShareGroups(machine: StateMachine): Steps<readonly ShareGroupCopy[]> {
   const groups: ShareGroupCopy[] = []
   for (const share of machine.shares.registry.inOrder()) {
-    const { name, deliveryCountLimit, keepsDead } = share
+    const { name, deliveryCountLimit, keepsDead, subscribed } = share
     const partitions: SharePartitionCopy[] = []
     for (const state of share.partitions.values()) {
       partitions.push(copySharePartition(state))
       yield
     }
-    groups.push({ name, deliveryCountLimit, keepsDead, topics: [...share.topics], partitions })
+    groups.push({
+      name,
+      deliveryCountLimit,
+      keepsDead,
+      subscribed,
+      topics: [...share.topics],
+      partitions,
+    })
     yield
   }
   return groups

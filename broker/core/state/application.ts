@@ -160,6 +160,13 @@ export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> 
   created?(topic: TopicState): void
   /** Retention and trims keep the partition's records from this offset on. Infinity for no limit. */
   trimLimit(topic: TopicState, partition: number): number
+  /**
+   * A retention time that nobody has set keeps the partition's records from this offset on. Only the maintenance leader
+   * asks, outside apply, so the answer may depend on what that broker has read.
+   */
+  unfinishedFrom?(topic: TopicState, partition: number): number
+  /** For `health`: the unfinished work that keeps the topic from expiring, and the commands that end it. */
+  describeUnfinished?(topic: TopicState): string | undefined
   /** Whether share groups acquire no records of the topic. */
   isPaused?(topic: TopicState): boolean
   /** Limits the deliveries of each share group of the topic. */

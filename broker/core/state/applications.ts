@@ -253,6 +253,15 @@ export class Applications {
     return limit
   }
 
+  /** See {@link TopicRules.unfinishedFrom}. Infinity if the topic has its own retention time. */
+  unfinishedFrom(topic: TopicState, partition: number): number {
+    let from = Number.POSITIVE_INFINITY
+    if (topic.config['retention.ms'] !== undefined) return from
+    for (const rules of this.rules)
+      from = Math.min(from, rules.unfinishedFrom?.(topic, partition) ?? from)
+    return from
+  }
+
   topicCreated(topic: TopicState): void {
     for (const rules of this.rules) rules.created?.(topic)
   }

@@ -77,7 +77,12 @@ const levels: LevelTable = {
   addPartitions: c => max(partitionsLevel, ifSet(c.unset, kafkaLevel)),
   trim: () => firstFeatureLevel,
   deleteRecords: () => firstFeatureLevel,
-  retain: c => max(ifSet(c.batchesMax, integrityLevel), ifSet(c.downtime, longRunLevel)),
+  retain: c =>
+    max(
+      ifSet(c.batchesMax, integrityLevel),
+      ifSet(c.downtime, longRunLevel),
+      highest(c.partitions, ([, , unfinished]) => ifSet(unfinished, safeDefaultsLevel)),
+    ),
   relocate: c => max(cleaningLevel, highest(c.moves, batchLevel)),
   compacting: () => integrityLevel,
   compacted: () => cleaningLevel,
@@ -88,6 +93,7 @@ const levels: LevelTable = {
       ifSet(c.readsAtOnce, kafkaLevel),
       ifSet(c.client ?? c.isClassic, kafka4Level),
       ifSet(c.takesReplays, consumerFailuresLevel),
+      ifSet(c.start, safeDefaultsLevel),
     ),
   detachMember: c => max(groupLevel(c), ifSet(c.hasLeft, kafka4Level)),
   attachMember: groupLevel,
@@ -103,7 +109,12 @@ const levels: LevelTable = {
   alterGroupConfig: () => kafka4Level,
 
   openShareGroup: c =>
-    max(sharesLevel, groupLevel(c), ifSet(c.offsets ?? c.keepsRules, kafka4Level)),
+    max(
+      sharesLevel,
+      groupLevel(c),
+      ifSet(c.offsets ?? c.keepsRules, kafka4Level),
+      ifSet(c.subscription, safeDefaultsLevel),
+    ),
   acquireRecords: c =>
     max(
       sharesLevel,
@@ -145,6 +156,8 @@ const levels: LevelTable = {
       snapshotsLevel,
       epochsLevel(c),
       highest(c.groups, groupLevel),
+      highest(c.groups, group => ifSet(group.history, safeDefaultsLevel)),
+      highest(c.shares, share => ifSet(share.subscribed, safeDefaultsLevel)),
       highest(c.shares, restoredShareLevel),
       highest(c.rights, restoredSecurityLevel),
       ifSet(c.groupConfigs, kafka4Level),

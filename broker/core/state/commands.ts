@@ -101,6 +101,13 @@ export interface PublishAction
 /** A command as apply sees it. Its type hides the records, which may not have been read from the log. */
 export type ParsedCommand = Command<SummarizedBatch>
 
+/** Records from `unfinishedFrom` on are not deleted for their age. That requires `safeDefaultsLevel`. */
+export type RetainedPartition = readonly [
+  topicId: number,
+  partition: number,
+  unfinishedFrom?: number,
+]
+
 export type Command<B extends SummarizedBatch = WholeBatch> = CommandFields<B> & {
   /** Not for a `produce`, or a `publish` without conditions. It is dropped below `historyLevel`. */
   readonly event?: EventNote
@@ -194,7 +201,7 @@ type CommandFields<B extends SummarizedBatch> =
   /** Deletes records that are past their retention. `ms` and `bytes` are the defaults for topics without their own. */
   | {
       readonly type: 'retain'
-      readonly partitions: readonly (readonly [topicId: number, partition: number])[]
+      readonly partitions: readonly RetainedPartition[]
       readonly ms: number
       readonly bytes: number
       /** Limit on the batches deleted across all partitions. Requires feature level 12. */

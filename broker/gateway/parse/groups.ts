@@ -28,6 +28,8 @@ export const groupParsers = {
     notify: optBool(frame, 'notify'),
     steps: optBool(frame, 'steps'),
     replays: optBool(frame, 'replays'),
+    autoOffsetReset: optStr(frame, 'autoOffsetReset'),
+    excluded: optStrings(frame, 'excluded'),
   }),
   leaveGroup: frame => ({ ...memberOf(frame), stay: optBool(frame, 'stay') }),
   releasePartitions: frame => {

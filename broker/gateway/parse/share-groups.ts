@@ -24,6 +24,7 @@ export const shareGroupParsers = {
       autoOffsetReset: optStr(frame, 'autoOffsetReset'),
       deliveryCountLimit: optUint(frame, 'deliveryCountLimit'),
       keepsDead: optBool(frame, 'keepsDead'),
+      awaited: optStrings(frame, 'awaited'),
     }
   },
   shareFetch: frame => ({

@@ -5,13 +5,17 @@ import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { CommittedOffset } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
 import { packControl } from '../../core/state/entry/command-writer.ts'
-import { consumerFailuresLevel, kafka4Level } from '../../core/state/feature-level.ts'
+import {
+  consumerFailuresLevel,
+  kafka4Level,
+  safeDefaultsLevel,
+} from '../../core/state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,
   offsetMetadataLengthMax,
   rebalanceTimeoutMsMax,
 } from '../../core/state/group-limits.ts'
-import type { GroupCommit, OffsetCommit } from '../../core/state/groups/commands.ts'
+import type { GroupCommit, OffsetCommit, StartRule } from '../../core/state/groups/commands.ts'
 import { type Assignor, assignors, type MemberClient } from '../../core/state/groups/group.ts'
 import { checkPattern } from '../../core/state/groups/pattern.ts'
 import type { MemberCaller } from '../caller.ts'
@@ -74,6 +78,7 @@ export async function joinGroup(
     ...clientFields(context, caller.name, caller.address),
     ...(request.replays === true &&
       context.broker.levels.has(consumerFailuresLevel) && { takesReplays: true as const }),
+    ...startField(context, request),
   } as const
   // Keep only these fields, so that the closure does not retain the whole request.
   const subscription = { group, topics, pattern }
@@ -119,6 +124,21 @@ export async function joinGroup(
     memberships.endJoin(join)
     runSoon(context.broker.clock, () => memberships.pushChanges(key))
   }
+}
+
+/** Without this field, the member resolves and commits its own start offsets. @throws INVALID_REQUEST */
+function startField(
+  { broker }: ServiceContext,
+  { autoOffsetReset: reset, excluded = [] }: JoinGroupRequest,
+): { readonly start?: StartRule } {
+  if (reset === undefined) return {}
+  if (reset !== 'earliest' && reset !== 'latest' && reset !== 'error')
+    throw invalidRequest(
+      `joinGroup: autoOffsetReset ${JSON.stringify(reset.slice(0, 40))} is not earliest, latest or error`,
+      { field: 'autoOffsetReset' },
+    )
+  checkTopicNames(excluded)
+  return broker.levels.has(safeDefaultsLevel) ? { start: { reset, excluded } } : {}
 }
 
 /** The fields of a join that identify the client; none until all brokers can store them. */
@@ -223,6 +243,9 @@ export const fetchOffsets: OpHandler<'fetchOffsets'> = async (context, request, 
 export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request, caller) => {
   const group = checkStoredGroupName(context, request.group)
   await requireNoShareConsumers(context, group)
+  await context.broker.fresh()
+  for (const rules of context.applications.rules) rules.checkGroupDeletion?.(group)
+  for (const rules of context.applications.rules) await rules.prepareGroupDeletion?.(group)
   await proposeOrThrow(context, {
     type: 'deleteGroup',
     group,

@@ -219,8 +219,8 @@ export class Membership {
   }
 
   /**
-   * The start offset of a partition whose topic was created after the member joined. Starting at the end instead could
-   * skip the topic's first records.
+   * The start offset of a partition whose topic was created after the member joined, if apply has not stored it.
+   * Starting at the end instead could skip the topic's first records.
    */
   private startOfNewTopic(topicId: number, partition: number): number | undefined {
     const topic = this.context.broker.topicById(topicId)
@@ -261,9 +261,10 @@ export class Membership {
 
   private frameOf({ generation, assigned, revoking }: MemberView): Frame {
     const ready = this.withoutPending(assigned)
-    const offsets = this.context.broker.group(this.options.group)?.offsets
+    const { offsets, hasOnlyStarts } = this.context.broker.group(this.options.group) ?? {}
     return {
       generation,
+      ...(hasOnlyStarts === true && { onlyStarts: true }),
       assigned: [
         ...ready.map(({ topicId, partition, partitions, generation: since, offset, until }) => ({
           topic: this.nameOf(topicId),

@@ -3,11 +3,12 @@
 import type { PartitionBatch } from '../../core/state/commands.ts'
 import { isolationAckTypes, type ShareAck } from '../../core/state/share/commands.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
-import type { ServiceContext } from '../context.ts'
+import type { SharePartition } from '../../core/state/share/share-partition.ts'
+import type { ApplicationContext } from '../application-context.ts'
 
 /** The `deadLetters` field of the publish command. */
 export function classifyDeadLetters(
-  { broker }: ServiceContext,
+  { broker }: Pick<ApplicationContext, 'broker'>,
   batches: readonly PartitionBatch[],
   ack: ShareAck | undefined,
 ): 'oldest' | 'later' | undefined {
@@ -15,11 +16,14 @@ export function classifyDeadLetters(
   const partitions = broker.shareGroup(ack.group)?.partitions
   let unmatched = batches.reduce((sum, { header }) => sum + header.count, 0)
   let isOldest = true
+  /** Where each partition's previous run ends. */
+  const ends = new Map<SharePartition, number>()
   for (const [topicId, partition, first, count, type] of ack.acks) {
     const share = partitions?.get(topicPartitionKey(topicId, partition))
     if (type !== isolationAckTypes.deadLettered || share === undefined) continue
     unmatched -= count
-    isOldest &&= first === share.start
+    isOldest &&= first === (ends.get(share) ?? share.start)
+    ends.set(share, first + count)
   }
   if (unmatched > 0) return undefined
   return isOldest ? 'oldest' : 'later'

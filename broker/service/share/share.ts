@@ -2,7 +2,7 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
-import { timelinesLevel } from '../../core/state/feature-level.ts'
+import { safeDefaultsLevel, timelinesLevel } from '../../core/state/feature-level.ts'
 import { topicsPerMemberMax } from '../../core/state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
 import {
@@ -31,6 +31,7 @@ import {
   checkGroupName,
   checkMemberId,
   checkRange,
+  checkTopicNames,
 } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import type { ExtensionRequest } from './lock-extensions.ts'
@@ -42,13 +43,19 @@ const wireAckTypes = new Map(
   Object.entries({ ...ackTypes, ...isolationAckTypes, defer: deferAckType }),
 )
 
-/** Creates the group if necessary, and adds these topics to it. */
+/**
+ * Creates the group if necessary, and adds these topics to it. The group also remembers the names in `awaited`, so it
+ * reads those topics from the beginning even if no member runs when they are created.
+ */
 export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
-  if (names.length === 0)
+  const { awaited = [] } = request
+  if (names.length + awaited.length === 0)
     throw invalidRequest('openShareGroup: field topics is empty', { field: 'topics' })
-  checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
+  const subscription = [...new Set([...names, ...awaited])]
+  checkCount(subscription.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
+  checkTopicNames(awaited)
   // A topic may have been recreated on another broker, with a new id.
   await context.broker.fresh()
   const topics: number[] = []
@@ -71,6 +78,7 @@ export const openShareGroup: OpHandler<'openShareGroup'> = async (context, reque
     reset,
     deliveryCountLimit,
     keepsDead,
+    ...(context.broker.levels.has(safeDefaultsLevel) && { subscription }),
   })
   return { group, deliveryCountLimit, keepsDead }
 }

@@ -275,6 +275,7 @@ export const withoutRecords: readonly string[] = [
   // They copy stored records. A restore needs `alter` on the cluster, and a retry or replay `write` without a key.
   'replayDeadLetters',
   'restoreBatches',
+  'keepDeadLetters',
   'retryJobs',
   // These append none.
   'DELETE /groups/{group}',
@@ -303,6 +304,7 @@ export const withoutRecords: readonly string[] = [
   'listStreams',
   'listTables',
   'lookup',
+  'openDeadLetters',
   'openJobs',
   'protocol of zookeeper',
   'renewLease',

@@ -299,6 +299,21 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       },
     },
   ],
+  openDeadLetters: [{ fields: () => ({ topic: 'wide.dlq', group: 'g', source: 'wide' }) }],
+  keepDeadLetters: [
+    {
+      fields: async world => {
+        const { group, topic } = await holding(world)
+        const { topicId } = await (await world.client()).call('describeTopic', {
+          topic,
+          brief: true,
+        })
+        const failure = { deliveryCount: 1, message: 'x'.repeat(1024), stack: 'x'.repeat(4096) }
+        const records = Array.from({ length: 100 }, (_, offset) => ({ offset, ...failure }))
+        return { group, ...member, topic, topicId, partition: 0, records }
+      },
+    },
+  ],
   shareAcknowledge: [
     {
       fields: async world => {

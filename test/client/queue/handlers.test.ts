@@ -272,7 +272,7 @@ describe('a suspect', () => {
       const worker = await startWorkerProcess(broker().port)
       const onError = (error: unknown, info: QueueErrorInfo) => errors.push([error, info])
       const queue = worker.client.queue(
-        options({ deliveryCountLimit: 1, recordLockDurationMs: 1000, onError }),
+        options({ deliveryCountLimit: 1, deadLetter: false, recordLockDurationMs: 1000, onError }),
       )
       void Promise.allSettled([
         queue.run(({ value }) => value === 'poison' && (crashes++, worker.crash(), never())),
@@ -295,12 +295,12 @@ describe('a failure', () => {
     const running = queue.run(() => {
       throw new TypeError('a typo')
     })
-    await until(() => share()?.archived === 10)
+    await until(() => share()?.deadLettered === 10)
     await queue.close()
     await running
     expect(warnings).toEqual([
       expect.stringMatching(
-        /t\[0\] 0 failed on attempt 1 of 1 and was dropped.*a typo.*handlers\.test/s,
+        /t\[0\] 0 failed on attempt 1 of 1 and was moved to __dlq\.t:.*a typo.*handlers\.test/s,
       ),
       expect.stringContaining('(8 similar suppressed) t[0] 9'),
     ])

@@ -171,10 +171,10 @@ describe('a queue', () => {
     ])
   })
 
-  it('archives it if there is no dead-letter topic', async () => {
+  it('archives it with deadLetter: false', async () => {
     const one = await topic()
     await produce('bad')
-    const queue = one.queue(options({ deliveryCountLimit: 2 }))
+    const queue = one.queue(options({ deliveryCountLimit: 2, deadLetter: false }))
     const running = queue.run(
       () => {
         throw new Error('no')

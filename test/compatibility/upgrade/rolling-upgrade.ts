@@ -38,6 +38,7 @@ import { streams, streamWriters } from './stream-gates.ts'
 import { confirmedTime } from './time-gates.ts'
 import { timelinesGate } from './timeline-gates.ts'
 import { largeBatches } from './topic-gates.ts'
+import { unfinishedWork } from './unfinished-work-gate.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
 
@@ -62,6 +63,7 @@ export async function checkRollingUpgrade(
     | '0.20.0'
     | '0.21.0'
     | '0.22.0'
+    | '0.23.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -103,7 +105,8 @@ export async function checkRollingUpgrade(
           '0.20.0': [...working, keyIndex, jobSchedules],
           '0.21.0': working,
           '0.22.0': working,
-          [lastRelease]: [...working, replays, history, deletionProtection],
+          '0.23.0': [...working, replays, history, deletionProtection],
+          [lastRelease]: [...working, unfinishedWork],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

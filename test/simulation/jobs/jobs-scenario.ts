@@ -129,8 +129,8 @@ class Jobs implements Workload {
     await this.compare(waiting)
 
     const archive = await takeSnapshot(cluster)
-    await client.write('deleteGroup', { group })
     for (const name of [topic, failedTopic]) await client.command('deleteTopic', { topic: name })
+    await client.write('deleteGroup', { group })
     await restoreSnapshot(cluster, archive, 'restored', '')
     await this.compare(waiting)
   }

@@ -69,11 +69,7 @@ export class ConsumerGroup {
       await cluster.clock.sleep(100)
     const ends = model.partitions.map(each => ({ ...each, offset: model.of(each).length }))
     const { offsets } = await client.read('fetchOffsets', { group })
-    checkFields(
-      'fetchOffsets',
-      offsets.toSorted(byPartition),
-      ends.filter(({ offset }) => offset > 0),
-    )
+    checkFields('fetchOffsets', offsets.toSorted(byPartition), ends)
     await client.write('commitOffsets', { group, offsets: ends })
     await client.write('resetOffsets', { group, to: { shift: -2 } })
     const partitions = ends.map(({ offset }) => ({ endOffset: offset, lag: Math.min(offset, 2) }))
@@ -114,6 +110,7 @@ export class ConsumerGroup {
       ...(rng.chance(0.5) ? { topics: [topic] } : { pattern: `${topic}.*` }),
       assignor: rng.pick(['sticky', 'range', 'roundrobin']),
       steps: rng.chance(0.5),
+      autoOffsetReset: 'earliest',
       sessionTimeoutMs: 400,
     }
     for (;;) {

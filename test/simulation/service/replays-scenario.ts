@@ -3,6 +3,7 @@
 
 import type { RunResult } from '../log-scenario.ts'
 import { checkEqual } from './checks.ts'
+import { FailingWorker } from './failing-worker.ts'
 import { repeat, ServiceClient } from './service-client.ts'
 import { type ServiceCluster, simulateServices } from './service-cluster.ts'
 import { restoreSnapshot, takeSnapshot } from './snapshot-client.ts'
@@ -29,11 +30,12 @@ export function replaysScenario(seed: number): Promise<RunResult> {
         await cluster.clock.latency(1500)
         await restoreSnapshot(cluster, await takeSnapshot(cluster), 'restored')
       }
+      const failing = new FailingWorker(cluster)
       return {
-        setUp: () => writeLetters(client),
-        clients: [replay, replay, backUp],
+        setUp: () => writeLetters(client).then(() => failing.setUp()),
+        clients: [replay, replay, backUp, () => repeat(cluster, 300, () => failing.failSome())],
         faults: () => cluster.injectFaults(),
-        verify: () => verify(cluster, client),
+        verify: () => verify(cluster, client).then(() => failing.verify()),
       }
     },
   })

@@ -44,6 +44,7 @@ interface Refined {
   joinGroup: Assignment
   shareFetch: {
     records: (TopicPartition & {
+      topicId: number
       acquired: [offset: number, count: number, deliveries: number][]
       items: Item[]
     })[]

@@ -2,6 +2,8 @@
 // created, grown and deleted.
 
 import type { Command, EntryHeader } from '../../../broker/core/state/commands.ts'
+import { featureLevel, safeDefaultsLevel } from '../../../broker/core/state/feature-level.ts'
+import type { StartRule } from '../../../broker/core/state/groups/commands.ts'
 import type { Member } from '../../../broker/core/state/groups/group.ts'
 import type { StateMachine } from '../../../broker/core/state/state-machine.ts'
 import type { TopicState } from '../../../broker/core/state/topics/topics.ts'
@@ -20,13 +22,13 @@ export function commandOf(machine: StateMachine, rng: Rng): Command {
   const member = members.length === 0 ? undefined : rng.pick(members)
   const topic = topics.length === 0 ? undefined : rng.pick(topics)
   const roll = rng.int(20)
-  if (roll < 5 || member === undefined) return joining(rng)
+  if (roll < 5 || member === undefined) return joining(rng, machine.level)
   if (roll < 12) return ofMember(machine, member, roll, rng)
   if (roll === 12) return { type: 'sweepGroups', groups: [group], retentionMs: 60_000 }
   return ofTopic(topic, roll, rng)
 }
 
-function joining(rng: Rng): Command {
+function joining(rng: Rng, level: number): Command {
   // Most members have the same subscription, as instances of one application do.
   const usual = { topics: [], pattern: 't.*' }
   const unusual = [{ topics: ['t1', 't2'] }, { topics: ['t3'], pattern: 't[14]' }]
@@ -39,8 +41,14 @@ function joining(rng: Rng): Command {
     assignor: rng.chance(0.1) ? rng.pick(['range', 'roundrobin'] as const) : 'sticky',
     sessionTimeoutMs: 1000,
     rebalanceTimeoutMs: 5000,
+    ...(level >= safeDefaultsLevel && rng.chance(0.8) && { start: startRule(rng) }),
   }
 }
+
+const startRule = (rng: Rng): StartRule => ({
+  reset: rng.pick(['earliest', 'latest', 'error'] as const),
+  excluded: rng.chance(0.2) ? ['t4'] : [],
+})
 
 function ofMember(machine: StateMachine, member: Member, roll: number, rng: Rng): Command {
   const { id: memberId, attachment, commitSequence } = member
@@ -83,13 +91,17 @@ export function* groupEntries(
   machine: StateMachine,
   rng: Rng,
   entries: number,
+  isFinalized = false,
 ): Generator<{ readonly header: EntryHeader; readonly commands: readonly Command[] }> {
   const batch = encodeBatch([{ value: 'v' }, { value: 'v' }], { now: 1 })
   const header = readBatchHeader(batch)
   let stamp = 1000
   yield {
     header: { session: -1, sequence: 0, stamp },
-    commands: [{ type: 'open', node: 'n', incarnation: 'i' }],
+    commands: [
+      { type: 'open', node: 'n', incarnation: 'i' },
+      ...(isFinalized ? [{ type: 'finalizeLevel', level: featureLevel } as const] : []),
+    ],
   }
   for (let sequence = 0; sequence < entries; sequence++) {
     const commands = Array.from({ length: 1 + rng.int(6) }, () => commandOf(machine, rng))

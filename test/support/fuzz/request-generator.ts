@@ -312,7 +312,12 @@ const jobFields: Readonly<Record<string, Field>> = {
   producer: mostlyNil(fields['producer'] as Field),
 }
 
-export const deadLetterOperations: readonly string[] = ['listDeadLetters', 'replayDeadLetters']
+export const deadLetterOperations: readonly string[] = [
+  'openDeadLetters',
+  'keepDeadLetters',
+  'listDeadLetters',
+  'replayDeadLetters',
+]
 
 export const jobOperations: readonly string[] = [
   'openJobs',

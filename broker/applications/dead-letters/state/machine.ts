@@ -4,6 +4,7 @@
 import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'
 import { keyAfter, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
 import { readU64 } from '../../../../wire/bytes/u64.ts'
+import { deadLetterSourceOf, deadLettersConfigKey } from '../../../../wire/dead-letters.ts'
 import { latin1Of } from '../../../core/batches/latin1.ts'
 import type {
   ApplicationHost,
@@ -22,6 +23,7 @@ import {
   unknownTopic,
 } from '../../../core/state/decisions.ts'
 import { consumerFailuresLevel } from '../../../core/state/feature-level.ts'
+import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
 import { type OffsetRange, ReplayedRanges, topicKeyBytes, u64Bytes } from './replayed-ranges.ts'
 
 export type ReplayCommand =
@@ -46,13 +48,27 @@ export interface MarkReplayed {
 /** Rows in a page of a snapshot, which becomes one command. */
 export const pageRowsMax = 200
 
+/** Whether the topic is known to hold dead letters. A default one is known by its name. */
+export const isMarked = ({ config, name }: Pick<TopicState, 'config' | 'name'>): boolean =>
+  config[deadLettersConfigKey] === 'true' || deadLetterSourceOf(name) !== undefined
+
 export class DeadLetterMachine implements ApplicationMachine {
   private readonly host: ApplicationHost
   /** For each open snapshot, the keys that were added after its start. */
   private readonly addedKeys = new Set<Set<string>>()
 
+  /** The offset before which this broker has found no pending letter (expiry.ts). Apply must not read it. */
+  readonly finishedBefore = new WeakMap<PartitionState, number>()
+
   readonly topicRules: TopicRules = {
     trimLimit: () => Infinity,
+    unfinishedFrom: (topic, partition) =>
+      isMarked(topic) ? this.pendingFrom(topic.partitions[partition] as PartitionState) : Infinity,
+    describeUnfinished: topic =>
+      isMarked(topic)
+        ? `pending dead letters: run \`logloom dead-letter replay ${topic.name} --all\`, or give them up with ` +
+          `\`logloom topic alter ${topic.name} --config retention.ms=7d\``
+        : undefined,
     deleted: ({ id }) => {
       const keys = rangeOfPrefix(u64Bytes(id))
       // A write would change the state hash, also below this application's feature level.
@@ -62,6 +78,11 @@ export class DeadLetterMachine implements ApplicationMachine {
 
   constructor(host: ApplicationHost) {
     this.host = host
+  }
+
+  /** No pending letter precedes this offset. */
+  pendingFrom(partition: PartitionState): number {
+    return Math.max(partition.start, this.finishedBefore.get(partition) ?? 0)
   }
 
   replayed(topicId: number, partition: number, targetId: Uint8Array): ReplayedRanges {

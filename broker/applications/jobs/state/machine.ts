@@ -48,7 +48,12 @@ import { Removal } from './removal.ts'
 import { dueKey, type ResolvedRange, type Schedule, type SkippedRange, sections } from './rows.ts'
 import { addSkipped, skippedCursor } from './skipped-records.ts'
 import { snapshotOf } from './snapshot.ts'
-import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
+import {
+  checkJobTopicChange,
+  describeUnfinished,
+  oldestKept,
+  oldestUnfinished,
+} from './topic-rules.ts'
 
 type Of<T extends JobPublishCommand['type']> = Extract<JobPublishCommand, { readonly type: T }>
 
@@ -118,6 +123,8 @@ export class JobMachine implements ApplicationMachine {
       if (scheduled > 0 && !isHidden(topic)) this.onTopicDeleted?.(topic, scheduled)
       this.store.drop(topic.id)
     },
+    describeUnfinished,
+    unfinishedFrom: (topic, partition) => oldestKept(this.host, topic, partition),
     trimLimit: (topic, partition) => oldestUnfinished(this.host, this.store, topic, partition),
   }
   private readonly host: ApplicationHost

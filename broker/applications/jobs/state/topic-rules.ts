@@ -1,6 +1,11 @@
 // What `logloom.jobs` means for a topic: it is never compacted, and it keeps its unfinished jobs.
 
-import { jobsConfigKey, workersGroupName } from '../../../../wire/jobs.ts'
+import {
+  failedTopicName,
+  jobsConfigKey,
+  keepsJobsConfigKey,
+  workersGroupName,
+} from '../../../../wire/jobs.ts'
 import type { ApplicationHost, TopicChange } from '../../../core/state/application.ts'
 import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import { topicPartitionKey } from '../../../core/state/share/share-group.ts'
@@ -27,6 +32,29 @@ export function oldestUnfinished(
   for (const group of host.shares.onTopic(topic.id))
     oldest = Math.min(oldest, group.partitions.get(key)?.start ?? 0)
   return oldest
+}
+
+/** Like {@link oldestUnfinished}, for an ordinary topic. Only its workers count, because other groups read records. */
+export function oldestKept(
+  { shares }: ApplicationHost,
+  topic: TopicState,
+  partition: number,
+): number {
+  if (topic.config[keepsJobsConfigKey] !== 'true') return Infinity
+  const workers = shares.byName.get(workersGroupName(topic.name))
+  return workers?.partitions.get(topicPartitionKey(topic.id, partition))?.start ?? 0
+}
+
+export function describeUnfinished({ config, name }: TopicState): string | undefined {
+  const role = config[jobsConfigKey]
+  if (role === undefined)
+    return config[keepsJobsConfigKey] === 'true'
+      ? `unfinished jobs: start a worker, or run \`logloom topic alter ${name} --config retention.ms=7d\``
+      : undefined
+  if (role !== 'failed')
+    return `unfinished jobs: start a worker, or give them up with \`logloom job clear ${name}\``
+  const queue = name.slice(0, -failedTopicName('').length)
+  return `failed jobs: run \`logloom job retry ${queue} --all\`, or \`logloom job discard ${queue} --all\``
 }
 
 /** Returns the rejection for a command, or undefined. `topic` is the existing topic that it names. */

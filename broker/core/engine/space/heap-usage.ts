@@ -74,7 +74,7 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
 
   createTopic: ({ groups, topics }, { topic, partitions, config }) => {
     if (topics.byName.has(topic)) return undefined
-    const claims = groups.registry.countSubscribers(topic) * weights.claim
+    const claims = groups.registry.countSubscribers(topic) * (weights.claim + weights.offset)
     const bytes = topicBytes(topic, config) + partitions * (weights.partition + claims)
     return sharing(`topic ${topic} ${partitions}`, created('topics', bytes))
   },
@@ -111,17 +111,19 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
   joinGroup: ({ groups: { registry }, topics }, command) => {
     const { group: name, memberId, instanceId, pattern } = command
     const group = registry.byName.get(name)
-    let claims = 0
-    for (const id of topicsOf({ topics: command.topics, pattern }, topics, registry.patterns))
-      if (group?.holdings.hasTopic(id) !== true)
-        claims += topics.byId.get(id)?.partitions.length ?? 0
-    const bytes = memberBytes(command) + claims * weights.claim
+    let [claims, starts] = [0, 0]
+    for (const id of topicsOf({ topics: command.topics, pattern }, topics, registry.patterns)) {
+      const partitions = topics.byId.get(id)?.partitions.length ?? 0
+      if (group?.holdings.hasTopic(id) !== true) claims += partitions
+      if (command.start !== undefined) starts += partitions - (group?.offsets.get(id)?.size ?? 0)
+    }
+    const claimBytes = claims * weights.claim + starts * weights.offset
+    const bytes = memberBytes(command) + claimBytes
     const key = `group ${name} ${subscriptionKey({ topics: command.topics, pattern })}`
     if (group === undefined)
-      return sharing(key, created('groups', groupBytes(name) + bytes), claims * weights.claim)
+      return sharing(key, created('groups', groupBytes(name) + bytes), claimBytes)
     const before = group.members.get(memberId) ?? registry.instance(group, instanceId)
-    if (before === undefined)
-      return sharing(key, extended('members', bytes), claims * weights.claim)
+    if (before === undefined) return sharing(key, extended('members', bytes), claimBytes)
     const isSame = before.pattern === pattern && before.topics.join() === command.topics.join()
     return isSame ? undefined : extended('members', bytes - memberBytes(before))
   },

@@ -13,6 +13,7 @@ import { committed } from './group.ts'
 import { mayCommitWith } from './member-epoch.ts'
 import { canDowngrade, downgrade } from './migration.ts'
 import { type GroupRegistry } from './registry.ts'
+import { withoutTopic } from './subscription-history.ts'
 
 type Of<T extends GroupCommand['type']> = GroupCommand & { readonly type: T }
 export type ClassicCommand = Of<'arrangeClassicGroup' | 'commitClassicOffsets' | 'deleteOffsets'>
@@ -146,6 +147,7 @@ export class ClassicMachine {
     }
     hash.string(name)
     hash.number(generation)
+    registry.markProgress(group)
     const write = (): void => {
       for (const [topicId, partition, offset, metadata, leaderEpoch] of offsets) {
         if (topics.partition(topicId, partition) === undefined) continue
@@ -167,7 +169,7 @@ export class ClassicMachine {
   }
 
   deleteOffsets(name: string, partitions: Of<'deleteOffsets'>['partitions']): Outcome {
-    const { registry, hash, changed, servesBothProtocols } = this.deps
+    const { registry, hash, changed, servesBothProtocols, topics } = this.deps
     const group = registry.byName.get(name)
     if (group === undefined)
       return rejected('UNKNOWN_GROUP', `group ${name} does not exist`, { group: name })
@@ -179,6 +181,8 @@ export class ClassicMachine {
       hash.number(topicId)
       hash.number(partition)
     }
+    for (const topicId of new Set(partitions.map(([id]) => id)))
+      group.history &&= withoutTopic(group.history, topics.byId.get(topicId)?.name ?? '')
     changed(group)
     return done
   }

@@ -37,6 +37,13 @@ export type ClassicOffset = readonly [
   leaderEpoch?: number,
 ]
 
+/** Where a member of the SDK starts in the topics that existed before its group subscribed to them. */
+export interface StartRule {
+  readonly reset: 'earliest' | 'latest' | 'error'
+  /** Topics that it does not read, even if its pattern matches them. */
+  readonly excluded: readonly string[]
+}
+
 export type GroupCommand =
   /** Adds a member or reconnects a known one. The proposing broker's session holds its connection. */
   | {
@@ -56,6 +63,8 @@ export type GroupCommand =
       readonly isClassic?: true
       /** Requires `consumerFailuresLevel`. */
       readonly takesReplays?: true
+      /** Requires `safeDefaultsLevel`. */
+      readonly start?: StartRule
     }
   | { readonly type: 'leaveGroup'; readonly group: string; readonly memberId: string }
   /**

@@ -30,6 +30,7 @@ import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'
 import { rebalance, reconcile, sortedClaims } from './rebalance.ts'
 import type { GroupRegistry } from './registry.ts'
+import { StartOffsets } from './start-offsets.ts'
 import { patternsMax } from './subscribed-patterns.ts'
 
 export const groupMembersMax = 1000
@@ -53,6 +54,7 @@ export class GroupMachine {
   private readonly recoveryId: () => number | undefined
   /** Groups to rebalance at the end of the entry; undefined if each command rebalances immediately. */
   private deferred: Set<BalancedGroup> | undefined
+  private readonly starts: StartOffsets
   readonly classic: ClassicMachine
 
   constructor(
@@ -67,6 +69,7 @@ export class GroupMachine {
     this.topics = topics
     this.hash = hash
     this.level = level
+    this.starts = new StartOffsets(registry, topics, hash)
     this.classic = new ClassicMachine({
       registry,
       topics,
@@ -139,6 +142,7 @@ export class GroupMachine {
 
   topicCreated(topic: TopicState, time: number): void {
     for (const group of this.registry.topicCreated(topic)) {
+      this.starts.topicCreated(group, topic, time)
       if (group.balance?.add(topic, this.registry.patterns) === false) group.balance = undefined
       this.scheduleRebalance(group, time)
     }
@@ -168,6 +172,7 @@ export class GroupMachine {
       .filter(partition => committed(group, topic.id, partition) === undefined)
     this.registry.commitAll(group, topic.id, added, { offset: 0, metadata: '', committedAt: time })
     if (added.length > 0) this.notifyAll(group)
+    this.registry.markProgress(group)
     group.emptySince = time
     this.changed(group)
   }
@@ -339,6 +344,7 @@ export class GroupMachine {
       this.changed(group)
     }
     this.hash.string(name)
+    if (offsets.length > 0) this.registry.markProgress(group)
     this.advance(group, offsets, time, () => {
       this.registry.commitEach(group, offsets, time)
       for (const [topicId, partition, offset] of offsets) {
@@ -453,6 +459,7 @@ export class GroupMachine {
     }
     if (this.isKafkaMember(member)) {
       group.hadKafkaMember = true
+      if (group.members.size === 0) group.history = undefined
       // A new member's first epoch follows the rebalance that its join causes.
       member.epochFloor = self?.epochFloor ?? groupEpochOf(group) + (before === undefined ? 1 : 0)
     }
@@ -468,9 +475,13 @@ export class GroupMachine {
     this.registry.setMember(group, member)
     if (!isSame && !(isIncremental && group.balance?.join(member) === true))
       group.balance = undefined
+    const started = command.start && this.starts.subscribe(group, member, command.start, time)
+    // A start can be beyond the end of a partition epoch, which makes more partitions assignable.
+    const isUnblocked = started?.some(({ epochs }) => epochs.length > 1) === true
+    if (isUnblocked) this.notifyAll(group)
     group.holdings.wake(memberId)
     this.hash.string(memberId)
-    if (isSame) this.changed(group)
+    if (isSame && !isUnblocked) this.changed(group)
     else this.scheduleRebalance(group, time)
     const { generation } = group
     return {
@@ -606,8 +617,9 @@ export class GroupMachine {
       this.hash.string(member.id)
     }
     group.emptySince = time
-    // A group without offsets is deleted with its last member.
-    if (group.members.size === 0 && group.offsets.size === 0 && !group.hadKafkaMember) {
+    // A group with nothing to remember is deleted with its last member.
+    const isBlank = group.offsets.size === 0 && !group.hadKafkaMember && group.history === undefined
+    if (group.members.size === 0 && isBlank) {
       this.registry.delete(group)
     } else this.scheduleRebalance(group, time)
     for (const member of members) group.holdings.forget(member.id)

@@ -11,7 +11,7 @@ import type { Assignor, Member } from './group.ts'
 import { Holdings } from './holdings.ts'
 
 export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {
-  const { id, name, assignor, generation, emptySince, members, claims, classic } = group
+  const { id, name, assignor, generation, emptySince, members, claims, classic, history } = group
   const fields = {
     id,
     name,
@@ -20,6 +20,8 @@ export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {
     e: emptySince,
     ...classicField(classic),
     ...(group.hadKafkaMember ? { h: 1 } : {}),
+    ...(history && { s: [history.topics, history.patterns, history.excluded] }),
+    ...(group.hasOnlyStarts && { o: 1 }),
   }
   return packLongRow(fields, { m: listOf(members, rowOfMember), c: listOf(claims, rowOfClaim) })
 }
@@ -131,6 +133,7 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
   const byKey = new Map(claims)
   // Only present for classic groups.
   const classic = row.k as ClassicRow | undefined
+  const history = row.s as readonly [string[], string[], string[]] | undefined
   return {
     id: row.id as number,
     name: row.name as string,
@@ -143,6 +146,8 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
     holdings: new Holdings(byKey.values()),
     balance: undefined,
     hadKafkaMember: row.h !== undefined,
+    history: history && { topics: history[0], patterns: history[1], excluded: history[2] },
+    hasOnlyStarts: row.o !== undefined,
     classic: classic && {
       protocolType: classic[0],
       protocol: classic[1],

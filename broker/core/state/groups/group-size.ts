@@ -5,8 +5,9 @@ import { heapWeights, sizeOf } from '../heap-size.ts'
 import type { ClassicArrangement, ClassicMemberRow } from './classic.ts'
 import { rowOf } from './classic.ts'
 import type { Group, Member } from './group.ts'
+import type { SubscriptionHistory } from './subscription-history.ts'
 
-const classicSizes = new WeakMap<ClassicArrangement, number>()
+const sizes = new WeakMap<ClassicArrangement | SubscriptionHistory, number>()
 
 export function offsetBytes(metadata: string): number {
   return heapWeights.offset + sizeOf(metadata)
@@ -26,12 +27,11 @@ export function classicMembersBytes(rows: readonly ClassicMemberRow[]): number {
   return rows.length * heapWeights.member + (rows.length > 0 ? 2 * sizeOf(rows) : 0)
 }
 
-/** What a group has only while it has members, apart from {@link memberBytes}. */
-export function assignmentBytes({ claims, classic }: Group): number {
+/** A group's assignment and the history of its subscriptions. Its members are in {@link memberBytes}. */
+export function assignmentBytes({ claims, classic, history }: Group): number {
   const classicBytes =
     classic &&
-    getOrInsert(classicSizes, classic, () =>
-      classicMembersBytes([...classic.members.values()].map(rowOf)),
-    )
-  return claims.size * heapWeights.claim + (classicBytes ?? 0)
+    getOrInsert(sizes, classic, () => classicMembersBytes([...classic.members.values()].map(rowOf)))
+  const historyBytes = history && getOrInsert(sizes, history, () => sizeOf(history))
+  return claims.size * heapWeights.claim + (classicBytes ?? 0) + (historyBytes ?? 0)
 }

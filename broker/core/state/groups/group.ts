@@ -8,6 +8,7 @@
 import { type Claim, claimKey } from './claim.ts'
 import type { ClassicArrangement } from './classic.ts'
 import type { Holdings } from './holdings.ts'
+import type { SubscriptionHistory } from './subscription-history.ts'
 
 export const assignors = ['sticky', 'range', 'roundrobin'] as const
 export type Assignor = (typeof assignors)[number]
@@ -85,6 +86,10 @@ export interface Group {
    * its last member, so that tools can list and delete it and its epochs are not reused.
    */
   hadKafkaMember: boolean
+  /** Set when a member of the SDK joins at `safeDefaultsLevel`, and removed when Kafka's clients take over. */
+  history: SubscriptionHistory | undefined
+  /** True while its only offsets are the starts that the broker has stored, so it has made no progress. */
+  hasOnlyStarts: boolean
 }
 
 /** Maximum lifetime of a group without members or offsets (Kafka's offsets.retention.check.interval.ms). */

@@ -97,6 +97,8 @@ export class GroupRegistry {
       balance: undefined,
       classic: undefined,
       hadKafkaMember: false,
+      history: undefined,
+      hasOnlyStarts: false,
       heapBytes: 0,
     }
     this.byName.set(name, group)
@@ -122,6 +124,7 @@ export class GroupRegistry {
   setClassic(group: BalancedGroup, classic: ClassicArrangement | undefined): void {
     group.classic = classic
     group.hadKafkaMember = false
+    group.history = undefined
     if ((classic?.members.size ?? 0) > 0) this.classic.add(group)
     else this.classic.delete(group)
     this.changed(group)
@@ -172,6 +175,13 @@ export class GroupRegistry {
       this.addOffsets(group, topicId, offsets)
     }
     if (ofTopic.size > 0) this.dirtyOffsets.set(group, ofGroup.set(topicId, ofTopic))
+  }
+
+  /** Must be called when a client commits or resets offsets. */
+  markProgress(group: BalancedGroup): void {
+    if (!group.hasOnlyStarts) return
+    group.hasOnlyStarts = false
+    this.changed(group)
   }
 
   /** Drops a committed offset. */

@@ -9,6 +9,7 @@ import type { ScramCredential } from '../../security/scram-credential.ts'
 import type { Revocation } from '../../security/subject.ts'
 import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
+import type { SubscriptionHistory } from '../groups/subscription-history.ts'
 import type { ShareCounters } from '../share/commands.ts'
 import type { HiddenTopic } from '../topics/topics.ts'
 
@@ -35,6 +36,8 @@ export interface RestoredBatch<B extends SummarizedBatch = WholeBatch> {
 export interface RestoredGroup {
   readonly group: string
   readonly assignor: Assignor
+  /** Only in a group's first row. Requires `safeDefaultsLevel`. */
+  readonly history?: SubscriptionHistory
   readonly offsets: readonly (readonly [
     index: number,
     partition: number,
@@ -50,6 +53,8 @@ export interface RestoredShareGroup {
   readonly group: string
   readonly deliveryCountLimit: number
   readonly keepsDead: boolean
+  /** Only in a group's first row. Requires `safeDefaultsLevel`. */
+  readonly subscribed?: readonly string[]
   readonly topics: readonly number[]
   readonly partitions: readonly RestoredSharePartition[]
 }

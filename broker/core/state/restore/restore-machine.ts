@@ -263,7 +263,7 @@ export class RestoreMachine {
   }
 
   private restoreGroup(
-    { group: name, assignor, offsets }: RestoredGroup,
+    { group: name, assignor, history, offsets }: RestoredGroup,
     topics: ReadonlyMap<number, TopicState>,
     { time }: ApplyContext,
   ): void {
@@ -288,6 +288,8 @@ export class RestoreMachine {
     )
     if (found.length === 0) return
     const group = known ?? registry.create(name, assignor, time)
+    if (known === undefined) group.history = history
+    registry.markProgress(group)
     hash.string(name)
     for (const { topicId, partition, value } of found) {
       registry.commit(group, topicId, partition, value)
@@ -298,7 +300,7 @@ export class RestoreMachine {
   }
 
   private restoreShareGroup(
-    { group: name, topics: indexes, partitions, ...rules }: RestoredShareGroup,
+    { group: name, topics: indexes, partitions, subscribed = [], ...rules }: RestoredShareGroup,
     topics: ReadonlyMap<number, TopicState>,
     { time }: ApplyContext,
   ): void {
@@ -313,7 +315,10 @@ export class RestoreMachine {
     const known = registry.byName.get(name)
     const group = known ?? registry.create(name, time)
     // An existing group keeps its own rules.
-    if (known === undefined) Object.assign(group, rules)
+    if (known === undefined) {
+      Object.assign(group, rules)
+      registry.setSubscribed(group, subscribed)
+    }
     group.usedAt = time
     hash.string(name)
     for (const topic of restored) registry.subscribe(group, topic.id)

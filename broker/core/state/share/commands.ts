@@ -88,6 +88,8 @@ export type ShareCommand =
       readonly keepsDead: boolean
       /** If true, an existing group keeps its `deliveryCountLimit` and `keepsDead`. */
       readonly keepsRules?: true
+      /** The names of all the member's topics, including missing ones. Requires `safeDefaultsLevel`. */
+      readonly subscription?: readonly string[]
     }
   /** Locks records for a member, taking from these partitions in order. */
   | (ProposerTime & {

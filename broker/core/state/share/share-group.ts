@@ -14,6 +14,13 @@ export interface ShareGroup extends DeliveryRules {
   readonly partitions: Map<string, SharePartition>
   deliveryCountLimit: number
   keepsDead: boolean
+  /**
+   * The names of the topics that its workers have asked for, the latest last. If the group does not read such a topic,
+   * the topic is newer than the subscription, and the group must read all of it.
+   */
+  subscribed: readonly string[]
+  /** Whether the latest records went to a Kafka client, at `safeDefaultsLevel`. */
+  isKafka: boolean
   /** Log time of the last request, ms. */
   usedAt: number
   /** By topic id, for the topics that have had a rate limit. */

@@ -5,7 +5,8 @@
 
 import type { TopicRules } from '../application.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
-import { actionsLevel, shareLimitsLevel } from '../feature-level.ts'
+import { actionsLevel, safeDefaultsLevel, shareLimitsLevel } from '../feature-level.ts'
+import { rememberedTopicsMax, withLatest } from '../groups/subscription-history.ts'
 import type { StateHash } from '../state-hash.ts'
 import { clockLeadMsMax } from '../time/corrections.ts'
 import { deleteReplayTopics } from '../topics/replay-topics.ts'
@@ -231,7 +232,7 @@ export class ShareMachine {
   }
 
   private open(command: ShareCommand & { type: 'openShareGroup' }, time: number): Outcome {
-    const { group: name, topics, reset, deliveryCountLimit, keepsDead } = command
+    const { group: name, topics, reset, deliveryCountLimit, keepsDead, subscription } = command
     const setsRules = command.keepsRules !== true || !this.has(name)
     for (const id of topics) if (!this.topics.byId.has(id)) return unknownTopic(id)
     const rejection = this.registry.byName.checkCapacity(name)
@@ -246,14 +247,21 @@ export class ShareMachine {
     for (const id of topics) {
       if (group.topics.has(id)) continue
       this.registry.subscribe(group, id)
-      for (const state of this.topics.byId.get(id)?.partitions ?? []) {
+      const topic = this.topics.byId.get(id) as TopicState
+      const isNew = subscription !== undefined && group.subscribed.includes(topic.name)
+      for (const state of topic.partitions) {
         const end =
           command.offsets?.[state.partition] ??
-          (reset === 'earliest' ? state.start : lastStableOffset(state))
+          (isNew || reset === 'earliest' ? state.start : lastStableOffset(state))
         this.registry.add(group, new SharePartition(id, state.partition, end))
         this.hash.number(end)
       }
     }
+    if (subscription !== undefined)
+      this.registry.setSubscribed(
+        group,
+        withLatest(group.subscribed, subscription, rememberedTopicsMax),
+      )
     this.registry.changed(group)
     return done
   }
@@ -264,6 +272,7 @@ export class ShareMachine {
     time: number,
   ): Outcome {
     const { registry, topics, hash, limitOf } = this
+    if (this.level() >= safeDefaultsLevel) group.isKafka = command.kafka !== undefined
     const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
     const context: AcquireContext = {
       registry,
@@ -368,6 +377,11 @@ export class ShareMachine {
     if (rejection !== undefined) return rejection
     for (const id of topicIds) {
       if (!group.topics.has(id)) continue
+      const name = this.topics.byId.get(id)?.name
+      this.registry.setSubscribed(
+        group,
+        group.subscribed.filter(each => each !== name),
+      )
       this.registry.dropTopic(group, id)
       this.hash.number(id)
     }

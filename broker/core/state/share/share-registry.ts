@@ -3,7 +3,7 @@
 import { Knob } from '../../../../loglets/knob.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
-import { heapWeights, reweigh } from '../heap-size.ts'
+import { heapWeights, reweigh, sizeOf } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
 import {
@@ -44,6 +44,7 @@ export class ShareRegistry {
   private readonly byTopic = new Map<number, Set<ShareGroup>>()
   private deletions: StoreOp[] = []
   private partitionCount = 0
+  private subscribedBytes = 0
 
   constructor(store: StateStore) {
     this.store = store
@@ -51,7 +52,8 @@ export class ShareRegistry {
 
   /** The heap that groups and their partitions take. */
   get heapBytes(): number {
-    return this.byName.heapBytes + this.partitionCount * heapWeights.queuePartition
+    const partitionBytes = this.partitionCount * heapWeights.queuePartition
+    return this.byName.heapBytes + partitionBytes + this.subscribedBytes
   }
 
   load(): void {
@@ -65,11 +67,14 @@ export class ShareRegistry {
         partitions: new Map(),
         deliveryCountLimit: row.l as number,
         keepsDead: row.k as boolean,
+        subscribed: (row.s as string[] | undefined) ?? [],
+        isKafka: row.f !== undefined,
         usedAt: row.u as number,
         resets: 0,
       }
       if (row.w !== undefined) group.rateWindows = new Map(row.w as [number, RateWindow][])
       byId.set(group.id, group)
+      this.subscribedBytes += namesBytes(group.subscribed)
       this.byName.set(group.name, group)
       for (const topicId of row.t as number[]) this.subscribe(group, topicId)
     }
@@ -105,6 +110,8 @@ export class ShareRegistry {
       partitions: new Map(),
       deliveryCountLimit: 0,
       keepsDead: false,
+      subscribed: [],
+      isKafka: false,
       usedAt,
       resets: 0,
     }
@@ -117,6 +124,12 @@ export class ShareRegistry {
   subscribe(group: ShareGroup, topicId: number): void {
     group.topics.add(topicId)
     addTo(this.byTopic, topicId, group)
+  }
+
+  /** Replaces {@link ShareGroup.subscribed}. */
+  setSubscribed(group: ShareGroup, names: readonly string[]): void {
+    this.subscribedBytes += namesBytes(names) - namesBytes(group.subscribed)
+    group.subscribed = names
   }
 
   add(group: ShareGroup, partition: SharePartition): SharePartition {
@@ -132,6 +145,7 @@ export class ShareRegistry {
   delete(group: ShareGroup): void {
     for (const partition of group.partitions.values()) this.discard(partition)
     group.partitions.clear()
+    this.setSubscribed(group, [])
     for (const topicId of group.topics) removeFrom(this.byTopic, topicId, group)
     for (const range of shareGroupRanges(group.id))
       this.deletions.push({ type: 'deleteRange', ...range })
@@ -210,7 +224,12 @@ export class ShareRegistry {
     for (const group of this.dirtyGroups) {
       const { id, name, topics, deliveryCountLimit, keepsDead, usedAt, rateWindows } = group
       const row = { id, name, t: [...topics], l: deliveryCountLimit, k: keepsDead, u: usedAt }
-      const value = packFrame(rateWindows === undefined ? row : { ...row, w: [...rateWindows] })
+      const value = packFrame({
+        ...row,
+        ...(rateWindows && { w: [...rateWindows] }),
+        ...(group.subscribed.length > 0 && { s: group.subscribed }),
+        ...(group.isKafka && { f: 1 }),
+      })
       ops.push({ type: 'put', key: shareGroupKey(id), value })
       yield
     }
@@ -251,6 +270,8 @@ export class ShareRegistry {
     partition.clearChanges()
   }
 }
+
+const namesBytes = (names: readonly string[]): number => (names.length === 0 ? 0 : sizeOf(names))
 
 type RecordRow = readonly [
   offset: number,

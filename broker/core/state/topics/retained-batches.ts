@@ -19,7 +19,7 @@ export const retainedBatchesMax = 10_000
 
 /**
  * The first offset retained at log time `time`, and the number of batches before it, up to `batchesMax`. Records from
- * `trimLimit` on are kept.
+ * `trimLimit` on are kept, and those from `unfinishedFrom` on are not deleted for their age.
  */
 export function retained(
   topics: TopicRegistry,
@@ -29,6 +29,7 @@ export function retained(
   time: number,
   batchesMax: number,
   trimLimit = Number.POSITIVE_INFINITY,
+  unfinishedFrom = Number.POSITIVE_INFINITY,
 ): { readonly from: number; readonly batches: number } {
   const keepAll = { from: partition.start, batches: 0 }
   if (!cleanupPolicy(topic).delete) return keepAll
@@ -46,7 +47,8 @@ export function retained(
   const end = lastStableOffset(partition)
   for (const entry of topics.entriesFrom(partition, from)) {
     const appendedAt = Math.max(topics.appendTime(entry), restoredAt)
-    const isOld = ms >= 0 && appendedAt + pausedMs(downtime, appendedAt) + ms < time
+    const mayExpire = ms >= 0 && entry.base + entry.span <= unfinishedFrom
+    const isOld = mayExpire && appendedAt + pausedMs(downtime, appendedAt) + ms < time
     const isOverSize = bytes >= 0 && remainingBytes - entry.length >= bytes
     if ((!isOld && !isOverSize) || entry.base >= end || batches === batchesMax) break
     if (entry.base + entry.span > trimLimit) break

@@ -229,7 +229,7 @@ export class TopicMachine {
 
   private retain(command: Of<'retain'>, context: ApplyContext): Decision {
     let budget = command.batchesMax
-    for (const [topicId, number] of command.partitions) {
+    for (const [topicId, number, unfinishedFrom] of command.partitions) {
       const topic = this.topics.byId.get(topicId)
       const partition = topic?.partitions[number]
       if (topic === undefined || partition === undefined || isHidden(topic)) continue
@@ -243,6 +243,7 @@ export class TopicMachine {
         context.time,
         limit,
         this.deps.applications.trimLimit(topic, number),
+        unfinishedFrom,
       )
       if (budget !== undefined) budget -= batches
       this.advanceStart(partition, from, context)

@@ -345,10 +345,10 @@ describe.each(['group', 'queue'] as const)('the replay topic of a %s', kind => {
     expect(internalTopics()).toHaveLength(1)
   })
 
-  it('is deleted with the group', async () => {
+  it('is deleted with the group, whose records become letters again', async () => {
     await client.admin().deleteGroup('g')
     expect(internalTopics()).toEqual([])
-    expect(await pending(client)).toEqual([])
+    expect(await pending(client)).toHaveLength(6)
   })
 
   it('is deleted with its source, and members continue with a new topic of that name', async () => {

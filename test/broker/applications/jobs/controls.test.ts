@@ -531,11 +531,7 @@ describe('clear', () => {
 
 describe('a rewind', () => {
   const group = 'work.workers'
-  const rewinds: Record<string, (client: Client) => Promise<unknown>> = {
-    reset: client => client.admin().resetOffsets(group, { to: 'beginning' }),
-    deletion: client => client.admin().deleteGroup(group),
-  }
-  const rewind = rewinds['reset'] as (client: Client) => Promise<unknown>
+  const rewind = (client: Client) => client.admin().resetOffsets(group, { to: 'beginning' })
 
   /** @returns the values that have run */
   async function drain(jobs: Jobs<string>): Promise<string[]> {
@@ -575,22 +571,22 @@ describe('a rewind', () => {
     await jobs.removeFinished()
   }
 
-  it.each(Object.entries(rewinds))(
-    'by a %s runs only completed jobs, also after a restart',
-    async (_, rewindBy) => {
-      const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
-      const first = await start(options)
-      await fill(first.jobs)
-      await first.client.close()
-      await first.running.close()
-      const { client, jobs } = await start(options)
-      await rewindBy(client)
-      await expectCounts(jobs, { waiting: 4 })
-      const waiting = await listed(jobs, 'waiting')
-      expect(waiting.map(({ value }) => value)).toEqual(['first', 'end', 'last', 'end'])
-      expect(await drain(jobs)).toEqual(['first', 'last'])
-    },
-  )
+  it('runs only completed jobs, also after a restart, and is no side effect of deleting the group', async () => {
+    const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
+    const first = await start(options)
+    await fill(first.jobs)
+    await first.client.close()
+    await first.running.close()
+    const { client, jobs } = await start(options)
+    await expect(client.admin().deleteGroup(group)).rejects.toMatchObject({
+      code: 'POLICY_VIOLATION',
+    })
+    await rewind(client)
+    await expectCounts(jobs, { waiting: 4 })
+    const waiting = await listed(jobs, 'waiting')
+    expect(waiting.map(({ value }) => value)).toEqual(['first', 'end', 'last', 'end'])
+    expect(await drain(jobs)).toEqual(['first', 'last'])
+  })
 
   it('runs only completed jobs after a restore', async () => {
     const source = await start()

@@ -40,7 +40,9 @@ describe('settings', () => {
       insecurePublic: false,
       allowedHosts: [],
     })
-    expect(Object.keys(settings).sort()).toEqual(Object.keys(settingsTable).sort())
+    expect(Object.keys(settings).sort()).toEqual(
+      [...Object.keys(settingsTable), 'chosenRetention'].sort(),
+    )
   })
 
   it('come from the flag, else the environment, else the file, else the default', () => {

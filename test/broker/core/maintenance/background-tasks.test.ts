@@ -69,6 +69,7 @@ describe('a task that fails', () => {
         intervalMs: 1000,
         producerIdleMs: () => 1,
         retentionMs: 1,
+        sparesUnread: true,
         startedAt: 0,
         now: () => 0,
       }

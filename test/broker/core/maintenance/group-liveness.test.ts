@@ -70,6 +70,7 @@ class TestMachine {
       now: () => this.time,
       intervalMs: 1,
       retentionMs: 1_000_000,
+      sparesUnread: true,
       startedAt: this.startedAt,
       isLeader: () => this.machine.sessions.isOldest(this.session),
       propose: async (command: Command) => this.run(command),

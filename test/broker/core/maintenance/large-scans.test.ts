@@ -32,6 +32,7 @@ function setUp() {
     now: () => 0,
     isLeader: () => true,
     retentionMs: 1e9,
+    sparesUnread: true,
     startedAt: 0,
     propose: () => Promise.reject(new Error('there is nothing to propose')),
   }
@@ -60,6 +61,7 @@ describe('maintenance', () => {
     const retention = new Retention({
       ...options,
       defaults: { ms: 1, bytes: 1 },
+      sparesUnfinished: true,
       growthBytes: 1,
       reporter: { succeeded: () => {}, failed: error => expect.unreachable(error.message) },
       // Stop after one check.

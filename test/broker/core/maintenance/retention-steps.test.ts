@@ -49,6 +49,7 @@ async function dropsOf(
     now: () => log.stamp,
     defaults: { ms: 1, bytes: -1 },
     intervalMs: 1,
+    sparesUnfinished: true,
     growthBytes: 1,
     isLeader: () => true,
     propose,
@@ -95,6 +96,7 @@ it('runs again at once if a check is requested during a pass', async () => {
     defaults: { ms: 1, bytes: -1 },
     isLeader: () => true,
     intervalMs: 3_600_000,
+    sparesUnfinished: true,
     growthBytes: Infinity,
     propose: async command => log.propose(command),
     reporter: {

@@ -8,7 +8,7 @@ import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts
 import { Rng } from '../../../simulation/world.ts'
 import { groupEntries } from '../../../support/broker/group-commands.ts'
 
-const seeds = 25
+const seeds = 50
 const entriesPerSeed = 80
 
 it('long-running and restarted brokers compute the same assignment', async () => {
@@ -17,7 +17,12 @@ it('long-running and restarted brokers compute the same assignment', async () =>
     const lasting = new StateMachine(new MemoryStore())
     const store = new MemoryStore()
     let restarting = new StateMachine(store)
-    for (const { header, commands } of groupEntries(lasting, rng, entriesPerSeed)) {
+    for (const { header, commands } of groupEntries(
+      lasting,
+      rng,
+      entriesPerSeed,
+      seed >= seeds / 2,
+    )) {
       const bytes = Buffer.concat(encodeEntry(header, commands).buffers)
       for (const machine of [lasting, restarting]) machine.apply(machine.applied, parseEntry(bytes))
       const at = `seed ${seed}, entry ${header.sequence}`
@@ -35,5 +40,14 @@ it('long-running and restarted brokers compute the same assignment', async () =>
 
 function observable({ groups }: StateMachine): unknown {
   const group = groups.registry.byName.get('g')
-  return group && [group.generation, group.members, group.claims, group.offsets]
+  return (
+    group && [
+      group.generation,
+      group.members,
+      group.claims,
+      group.offsets,
+      group.history,
+      group.hasOnlyStarts,
+    ]
+  )
 }

@@ -78,6 +78,8 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
       partitions: firstPartitions.map(slot => ({ slot, topic, partition: slot, from: 0 })),
     },
     searchRecords: { text: 'x' },
+    openDeadLetters: { topic: 'letters', source: topic },
+    keepDeadLetters: { topicId: 1, records: [{ offset: 0, deliveryCount: 1, message: 'x' }] },
     listDeadLetters: letters,
     replayDeadLetters: { ...letters, error: 'absent' },
     decodeRecords: { records: [{ value: Buffer.from('x') }] },

@@ -7,6 +7,18 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     reason: 'The symbol is not exported, and each copy of its declaration is a different type.',
     checks: [['exports: logloom/client Job', 'a symbol was removed']],
   },
+  {
+    reason:
+      'They take the state of a group, which the manual does not show, and only the broker can make.',
+    checks: [
+      ['exports: logloom Broker', 'expiredUnread is not assignable'],
+      ['exports: logloom Broker', 'shareLag is not assignable'],
+    ],
+  },
+  {
+    reason: 'It accepts `false` too.',
+    checks: [['exports: logloom/client QueueOptions', 'deadLetter is not assignable']],
+  },
 ]
 
 /** What a reader of the release's manual has to change in one of its pages. */

@@ -299,6 +299,17 @@ export const rows: readonly Row[] = [
       records: [{ topic: n.topic, partition: 0, offset: 0, type: 'accept' }],
     }),
   },
+  {
+    op: 'keepDeadLetters',
+    given: 'share',
+    needs: groupAndTopic('read'),
+    fields: n => ({ ...member(n), topic: n.topic, topicId: 1, partition: 0, records: [] }),
+  },
+  {
+    op: 'openDeadLetters',
+    needs: n => [...groupAndTopic('read')(n), ['topic', n.second, 'write']],
+    fields: n => ({ topic: n.second, group: n.group, source: n.topic }),
+  },
   { op: 'leaveShareGroup', given: 'share', needs: group('read'), fields: member },
   {
     op: 'describeGroup',
