@@ -7,8 +7,7 @@ import { type ErrorCode, hasCode, LogloomError } from '../../../wire/errors.ts'
 import { settleSeconds } from '../../../wire/load-history.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { withBroker } from '../base/broker-client.ts'
-import { canPrompt, confirm } from '../base/confirm.ts'
-import { exitCodes, UsageError } from '../base/exit-codes.ts'
+import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { printStderr, writeResult } from '../base/output.ts'
@@ -16,6 +15,7 @@ import { printable } from '../base/printable.ts'
 import { progressLine } from '../base/progress.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
 import { formatComparison } from '../bench/comparison-table.ts'
+import { confirmDurability } from '../bench/confirm-durability.ts'
 import { SwitchSession } from '../bench/switch-session.ts'
 import { supersededError, type Trial, type TrialOptions, trySpec } from '../bench/trial.ts'
 
@@ -79,18 +79,6 @@ async function checkTrial(admin: Admin, spec: string, { keep }: TryOptions): Pro
     )
   })
   return check
-}
-
-async function confirmDurability(check: SwitchCheck, o: TryOptions): Promise<void> {
-  const { from, to, weaker, promise, afterwards } = check
-  if (weaker.length === 0) return
-  const loss = `${to} is less durable than ${from}: ${weaker.join(', and ')}`
-  if (o.yes !== true && !canPrompt()) throw new UsageError(loss, 'pass --yes to accept this')
-  warn(loss, o.format)
-  warn(`on ${to}, ${promise}`, o.format)
-  if (o.keep !== true) warn(`after the switch back, ${afterwards}`, o.format)
-  if (o.yes !== true && !(await confirm('Continue?')))
-    throw new UsageError('not confirmed, so the log was not switched', '')
 }
 
 /** Reports the phases on stderr, with a progress line on a terminal. */

@@ -48,6 +48,7 @@ export function addBenchCommand(program: Command): void {
   )
     .argument('<spec...>', 'loglet specs, as for `logloom log switch`')
     .option('--rate <n>', 'records per second', integer(1), 1000)
+    .option('--yes', 'accept weaker durability without a prompt')
     .addOption(
       new Option('--saturate', 'send as fast as acks arrive, to compare throughput').conflicts(
         'rate',

@@ -9,12 +9,14 @@ import { formatFields, formatTable } from '../base/table.ts'
 import { assertAllAcked, type LatencyOptions, machine, rounded, withTopic } from './bench.ts'
 import { type Load, OpenLoad, quantile, SaturatingLoad } from './bench-load.ts'
 import { formatComparison } from './comparison-table.ts'
+import { confirmDurability } from './confirm-durability.ts'
 import { type Switched, SwitchSession } from './switch-session.ts'
 import { comparisonsOf, supersededError, undoing } from './trial.ts'
 
 export interface SwitchBenchOptions extends LatencyOptions {
   /** Send as fast as acks arrive instead of at `rate`. */
   readonly saturate?: boolean
+  readonly yes?: boolean
 }
 
 interface Phase extends Partial<Switched> {
@@ -38,7 +40,7 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
   const release = onInterrupt(() => stop.abort())
   await withTopic(o, async clients => {
     const admin = (clients[0] as Client).admin()
-    for (const spec of specs) await checkSpec(admin, spec)
+    for (const spec of specs) await checkSpec(admin, spec, o)
     const session = await SwitchSession.start(admin)
     const options = { topic: o.topic, bytes: o.size, rate: o.rate }
     const load = new (o.saturate === true ? SaturatingLoad : OpenLoad)(clients, options)
@@ -63,10 +65,11 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
 }
 
 /** An older broker cannot check a spec before the switch. */
-async function checkSpec(admin: Admin, spec: string): Promise<void> {
-  await admin.checkSwitch(spec).catch((error: unknown) => {
+async function checkSpec(admin: Admin, spec: string, o: SwitchBenchOptions): Promise<void> {
+  const check = await admin.checkSwitch(spec).catch((error: unknown) => {
     if (!hasCode(error, ['UNKNOWN_OP'])) throw error
   })
+  if (check) await confirmDurability(check, o)
 }
 
 async function runPhases(

@@ -283,6 +283,7 @@ export class LogOperations {
     })
   }
 
+  /** Finishes the copies of volatile segments, unless one of them fails. */
   async close(): Promise<void> {
     this.stopping.abort()
     await this.background
@@ -294,7 +295,7 @@ export class LogOperations {
       const lost = new Set(log.lostSegments().map(s => s.index))
       const segment = log.volatileSegments().find(s => s.end !== undefined && !lost.has(s.index))
       if (segment === undefined) volatileCopy.succeeded()
-      if (segment === undefined || durableSpec === undefined || this.stopping.signal.aborted) return
+      if (segment === undefined || durableSpec === undefined) return
       try {
         await log.modify(segment.index, durableSpec)
         logger?.info(
@@ -303,6 +304,7 @@ export class LogOperations {
         )
       } catch (error) {
         volatileCopy.failed(error as Error)
+        if (this.stopping.signal.aborted) return
         await sleepUnless(this.options.clock, 1000, this.stopping.signal)
       }
     }

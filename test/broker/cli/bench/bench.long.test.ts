@@ -51,6 +51,7 @@ describe('logloom bench', () => {
     const args = [
       'switch',
       'striped:2:memory',
+      '--yes',
       '--seconds',
       '1',
       '--rate',
@@ -69,10 +70,13 @@ describe('logloom bench', () => {
       'switch',
       'striped:2:memory',
       'nonsense',
+      '--yes',
       '--seconds',
       '1',
     ])
     expect(bad).toMatchObject({ code: 1, stderr: expect.stringContaining('INVALID_SPEC') })
+    const unconfirmed = await broker.run(['bench', 'switch', 'memory', '--seconds', '1'])
+    expect(unconfirmed).toMatchObject({ code: 2, stderr: expect.stringContaining('less durable') })
     const log = await broker.run(['log', 'describe', '--format', 'json'])
     const { segments } = JSON.parse(log.stdout) as { segments: { spec: string }[] }
     expect(segments.at(-1)?.spec).toBe(first?.spec)
