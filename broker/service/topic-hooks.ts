@@ -48,6 +48,8 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   defaultConfig?(given: TopicState['config']): TopicState['config']
   /** Its restrictions on an end user who writes to this topic, if it has any. */
   forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined
+  /** Called for each put of a `commit`. Records for the changelog, which a restore sends too, are not checked. */
+  checkRow?(table: TopicState, key: Uint8Array, value: Uint8Array): void
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
 }

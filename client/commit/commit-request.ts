@@ -23,6 +23,8 @@ export interface Write {
   readonly value?: Uint8Array
   readonly ttlMs?: number
   readonly lease?: string
+  /** False for `ttlMs: null`. */
+  readonly keepsExpiry?: boolean
 }
 
 /** The part of a commit that concerns one table. */
@@ -60,10 +62,10 @@ export function jobBytes(jobs: readonly Frame[]): number {
   return bytes
 }
 
-/** When a row is deleted automatically. A write without these options makes the row permanent. */
+/** When a row is deleted automatically. Without these options, an update keeps the row's expiry. */
 export interface ExpiryOptions {
-  /** Deletes the row this many ms after the write, by the broker's clock. */
-  readonly ttlMs?: number | undefined
+  /** Deletes the row this many ms after the write, by the broker's clock. `null` removes its TTL or lease. */
+  readonly ttlMs?: number | null | undefined
   /** Deletes the row when this lease ends. */
   readonly lease?: { readonly id: string }
 }
@@ -72,13 +74,19 @@ export interface ExpiryOptions {
 export function putOf(key: Uint8Array, value: Uint8Array, { ttlMs, lease }: ExpiryOptions): Write {
   if (lease === undefined) {
     if (ttlMs === undefined) return { key, value }
+    if (ttlMs === null) return { key, value, keepsExpiry: false }
     return { key, value, ttlMs: numberOption('ttlMs', ttlMs, 0, 1, Number.MAX_SAFE_INTEGER) }
   }
-  if (ttlMs !== undefined)
+  if (ttlMs !== undefined && ttlMs !== null)
     throw invalidRequest('a row can have ttlMs or a lease, but not both', { field: 'ttlMs' })
   if (typeof lease?.id === 'string') return { key, value, lease: lease.id }
   const message = `lease must be the awaited result of client.lease(), not this ${typeName(lease)}`
   throw invalidRequest(message, { field: 'lease' })
+}
+
+/** Whether it is a put whose options say nothing about the row's expiry. */
+export function leavesExpiry({ value, ttlMs, lease, keepsExpiry }: Write): boolean {
+  return value !== undefined && (ttlMs ?? lease ?? keepsExpiry) === undefined
 }
 
 export function isConditional({ tables, leases }: Partial<CommitRequest>): boolean {

@@ -7,14 +7,7 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
-import {
-  hasSchema,
-  type PlainValue,
-  serializePlain,
-  type Topic,
-  topicName,
-  writeBackChecks,
-} from '../base/topic.ts'
+import { hasSchema, type Topic, topicName, writeBackChecks } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { checkLimit, quoteKey } from '../commit/commit-request.ts'
 import { type DecodeOptions, type Decoder, decodingError, rowDecoderOf } from '../reader/decoder.ts'
@@ -74,7 +67,18 @@ export class RowCodec<V, K> {
     if (options.as === 'json') this.#serialize = stringifyStrict
     else if (options.as === undefined && typeof table !== 'string')
       this.#serialize = value => table.serialize(value)
-    else this.#serialize = value => serializePlain(value as PlainValue)
+    else this.#serialize = value => this.#plain(value)
+  }
+
+  /** Any other value would be stored as JSON, and read back as text or bytes. */
+  #plain(value: unknown): unknown {
+    const isText = typeof value === 'string'
+    if (value === null || bytesOf(value) || (isText && !loneSurrogate.test(value))) return value
+    const what = isText ? 'a string with a lone surrogate' : `this ${typeName(value)}`
+    throw invalidRequest(`${what} would not read back from ${this.#table} as it was written`, {
+      field: 'value',
+      hint: `use client.table('${this.#table}', { as: 'json' }), or pass a string or bytes`,
+    })
   }
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, or whatever the table's codec throws */

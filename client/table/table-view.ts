@@ -8,7 +8,7 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { compareKeys, type KeyRange, keyText } from '../../wire/tables.ts'
 import type { Check, TableCommit, Write } from '../commit/commit-request.ts'
-import { checkLimit, quoteKey } from '../commit/commit-request.ts'
+import { checkLimit, leavesExpiry, quoteKey } from '../commit/commit-request.ts'
 import type { Requirement } from './context.ts'
 import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
 import type { RawRow, Row } from './row.ts'
@@ -120,7 +120,20 @@ export class TableView {
       }
     }
     this.#sent.delete(id)
-    this.#writes.set(id, write)
+    this.#writes.set(id, leavesExpiry(write) ? this.#withKeptExpiry(id, write, condition) : write)
+  }
+
+  /** A put of a row that the transaction has read or checked is an update. */
+  #withKeptExpiry(id: string, write: Write, condition: Requirement | undefined): Write {
+    const earlier = this.#writes.get(id)
+    if (earlier !== undefined) return earlier.value === undefined ? write : { ...earlier, ...write }
+    const row = this.#seen.get(id)
+    // A broker that would ignore `keepsExpiry` rejects this TTL.
+    if (row?.expiresAt !== undefined || row?.leased)
+      return { ...write, keepsExpiry: true, ttlMs: 0 }
+    return row === undefined && typeof condition?.revision === 'number'
+      ? { ...write, keepsExpiry: true }
+      : write
   }
 
   /** Notes a record for the table. The broker applies records before writes, so it replaces an earlier write. */

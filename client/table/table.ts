@@ -9,6 +9,7 @@ import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { typeName } from '../base/values.ts'
 import {
   type CommitRequest,
+  leavesExpiry,
   putOf,
   type TableCommit,
   type Write,
@@ -107,7 +108,8 @@ export class Table<V = string, K = string, in Input = V> {
   }
 
   /**
-   * Creates or replaces a row, including its TTL or lease.
+   * Creates or replaces a row, including its TTL or lease. With a revision in `ifRevision` it updates the row instead,
+   * which keeps them unless the options change them.
    * @throws CONFLICT if `ifRevision` does not match; LEASE_EXPIRED, LIMIT_EXCEEDED
    */
   async put(
@@ -132,8 +134,8 @@ export class Table<V = string, K = string, in Input = V> {
 
   /**
    * Atomically replaces a row's value with the result of `change`, which gets undefined if there is no row, and runs
-   * again after a conflict. If it returns undefined, nothing is written. Like {@link put}, an update removes the row's
-   * TTL or lease unless the options give one.
+   * again after a conflict. If it returns undefined, nothing is written. The row keeps its expiry time or lease
+   * unless the options change it.
    * @returns the value and revision after the update, or undefined if there is no row
    * @throws the error of `change`; CONFLICT if every attempt within the delivery timeout conflicted;
    * INVALID_REQUEST if the new value has a rounded form of a number that JavaScript cannot hold
@@ -226,11 +228,12 @@ export class Table<V = string, K = string, in Input = V> {
     committer.assertOpen()
     const required = requirementOf(this.#context, write.key, options)
     if (required?.outdatedError) throw required.outdatedError
+    const keepsExpiry = typeof required?.revision === 'number' && leavesExpiry(write)
     const table: TableCommit = {
       table: this.name,
       ...(required?.topicId !== undefined && { topicId: required.topicId }),
       ...(required && { checks: [{ key: write.key, revision: required.revision }] }),
-      writes: [write],
+      writes: [keepsExpiry ? { ...write, keepsExpiry } : write],
     }
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })

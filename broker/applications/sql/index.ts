@@ -5,6 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../../wire/sql.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { checkRow } from './columns/check-row.ts'
 import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'
 import { postgresProtocol } from './postgres/index.ts'
@@ -34,6 +35,7 @@ export const sql: Application<ServiceContext> = {
           parse: list => sqlColumnsOf(context, list),
         },
       },
+      rules: { checkRow },
       capabilities: context.settings.sql ? { sql: true } : {},
       metrics: registry => service.pool.metrics(registry),
       close: () => service.pool.close(),

@@ -16,7 +16,7 @@ import type { Conditions } from './state/conditions.ts'
 import { type Row, tableState } from './state/table-machine.ts'
 
 /** A client's write, or a stored row that is put again with its expiry time. */
-type RowWrite = Write & Pick<Row, 'expiresAt'>
+export type RowWrite = Write & Pick<Row, 'expiresAt'>
 
 /** Covers the builder's worst case for a record without headers, so that it rarely grows its buffer. */
 const recordOverheadBytes = 80

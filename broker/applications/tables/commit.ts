@@ -2,6 +2,7 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { compareKeys } from '../../../wire/tables.ts'
 import { conditionsOf } from '../../core/state/application.ts'
 import type { PartitionBatch, PartitionOffset } from '../../core/state/commands.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
@@ -16,7 +17,7 @@ import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
 import { eventBy } from '../../service/undo/event-note.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
-import { tableBatch } from './build-batch.ts'
+import { type RowWrite, tableBatch } from './build-batch.ts'
 import { tableNamed } from './find-table.ts'
 import { checkLease, checkWrite, requireLimit, throwIfRejected } from './limits.ts'
 import { mayCommitRows } from './permissions.ts'
@@ -96,6 +97,8 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
   requireLimit(tables.length, 'tables in a commit', 'commitTablesMax')
   let count = 0
   for (const { checks = [], writes = [] } of tables) {
+    if (checks.length === 0 && writes.some(({ keepsExpiry }) => keepsExpiry === true))
+      throw invalidRequest('commit: keepsExpiry needs a check of the row', { field: 'keepsExpiry' })
     // It would reveal that the table exists without needing any permission.
     if (checks.length + writes.length === 0)
       throw invalidRequest('commit: each table needs checks or writes', { field: 'tables' })
@@ -122,9 +125,32 @@ function rewriteEvent(
 }
 
 /** If not, the local state may be stale. */
-function isKnown({ broker }: ApplicationContext, { table, topicId }: TableCommit): boolean {
+function isKnown(
+  { broker }: ApplicationContext,
+  { table, topicId, checks = [], writes = [] }: TableCommit,
+): boolean {
   const topic = broker.topicByName(table)
-  return topic !== undefined && isTable(topic) && (topicId ?? topic.id) === topic.id
+  if (topic === undefined || !isTable(topic) || (topicId ?? topic.id) !== topic.id) return false
+  const kept = writes.filter(({ keepsExpiry }) => keepsExpiry === true)
+  // The expiry that a write keeps must be that of the row that the commit checks.
+  const [check] = checks
+  const isChecked = ({ key }: Write): boolean =>
+    check !== undefined &&
+    'key' in check &&
+    compareKeys(check.key, key) === 0 &&
+    broker.machineOf(tableState).head(topic.id, key)?.revision === check.revision
+  return kept.every(isChecked)
+}
+
+function withKeptExpiry({ broker }: ApplicationContext, topicId: number, write: Write): RowWrite {
+  if (write.keepsExpiry !== true) return write
+  const { expiresAt, lease } = broker.machineOf(tableState).head(topicId, write.key) ?? {}
+  return {
+    key: write.key,
+    value: write.value,
+    lease,
+    ...(expiresAt !== undefined && { expiresAt }),
+  }
 }
 
 function topicOf(
@@ -153,7 +179,12 @@ function prepare(
   const batches: PartitionBatch[] = []
   for (const [topic, writes] of writesByTopic) {
     checkTablesSize(context, topic.id, writes)
-    const built = tableBatch(topic.id, writes, context.broker.now)
+    for (const rules of context.applications.rules)
+      if (rules.checkRow !== undefined)
+        for (const { key, value } of writes)
+          if (value !== undefined) rules.checkRow(topic, key, value)
+    const rows = writes.map(write => withKeptExpiry(context, topic.id, write))
+    const built = tableBatch(topic.id, rows, context.broker.now)
     checkMessageBytes(context, topic, built.batch.length)
     batches.push(built)
   }

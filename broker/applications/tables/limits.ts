@@ -21,10 +21,12 @@ export function checkRange(range: KeyRange): void {
 }
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
-export function checkWrite({ key, value, ttlMs, lease }: Write): void {
+export function checkWrite({ key, value, ttlMs, lease, keepsExpiry }: Write): void {
   checkKey(key)
   requireLimit(value?.length ?? 0, 'bytes in a value', 'rowValueBytesMax')
-  if (ttlMs === undefined && lease === undefined) return
+  if (keepsExpiry === true && (Boolean(ttlMs) || lease !== undefined || value === undefined))
+    throw invalidField('keepsExpiry', 'only a put without a TTL or a lease can keep its expiry')
+  if (keepsExpiry === true || (ttlMs === undefined && lease === undefined)) return
   const field = ttlMs === undefined ? 'lease' : 'ttlMs'
   if (value === undefined) throw invalidField(field, 'a delete cannot expire')
   if (lease !== undefined) checkLease(lease)

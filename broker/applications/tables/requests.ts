@@ -34,8 +34,11 @@ export interface Write {
   readonly key: Uint8Array
   /** Undefined deletes the row. */
   readonly value?: Uint8Array | undefined
+  /** With `keepsExpiry` it may be 0, which a broker without that field rejects instead of dropping the expiry. */
   readonly ttlMs?: number | undefined
   readonly lease?: string | undefined
+  /** The row keeps its expiry time and its lease. The commit must check the row. */
+  readonly keepsExpiry?: boolean | undefined
 }
 
 export interface TableCommit extends TableRef {
@@ -121,6 +124,7 @@ function parseWrite(row: Frame): Write {
     value: optBytes(row, 'value'),
     ttlMs: optUint(row, 'ttlMs'),
     lease: optStr(row, 'lease'),
+    keepsExpiry: optBool(row, 'keepsExpiry'),
   }
 }
 

@@ -30,7 +30,7 @@ export interface WriteOptions extends RowOptions {
   readonly file?: string
   readonly ifAbsent?: boolean
   readonly ifRevision?: number
-  readonly ttl?: number
+  readonly ttl?: number | false
 }
 
 export interface RangeOptions extends RowOptions {
@@ -72,7 +72,7 @@ export async function put(
 ): Promise<void> {
   const value = await valueOf(given, o.file)
   await withBroker(o.url, async client => {
-    const options = { ...conditionOf(o), ...(o.ttl !== undefined && { ttlMs: o.ttl }) }
+    const options = { ...conditionOf(o), ...(o.ttl !== undefined && { ttlMs: o.ttl || null }) }
     const { revision } = await tableOf(client, name).put(keyOf(key, o), value, options)
     await writeWritten('put', name, keyOf(key, o), revision, o)
   })

@@ -77,6 +77,7 @@ export function addTableCommand(program: Command): void {
     .addOption(new Option('--if-absent', 'exit with 4 if the row exists').conflicts('ifRevision'))
     .option('--if-revision <n>', 'exit with 4 unless the row has this revision', integer(0))
     .option('--ttl <time>', 'delete the row after this time: 30s, 1h', duration(undefined, 1))
+    .option('--no-ttl', 'remove the TTL or lease that --if-revision would keep')
     .action(async (name: string, key: string, value: string | undefined, _, command: Command) =>
       (await rows()).put(name, key, value, command.optsWithGlobals()),
     )

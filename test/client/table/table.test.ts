@@ -267,13 +267,13 @@ describe('update', () => {
     expect(seen).toEqual([undefined, 0, 1, 1, 3])
   })
 
-  it('writes nothing for undefined, and keeps a TTL only if it is given again', async () => {
+  it('writes nothing for undefined, and removes a TTL only with ttlMs: null', async () => {
     const table = await numbers(await client())
     expect(await table.update('k', () => undefined)).toBeUndefined()
     await table.update('k', () => 1, { ttlMs: 3_600_000 })
     expect(await table.update('k', () => undefined)).toMatchObject({ value: 1, revision: 0 })
     expect(await table.get('k')).toHaveProperty('expiresAt')
-    await table.update('k', () => 2)
+    await table.update('k', () => 2, { ttlMs: null })
     expect(await table.get('k')).toEqual({ key: 'k', value: 2, revision: 1 })
   })
 

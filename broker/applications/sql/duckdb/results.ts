@@ -15,6 +15,7 @@ import type {
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../wire/sql.ts'
 import { strictJson } from '../../../../wire/text/json-text.ts'
+import { floatText } from '../columns/conversions.ts'
 import { quoteName } from '../session/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { surrogates } from './lone-surrogates.ts'
@@ -168,15 +169,6 @@ export function typeName(type: DuckDBType): string {
     default:
       return String(type)
   }
-}
-
-/** The shortest text that identifies a 32-bit float. */
-export function floatText(value: number): string {
-  for (let digits = 1; digits < 9; digits++) {
-    const rounded = Number(value.toPrecision(digits))
-    if (Math.fround(rounded) === value) return String(rounded)
-  }
-  return String(Number(value.toPrecision(9)))
 }
 
 function formatOf(type: DuckDBType): Format {

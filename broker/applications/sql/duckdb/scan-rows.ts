@@ -6,6 +6,7 @@ import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
 import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
 import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { jsonHeaders } from '../../../core/batches/json-record.ts'
+import { keyCheckOf } from '../columns/conversions.ts'
 import { sqlError } from '../session/errors.ts'
 import { quoteName, quoteString } from '../session/lexer.ts'
 import type { ScanFilter } from '../session/messages.ts'
@@ -210,7 +211,7 @@ export class Scan {
           JSON.stringify((jsonHeaders(cursor.headers()) as { headers: object }).headers),
         )
     const part = column.name === '_value' && column.field === undefined ? 'value' : 'key'
-    const isCanonical = keyCheckOf(column)
+    const isCanonical = column.field && keyCheckOf(column.type, conversionTo(column.field.type))
     return row => {
       const slice = part === 'key' ? cursor.key : cursor.writtenValue()
       const { bytes, from, to } = slice
@@ -313,19 +314,6 @@ export class Scan {
       return `key ${JSON.stringify(key.bytes.toString('utf8', key.from, Math.min(key.to, key.from + quotedLengthMax)))}`
     return offset < 0 ? 'a record of this transaction' : `partition ${partition}, offset ${offset}`
   }
-}
-
-/** A scan accepts only the spellings of a key that a lookup finds (write/keys.ts), which excludes `007` for 7. */
-function keyCheckOf({ type, field }: Column): ((key: string) => boolean) | undefined {
-  if (field === undefined) return undefined
-  const convert = conversionTo(field.type)
-  if (type === 'UUID') return key => convert(JSON.stringify(key)) !== undefined
-  // A cast would round these. DuckDB writes some decimals without a leading zero.
-  if (/^(DECIMAL|DATE|TIMESTAMP)[^[]*$/.test(type))
-    return key => convert(JSON.stringify(key.replace(/^-?\./, '0.'))) !== undefined
-  return cellKindOf(type) === 'integer'
-    ? key => !key.includes('"') && convert(key) === key
-    : undefined
 }
 
 function isText(bytes: Buffer, from: number, to: number): boolean {

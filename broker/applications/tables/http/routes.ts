@@ -95,7 +95,9 @@ export const tableRoutes = (streamRows: typeof listRows): readonly Route[] => [
     ...row,
     method: 'PUT',
     summary: 'Write a row; the body is its value',
-    parameters: { ttl: 'delete the row after this time, such as 30s or 1h' },
+    parameters: {
+      ttl: 'delete the row after this time, such as 30s or 1h; none removes an expiry',
+    },
     body: 'Bytes',
     responseSchema: 'RowWritten',
     statuses: { 201: 'Created, with If-None-Match: *', ...failed },

@@ -60,13 +60,15 @@ export async function getRow(http: HttpRequest, table: string, key: Uint8Array):
 }
 
 export async function putRow(http: HttpRequest, table: string, key: Uint8Array): Promise<void> {
-  const ttlMs = parseTtl(parseQuery(http.query, ['ttl'])['ttl'])
+  const { ttl } = parseQuery(http.query, ['ttl'])
+  const ttlMs = parseTtl(ttl)
   const { headers } = http.message
   if (headers['content-range'] !== undefined)
     throw badRequest('Content-Range is not supported: send the whole value')
   const preconditions = parsePreconditions(headers)
   const value = await http.body(valueLimit)
-  const written = await commitRow(http, table, { key, value, ttlMs }, preconditions)
+  const keepsExpiry = ttl === undefined && preconditions?.ifMatch !== undefined
+  const written = await commitRow(http, table, { key, value, ttlMs, keepsExpiry }, preconditions)
   // Otherwise the broker does not know whether the row is new: a write does not read it.
   const status = preconditions?.ifNoneMatch?.[0] === '*' ? 201 : 200
   http.json(status, JSON.stringify(written), { etag: entityTag(written.topicId, written.revision) })
@@ -131,8 +133,10 @@ function conflict(table: string, header: string, current: string | undefined): L
 }
 
 function parseTtl(text: string | undefined): number | undefined {
-  if (text === undefined) return undefined
+  if (text === undefined || text === 'none') return undefined
   const ms = parseDuration(text)
   if (ms !== undefined) return ms
-  throw badRequest(`ttl=${text.slice(0, 60)} is not a duration such as ${durationExamples}`)
+  throw badRequest(
+    `ttl=${text.slice(0, 60)} is neither none nor a duration such as ${durationExamples}`,
+  )
 }

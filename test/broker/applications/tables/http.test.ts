@@ -323,3 +323,16 @@ describe('a token for some rows', () => {
     expect(await outcome('PUT', `${rows}/k`, writer)).toBe('200')
   })
 })
+
+it('keeps the expiry of a row with If-Match, unless ttl changes it', async () => {
+  const row = `${(await newTable()).rows}/k`
+  const expiryAfter = async (query: string, headers: Headers = { 'if-match': '*' }) => {
+    expect(await outcome('PUT', row + query, headers, 'v')).toBe('200')
+    return (await send('GET', row)).headers['expires-at']
+  }
+  const first = await expiryAfter('?ttl=1h', {})
+  expect(first).toBeDefined()
+  expect(await expiryAfter('')).toBe(first)
+  expect(Number(await expiryAfter('?ttl=2h'))).toBeGreaterThan(Number(first))
+  expect(await expiryAfter('?ttl=none')).toBeUndefined()
+})

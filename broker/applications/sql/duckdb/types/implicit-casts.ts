@@ -8,8 +8,8 @@
 //   n + '1'            finds no single operator    n + 1
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
+import { plainDecimal } from '../../columns/conversions.ts'
 import { sqlError } from '../../session/errors.ts'
-import { plainDecimal } from '../conversions.ts'
 import {
   argumentsOf,
   cast,
