@@ -22,6 +22,8 @@ export interface ClientInfo {
   readonly name: string
   /** The codecs of the stored Kafka batches that it reads. */
   readonly kafkaCodecs: readonly KafkaCodec[]
+  /** It reads native batches with times before 1970. */
+  readonly readsSignedTimes?: boolean
   /** It handles the `unavailable` push. */
   readonly failsOver?: boolean
   /** It sends heartbeats while it receives, and expects them while it sends. */
@@ -50,6 +52,7 @@ export function parseHello(frame: Frame): ClientInfo {
   return {
     name,
     kafkaCodecs: kafkaCodecs.filter(codec => announced.includes(codec)),
+    readsSignedTimes: frame.signedTimes === true,
     failsOver: frame.failover === true,
     hasHeartbeats: frame.heartbeats === true,
     wantsFragments: frame.fragments === true,

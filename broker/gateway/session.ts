@@ -39,6 +39,7 @@ export interface SessionConnection {
 export class Session implements MemberCaller, Receiver {
   readonly name: string
   readonly kafkaCodecs: ClientInfo['kafkaCodecs']
+  readonly readsSignedTimes: boolean | undefined
   readonly isControl: boolean
   readonly address: string
   readonly output: ResponseBudget
@@ -65,6 +66,7 @@ export class Session implements MemberCaller, Receiver {
     this.connection = connection
     this.name = client.name
     this.kafkaCodecs = client.kafkaCodecs
+    this.readsSignedTimes = client.readsSignedTimes
     this.isControl = client.isControl === true
     this.address = connection.address
     this.output = connection.output.memory

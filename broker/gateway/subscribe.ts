@@ -41,7 +41,8 @@ import { type Member, SubscriptionSet } from './subscription-set.ts'
 /** A start position by time reads from the log. */
 const lookupsInFlightMax = 128
 
-type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs' | 'isClosing' | 'onClosing'>
+type SubscribingCaller = Receiver &
+  Pick<Caller, 'kafkaCodecs' | 'readsSignedTimes' | 'isClosing' | 'onClosing'>
 
 interface SubscribeRequest extends ReadRequest {
   readonly resumed: ResumedStart | undefined
@@ -102,9 +103,9 @@ export async function subscribe(
   request: SubscribeRequest,
   caller: SubscribingCaller,
 ): Promise<Frame> {
-  const { pushes, kafkaCodecs } = caller
+  const { pushes } = caller
   const asOf = await asOfPosition(context, request.asOf)
-  const format = readFormat(request, kafkaCodecs)
+  const format = readFormat(request, caller)
   const manager = managerOf(context, request.topic)
   if (manager !== undefined && request.filter !== undefined)
     throw invalidRequest(`${request.topic} is not a topic, so it cannot be read with a filter`, {
@@ -184,7 +185,7 @@ export async function subscribeMany(
     try {
       authorize(caller, wanted, denials)
       const options = { ...request, stored: wanted.stored ?? request.stored }
-      const format = readFormat(options, caller.kafkaCodecs)
+      const format = readFormat(options, caller)
       const start = await resolveStart(context, wanted, set.asOf, format, fresh)
       warnOfLongScan(context, caller, start)
       if (start.search === undefined) open(member, start)

@@ -46,6 +46,8 @@ export interface Caller {
   readonly address: string
   /** The codecs of the stored Kafka batches that the client reads, from its `hello`. Default: none. */
   readonly kafkaCodecs?: readonly KafkaCodec[]
+  /** Whether it reads native batches with times before 1970, from its `hello`. */
+  readonly readsSignedTimes?: boolean | undefined
   /** The caller's permissions; undefined means full access. */
   readonly access: Access | undefined
   /** True after a disconnect or during shutdown. Long polls must complete immediately. */

@@ -257,6 +257,7 @@ export async function openLink(url: string, { previous, ...o }: LinkOptions): Pr
       protocol: protocolVersion,
       client: o.clientId,
       kafkaCodecs,
+      signedTimes: true,
       failover: true,
       balance: o.balance,
       control: o.control,

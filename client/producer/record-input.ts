@@ -2,6 +2,7 @@
 //
 // The batch builder trusts its input, so invalid types and timestamps must be caught here, before any byte is written.
 
+import { earlyTimestampHint, noTimestamp } from '../../wire/batches/early-timestamp.ts'
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import type { HeadersInput, RecordInput } from '../../wire/index.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
@@ -25,7 +26,9 @@ export function recordInput<T>(
     key,
     value,
     ...(headers === undefined ? {} : { headers: checkedHeaders(headers) }),
-    ...(timestamp === undefined ? {} : { timestamp: checkedTimestamp(timestamp) }),
+    ...(timestamp === undefined || timestamp === noTimestamp
+      ? {}
+      : { timestamp: checkedTimestamp(timestamp) }),
   }
 }
 
@@ -98,6 +101,11 @@ const headersHint = "write headers: { name: 'text' }, or for a Map or Headers: [
 
 function checkedTimestamp(timestamp: number): number {
   if (Number.isSafeInteger(timestamp) && timestamp >= 0) return timestamp
+  if (Number.isSafeInteger(timestamp))
+    throw invalidRequest(`timestamp ${timestamp} is before 1970`, {
+      field: 'timestamp',
+      hint: earlyTimestampHint,
+    })
   throw invalid(
     'timestamp',
     'an integer Unix time in ms',

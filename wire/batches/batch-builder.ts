@@ -43,7 +43,7 @@ export interface BatchBuilderOptions {
   readonly now: number
   /**
    * Base of the timestamp deltas; no record may be older. Defaults to the first record's timestamp, or one day earlier
-   * if that timestamp was set explicitly.
+   * if that timestamp was set explicitly. A negative base allows times before 1970, which a broker does not store.
    */
   readonly baseTimestamp?: number
   /** A buffer to reuse until the batch outgrows it. */
@@ -104,7 +104,8 @@ export class BatchBuilder {
   tryAppend(record: RecordInput, offsetDelta?: number): boolean {
     const { bytesMax, elementsMax, now } = this
     const timestamp = record.timestamp ?? now
-    if (!Number.isSafeInteger(timestamp) || timestamp < 0)
+    const isTooEarly = timestamp < 0 && timestamp < (this.fixedBaseTimestamp ?? 0)
+    if (!Number.isSafeInteger(timestamp) || isTooEarly)
       outOfRange('timestamp', timestamp, Number.MAX_SAFE_INTEGER)
     if (this.records === 0) this.begin(timestamp, record.timestamp !== undefined, offsetDelta)
     if (timestamp < this.baseTimestamp) return false

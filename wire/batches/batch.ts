@@ -8,7 +8,7 @@ import { compress, decompress, decompressChunks, platformCodecs } from '#platfor
 import { forEachChunkSliced } from '../async/time-slice.ts'
 import { WeightedSemaphore } from '../async/weighted-semaphore.ts'
 import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../bytes/crc32.ts'
-import { getU32, readU64 } from '../bytes/u64.ts'
+import { getU32, readI64, readU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { invalidRequest, LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
@@ -68,6 +68,8 @@ export interface EncodeBatchOptions {
   /** One per record, strictly increasing. Makes the batch sparse. */
   readonly offsetDeltas?: readonly number[]
   readonly span?: number
+  /** Allows times before 1970, for a batch that is not stored. */
+  readonly isSigned?: boolean
 }
 
 /**
@@ -93,7 +95,8 @@ export function encodeBatch(
     (min, { timestamp = now }) => Math.min(min, timestamp),
     Number.POSITIVE_INFINITY,
   )
-  const builder = new BatchBuilder({ ...unlimited, now, baseTimestamp })
+  const base = options.isSigned === true ? baseTimestamp : Math.max(0, baseTimestamp)
+  const builder = new BatchBuilder({ ...unlimited, now, baseTimestamp: base })
   records.forEach((record, i) => builder.tryAppend(record, isSparse ? deltas[i] : undefined))
   return builder.build(producer, isSparse ? span : undefined)
 }
@@ -168,7 +171,7 @@ export function readBatchHeader(batch: Uint8Array): BatchHeader {
     span: getU32(batch, 20),
     rawLength: getU32(batch, 24),
     baseSequence: getU32(batch, 28),
-    baseTimestamp: safeU64(batch, 32),
+    baseTimestamp: baseTimestampOf(batch),
     maxTimestamp: safeU64(batch, 40),
     producerId: safeU64(batch, 48),
     producerEpoch: getU32(batch, 56),
@@ -418,6 +421,12 @@ function checkDecompressible(codec: Codec, { rawLength }: BatchHeader): number {
 export function requireCodec(codec: Codec): void {
   if (!supportedCodecs.includes(codec))
     throw new LogloomError('UNSUPPORTED_CODEC', `this runtime does not support ${codec}`, { codec })
+}
+
+/** Negative only in a batch that the broker has converted for a reader. */
+function baseTimestampOf(batch: Uint8Array): number {
+  const value = readI64(batch, 32)
+  return value < 0 && Number.isSafeInteger(value) ? value : safeU64(batch, 32)
 }
 
 function safeU64(batch: Uint8Array, at: number): number {

@@ -162,7 +162,7 @@ class RecordReader {
     if (length < 0 || end > input.bytes.length) corrupt(`invalid record length ${length}`)
     input.at++
     const { baseTimestamp, kafka, maxTimestamp, span } = this.header
-    const created = Math.max(0, baseTimestamp + input.varint())
+    const created = Math.max(Number.MIN_SAFE_INTEGER, baseTimestamp + input.varint())
     const timestamp = kafka?.appendTime === true ? maxTimestamp : created
     const offsetDelta = input.varint()
     const key = this.field()

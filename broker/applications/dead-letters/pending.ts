@@ -169,7 +169,7 @@ function originOf(record: SelectedRecord): Origin | undefined {
 }
 
 function matches(record: SelectedRecord, selection: LetterSelection): boolean {
-  const { error, group, key, since = 0, source, until = Infinity } = selection
+  const { error, group, key, since = -Infinity, source, until = Infinity } = selection
   if (record.omitted === 'lost') return true
   if (record.timestamp < since || record.timestamp >= until) return false
   if (key !== undefined && (record.key === null || Buffer.compare(key, record.key) !== 0))

@@ -140,14 +140,14 @@ async function openReplayTopic(
   throw new LogloomError('UNKNOWN_GROUP', `group ${group} was deleted`, { group })
 }
 
-/** A letter from 0.23.0 does not have the original timestamp, and keeps its own. */
+/** A letter keeps its own timestamp if the original one is before 1970, or is missing, as in a letter from 0.23.0. */
 function originalOf({ origin, record }: Replayable): RecordInput {
   const headers = record.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
   return {
     key: record.key,
     value: record.value,
     headers: [...headers, [replayOffsetHeader, String(origin.offset)]],
-    timestamp: numberField(record, 'timestamp') ?? record.timestamp,
+    timestamp: numberField(record, 'timestamp') ?? Math.max(0, record.timestamp),
   }
 }
 

@@ -47,22 +47,32 @@ export interface NativePart extends BatchPart {
 /**
  * Converts the part of any batch that starts at offset delta `from`, with gzip or uncompressed. An ordinary batch has
  * only one part.
+ * @param isSigned whether the reader accepts times before 1970, which otherwise become 0
  * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
  */
-export async function toNative(stored: Uint8Array, from = 0): Promise<NativePart> {
+export async function toNative(
+  stored: Uint8Array,
+  from = 0,
+  isSigned = false,
+): Promise<NativePart> {
   const { baseTimestamp, codec, count, span } = readStoredHeader(stored)
   const isSparse = span !== count
   let builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp })
   let isComplete = true
+  let [min, max] = [0, 0]
   const append = (record: BatchRecord): void => {
-    isComplete &&= builder.tryAppend(record, isSparse ? record.offsetDelta - from : undefined)
+    min = Math.min(min, record.timestamp)
+    max = Math.max(max, record.timestamp)
+    isComplete &&= record.timestamp >= 0 && tryAppend(record)
   }
+  const tryAppend = (record: BatchRecord): boolean =>
+    builder.tryAppend(record, isSparse ? record.offsetDelta - from : undefined)
   let part = await walkPart(stored, from, append)
   // Some Kafka clients send records with timestamps before the base timestamp.
   if (!isComplete) {
-    builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp: 0 })
-    isComplete = true
-    part = await walkPart(stored, from, append)
+    const base = Math.max(min, earliestTimestamp(max, isSigned))
+    builder = new BatchBuilder({ ...unlimited, now: 0, baseTimestamp: base })
+    part = await walkPart(stored, from, record => void tryAppend(notBefore(base, record)))
   }
   if (builder.count === 0) return { ...part, batch: undefined, count: 0 }
   const plain = builder.build(undefined, isSparse ? part.next - from : undefined)
@@ -71,6 +81,15 @@ export async function toNative(stored: Uint8Array, from = 0): Promise<NativePart
   const fitted = plain.length < gzipBytesMin ? plain.slice() : plain
   const batch = level === undefined ? fitted : await compressBatch(plain, 'gzip', level)
   return { ...part, batch, count: builder.count }
+}
+
+/** The earliest timestamp that a native batch can hold together with `max`, since its deltas are safe integers. */
+export function earliestTimestamp(max: number, isSigned: boolean): number {
+  return isSigned ? Math.min(0, max - Number.MAX_SAFE_INTEGER) : 0
+}
+
+export function notBefore(timestamp: number, record: BatchRecord): BatchRecord {
+  return record.timestamp < timestamp ? { ...record, timestamp } : record
 }
 
 /**

@@ -8,9 +8,10 @@
 // so a consumed record can be produced again.
 
 import { isUtf8 } from 'node:buffer'
+import { earlyTimestampHint, noTimestamp } from '../../../wire/batches/early-timestamp.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { optUint } from '../../../wire/frames/fields.ts'
-import { parseTimestamp } from '../../../wire/text/iso-time.ts'
+import { parseIsoTime, parseTimestamp } from '../../../wire/text/iso-time.ts'
 import { elementsOf, entriesOf } from '../../../wire/text/json-text.ts'
 
 export type JsonBytes = string | { readonly base64: string } | null
@@ -176,11 +177,14 @@ function decodeBase64(text: string): Uint8Array | undefined {
   return entries.startsWith(digits) && /^=*$/.test(entries.slice(digits.length)) ? bytes : undefined
 }
 
-function parseTime(source: string, label: string): number {
+function parseTime(source: string, label: string): number | undefined {
   const value = scalarOf(source)
   const text = typeof value === 'string' || typeof value === 'number' ? String(value) : source
   const timestamp = parseTimestamp(text)
   if (timestamp !== undefined) return timestamp
+  if (value === noTimestamp) return undefined
+  if (/^-\d+$/.test(text) || (parseIsoTime(text) ?? 0) < 0)
+    throw invalid(label, `timestamp ${quote(text)} is before 1970`, earlyTimestampHint)
   const hint = 'use milliseconds since 1970, or ISO 8601: "2026-01-31T08:00:00Z"'
   throw invalid(label, `timestamp ${quote(text)} is not a valid time`, hint)
 }

@@ -1,6 +1,7 @@
 // Parses produce and fetch requests (protocol.md 3, 4, 6).
 
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
+import { earlyTimestampHint } from '../../../wire/batches/early-timestamp.ts'
 import {
   bin,
   optArray,
@@ -118,7 +119,11 @@ function recordOf(frame: Frame, row: Frame, index: number): PublishedRecord {
     )
   const timestamp = optInt(row, 'timestamp')
   if (timestamp !== undefined && timestamp < 0)
-    throw invalid(frame, `records[${index}].timestamp is negative`, 'timestamp')
+    throw invalid(
+      frame,
+      `records[${index}].timestamp ${timestamp} is before 1970: ${earlyTimestampHint}`,
+      'timestamp',
+    )
   const record: RecordInput = {
     key: bytesOf(frame, row, 'key', index),
     value: bytesOf(frame, row, 'value', index),

@@ -9,6 +9,7 @@ import { verifyBatch } from '../../../wire/batches/batch.ts'
 import { getI32 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { hasAppendTime, markAppendTime } from '../../core/batches/append-time.ts'
 import { fillerBatch, kafkaSpanMax } from '../../core/batches/convert.ts'
 import { transcode } from '../../core/batches/transcode.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
@@ -62,8 +63,9 @@ export class ResponseRecords {
     gathered: readonly Uint8Array[] | undefined,
   ): PartitionRecords | undefined {
     if (gathered === undefined) return undefined
-    const isLive = from >= state.start && this.context.broker.topicById(state.topicId) !== undefined
-    if (!isLive || read.endOf(read.size - 1) < read.next) return undefined
+    const topic = this.context.broker.topicById(state.topicId)
+    const isLive = from >= state.start && topic !== undefined
+    if (!isLive || hasAppendTime(topic) || read.endOf(read.size - 1) < read.next) return undefined
     const { bytes, chunks, count, records } = prefixWithin(
       read,
       gathered,
@@ -97,6 +99,7 @@ export class ResponseRecords {
     let stepBytes = 0
     let isWaiting = false
     let error: unknown
+    const isAppendTime = hasAppendTime(broker.topicById(state.topicId))
     try {
       for (; count < read.size; count++) {
         if (count % batchesPerStep === 0 || stepBytes >= stepBytesMax) {
@@ -109,12 +112,21 @@ export class ResponseRecords {
         if (batch === undefined) break
         if (batch !== 'gap') {
           const base = read.baseOf(count)
-          let isAdded = this.writeStored(batch, base, limit, read.isCached(count))
+          let isAdded =
+            isAppendTime && !isKafkaBatch(batch)
+              ? undefined
+              : this.writeStored(batch, base, limit, read.isCached(count))
           stepBytes += batch.length
           if (isAdded === undefined) {
             const item = batchItem(read.entryOf(count), batch)
             const converted = await converter.asKafka(state.topicId, state.partition, item)
-            isAdded = this.write(converted, 0, base, limit, true)
+            isAdded = this.write(
+              isAppendTime ? markAppendTime(converted) : converted,
+              0,
+              base,
+              limit,
+              true,
+            )
             stepBytes = stepBytesMax
           }
           if (!isAdded) break

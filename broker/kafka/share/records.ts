@@ -2,6 +2,7 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { hasAppendTime, markAppendTime } from '../../core/batches/append-time.ts'
 import { type RangeSource, readRange } from '../../core/engine/read/read-range.ts'
 import { type ReadItem } from '../../core/engine/read/reader.ts'
 import type { OffsetRun } from '../../core/state/share/commands.ts'
@@ -55,9 +56,12 @@ export async function readAcquired(
     for (const item of await readBatches(source, topicId, partition, next, end, uncommitted)) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
-      const batch = isKafkaBatch(item.batch)
-        ? item.batch.subarray(wrapperBytes)
-        : await context.converter.asKafka(topicId, partition, item)
+      const isNative = !isKafkaBatch(item.batch)
+      let batch = isNative
+        ? await context.converter.asKafka(topicId, partition, item)
+        : item.batch.subarray(wrapperBytes)
+      if (isNative && hasAppendTime(context.broker.topicById(topicId)))
+        batch = markAppendTime(batch)
       chunks.push(headerAt(batch, item.offset), batch.subarray(at.magic))
       covered = item.offset + item.span
       skipTo(item.offset)

@@ -55,7 +55,7 @@ export class BatchConverter {
     partition: number,
     result: ReadResult,
     from: number,
-    { codecs, isStored, kafkaCodecs }: ReadFormat,
+    { codecs, hasSignedTimes, isStored, kafkaCodecs }: ReadFormat,
   ): ReadResult | Promise<ReadResult> {
     // Browsers cannot read zstd, so one writer's choice of codec would end the reads of all pages.
     const convertsZstd = hasZstd && !codecs.has('zstd') && codecs.has('gzip')
@@ -78,7 +78,10 @@ export class BatchConverter {
       if (!needsWork(own)) converted.push(Promise.resolve(own))
       else
         converted.push(
-          this.nativeItem(keyOf(topicId, partition, own), own, from, needsConversion(own)),
+          this.nativeItem(keyOf(topicId, partition, own), own, from, {
+            needsConversion: needsConversion(own),
+            hasSignedTimes,
+          }),
         )
     }
     return Promise.all(converted).then(all => {
@@ -112,11 +115,13 @@ export class BatchConverter {
     key: string | undefined,
     item: BatchItem,
     from: number,
-    needsConversion: boolean,
+    { needsConversion, hasSignedTimes }: Record<'needsConversion' | 'hasSignedTimes', boolean>,
   ): Promise<ReadItem> {
     const { batch: stored, offset, span } = item
     const partFrom = (delta: number): Promise<NativePart> =>
-      this.cached(key, `native/${delta}`, () => toNative(stored, delta))
+      this.cached(key, `native/${delta}/${hasSignedTimes}`, () =>
+        toNative(stored, delta, hasSignedTimes),
+      )
     const count = async (): Promise<Counted> => ({
       isOversized: (await countElements(stored)) > wireLimits.batchElementsMax,
     })

@@ -46,7 +46,7 @@ export async function fetch(
   const { topic, source, check } = await findFetched(context, request.topic, asOf, caller, managed)
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
-  const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
+  const format = forTopic(context, topic, readFormat(request, caller))
   const maxBytes = withinQuota(
     call.quota,
     request.maxBytes ?? maxBytesDefault,

@@ -20,6 +20,7 @@ import { walkStored } from '../../core/batches/stored-batch.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
 import type { GapItem, ReadItem, ReadResult } from '../../core/engine/read/reader.ts'
 import type { LargeRecordGate } from '../../core/load/large-record-gate.ts'
+import type { Caller } from '../caller.ts'
 import type { FormatOptions } from '../requests.ts'
 
 /** A gap as clients get it. Only decoding finds a `corrupt` one, and only a filter causes a `filtered` one. */
@@ -38,26 +39,33 @@ export interface ReadFormat {
   readonly codecs: ReadonlySet<string>
   /** Kafka batches with these codecs are returned as stored. Others are converted. */
   readonly kafkaCodecs: readonly KafkaCodec[]
+  /** Whether the reader accepts a native batch with times before 1970. */
+  readonly hasSignedTimes: boolean
   /** True if no batch may be divided, as for a snapshot. */
   readonly isStored: boolean
   /** The topic's batch size limit, which raises the size limit of a decoded record. */
   readonly messageBytesMax?: number
 }
 
-/** `announced` are the codecs of the Kafka batches that the client reads; see {@link Caller.kafkaCodecs}. */
+/** The second argument is what the client has announced in its `hello`. */
 export function readFormat(
   { format = 'batches', codecs: requested, stored }: FormatOptions,
-  announced: readonly KafkaCodec[] = [],
+  {
+    kafkaCodecs: announced = [],
+    readsSignedTimes,
+  }: Pick<Caller, 'kafkaCodecs' | 'readsSignedTimes'> = {},
 ): ReadFormat {
+  const hasSignedTimes = format === 'records' || readsSignedTimes === true
   const unconverted = stored === undefined ? announced : stored ? kafkaCodecs : []
   const codecs =
     requested === undefined ? allCodecs : allCodecs.filter(codec => requested.includes(codec))
-  const name = `${format}:${codecs.join()}:${unconverted.join()}:${stored === true}`
+  const name = `${format}:${codecs.join()}:${unconverted.join()}:${stored === true}:${hasSignedTimes}`
   const known = formats.get(name) ?? {
     name,
     records: format === 'records',
     codecs: new Set(codecs),
     kafkaCodecs: unconverted,
+    hasSignedTimes,
     isStored: stored === true,
   }
   formats.set(name, known)

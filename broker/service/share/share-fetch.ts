@@ -42,7 +42,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
     settings.fetchBytesMax,
   )
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
-  const format = readFormat(request, caller.kafkaCodecs)
+  const format = readFormat(request, caller)
   const isolation = isolationOf(context, request)
   const suspectLocksMin = checkRange(request, 'suspectLocksMin', 1, expiredLocksMax)
   // Read before the acquisition, so that it holds for the records of the response.

@@ -150,7 +150,12 @@ class BatchWrite {
     const header = policy.checkHeader(batch)
     this.slot = this.caller.enterLane(header.producerId, partition)
     const command = produceCommand(topic.id, partition.partition, batch, header)
-    const wait = policy.checkBody(batch, header)
+    const checked = policy.checkBody(batch, header)
+    const stamp = async (): Promise<void> => {
+      await checked
+      Object.assign(command, await policy.stamp(batch, header))
+    }
+    const wait = policy.appendTime === undefined ? checked : stamp()
     return wait?.then(() => this.checkOwner(command)) ?? this.checkOwner(command)
   }
 

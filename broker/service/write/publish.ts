@@ -245,7 +245,13 @@ async function prepareRecords(
     const partition = choosePartition(epoch?.partitions ?? topic.partitions.length, record, round)
     context.topics.partition(topic, partition)
     if (hasKey && record.partition === undefined) maps.set(topic.id, topic.partitions.length)
-    return { record, policy, topic, partition }
+    const { appendTime: timestamp } = policy
+    return {
+      record: timestamp === undefined ? record : { ...record, timestamp },
+      policy,
+      topic,
+      partition,
+    }
   })
   const results = await mapSliced(chosen, ({ record, policy, topic, partition }) => {
     const name = `${topic.id}/${partition}`
@@ -253,7 +259,11 @@ async function prepareRecords(
     if (at === undefined || !(pending[at] as PendingBatch).builder.tryAppend(record)) {
       // A record whose timestamp is too old for its batch starts a new one.
       at = pending.length
-      const builder = new BatchBuilder({ bytesMax: policy.bytesMax, now })
+      const builder = new BatchBuilder({
+        bytesMax: policy.bytesMax,
+        now,
+        ...(policy.appendTime !== undefined && { baseTimestamp: policy.appendTime }),
+      })
       try {
         builder.tryAppend(record)
       } catch (error) {
@@ -294,7 +304,13 @@ async function prepareBatches(
     const policy = new WritePolicy(context, topic, access)
     const header = policy.checkHeader(batch)
     await policy.checkBody(batch, header)
-    batches.push({ topicId: topic.id, partition, batch, header })
+    batches.push({
+      topicId: topic.id,
+      partition,
+      batch,
+      header,
+      ...(await policy.stamp(batch, header)),
+    })
     targets.push({ topic, partition })
   }
   return {

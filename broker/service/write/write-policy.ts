@@ -10,6 +10,7 @@ import {
   type Codec,
   checkBatch,
   findKeyless,
+  readBatchHeader,
   supportedCodecs,
 } from '../../../wire/batches/batch.ts'
 import { corrupt, noHeaders } from '../../../wire/batches/batch-body.ts'
@@ -22,6 +23,7 @@ import {
   wrapperBytes,
 } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
+import { hasAppendTime, withAppendTime } from '../../core/batches/append-time.ts'
 import { checkWholeBatch } from '../../core/batches/batch-part.ts'
 import { checkSingleMember } from '../../core/batches/gzip-member.ts'
 import { declaredRawBytes, uncountedBodyBytesMax } from '../../core/batches/large-body.ts'
@@ -69,7 +71,7 @@ export class WritePolicy {
   readonly bytesMax: number
   /** The hooks of the application that owns the topic. */
   readonly hooks: TopicServiceHooks | undefined
-  /** The time that replaces the records' timestamps. Only Kafka's format supports `LogAppendTime`. */
+  /** The time that replaces the records' timestamps, if the topic has `LogAppendTime`. */
   readonly appendTime: number | undefined
   private readonly context: ApplicationContext
   private readonly access: Access | undefined
@@ -95,13 +97,9 @@ export class WritePolicy {
       }
     }
     const afterMs = format === 'kafka' ? kafkaAfterMs : this.endUserRules && endUserAfterMs
-    if (afterMs === undefined && !hasTimestampLimit(topic)) return
-    const now = context.broker.clockGuard.clientTime
-    if (topic.config['message.timestamp.type'] !== 'LogAppendTime') {
-      this.timestamps = timestampRange(topic, now, afterMs)
-    } else if (format === 'kafka') this.appendTime = now
-    else if (afterMs !== undefined)
-      this.timestamps = { ...timestampRange(topic, now, afterMs), min: 0 }
+    if (hasAppendTime(topic)) this.appendTime = Math.floor(context.broker.clockGuard.clientTime)
+    else if (afterMs !== undefined || hasTimestampLimit(topic))
+      this.timestamps = timestampRange(topic, context.broker.clockGuard.clientTime, afterMs)
   }
 
   /** The size limit of a batch as a Kafka client sends it. Only the limit of all topics counts its wrapper. */
@@ -132,7 +130,8 @@ export class WritePolicy {
   checkHeader(batch: Uint8Array): BatchHeader {
     if (batch.length > this.bytesMax) throw this.tooLarge(batch.length)
     const header = checkBatch(batch, this)
-    const { count, span } = header
+    const { baseTimestamp, count, span } = header
+    if (baseTimestamp < 0) corrupt(`baseTimestamp ${baseTimestamp} is before 1970`)
     // Compaction keeps the span of a batch, so the copy of a compacted one is within the limit on records.
     const limit = this.endUserRules === undefined ? wireLimits.batchElementsMax : count
     if (span <= limit) return header
@@ -156,6 +155,18 @@ export class WritePolicy {
       if (index >= 0) this.reject(index, 'key', keyMissing)
     }
     return decoded?.then(checkKeys) ?? checkKeys()
+  }
+
+  /** Call it last. @returns the native batch with {@link appendTime}; undefined if the topic keeps its timestamps */
+  stamp(
+    batch: Uint8Array,
+    header: BatchHeader,
+  ): Promise<{ batch: Uint8Array; header: BatchHeader }> | undefined {
+    if (this.appendTime === undefined) return undefined
+    return withAppendTime(batch, header, this.appendTime).then(stamped => ({
+      batch: stamped,
+      header: readBatchHeader(stamped),
+    }))
   }
 
   /** Whether a batch of either format needs {@link checkRecords}. */
@@ -198,7 +209,7 @@ export class WritePolicy {
     // The fields of a large native batch would be copied, so they are read only for end users.
     const readsFields = kafka !== undefined || this.endUserRules !== undefined
     const needsKeys = readsFields && this.needsKeys
-    // As in Kafka, a record without a timestamp (-1, which is read as 0) is always accepted.
+    // As in Kafka, a record without a timestamp is always accepted.
     const mayBeUnset = kafka !== undefined && declaredTimestamps(batch).base < 0
     // An end user's quota counts compressed bytes, and reading a header costs much more than its few bits.
     const limitsWholeBatch = this.endUserRules !== undefined || this.isDecodedByApplication
@@ -211,7 +222,9 @@ export class WritePolicy {
       this.authorize(record)
       max = Math.max(max, timestamp)
       const error =
-        mayBeUnset && timestamp === 0 ? undefined : timestampError(timestamp, this.timestamps)
+        mayBeUnset && timestamp <= 0
+          ? undefined
+          : timestampError(Math.max(0, timestamp), this.timestamps)
       if (needsKeys && key === null) onInvalid(offsetDelta, 'key', keyMissing)
       else if (error !== undefined) onInvalid(offsetDelta, 'timestamp', error)
       return true

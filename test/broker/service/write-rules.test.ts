@@ -87,13 +87,7 @@ const cases: readonly Case[] = [
   { by: users, timestamp: now + 25 * hourMs, error: ahead },
   { by: users, timestamp: now + 12 * hourMs, error: null, except: [/^Kafka/, ahead] },
   { by: ['backend'], timestamp: now + 25 * hourMs, error: null, except: [/^Kafka/, ahead] },
-  {
-    by: users,
-    topic: 'appendTime',
-    timestamp: now + 25 * hourMs,
-    error: ahead,
-    except: [/^Kafka/, null],
-  },
+  { by: users, topic: 'appendTime', timestamp: now + 25 * hourMs, error: null },
   { by: users, maxTimestamp: now + 25 * hourMs, error: /the header says/ },
   { by: writers, topic: 'limited', maxTimestamp: now + hourMs, error: /the header says/ },
   // The broker corrects a Kafka batch.

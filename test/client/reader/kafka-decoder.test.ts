@@ -76,7 +76,7 @@ const decode = (stored: Uint8Array): ReturnType<KafkaDecoder['decode']> =>
 
 /** @returns whether the batch is valid */
 async function expectSameAsConverted(stored: Uint8Array): Promise<boolean> {
-  const converted = await toNative(stored)
+  const converted = await toNative(stored, 0, true)
     .then(({ batch }) => decodeBatch(batch as Uint8Array))
     .catch(() => undefined)
   expect(comparable(await decode(stored))).toEqual(comparable(converted))

@@ -16,7 +16,7 @@ export interface Contract {
   readonly searchesByTime?: true
   /** How it reports each type of gap. It skips the other types silently. */
   readonly reports: Partial<Record<Gap['type'], 'gap' | 'warning' | 'error'>>
-  /** Only Kafka's format has null headers and negative timestamps; other readers get empty ones and 0. */
+  /** Only Kafka's format has null headers, which other readers get as empty ones, and negative timestamps. */
   readonly isKafka?: true
   /** A key or value that is not UTF-8 is null, with a warning. A repeated header has its last value. */
   readonly isText?: true
@@ -203,5 +203,5 @@ function deliver({ records, warnings }: Outcome, { isText }: Contract, record: S
 function asReadBy({ isKafka }: Contract, record: TestRecord): TestRecord {
   if (isKafka) return record
   const headers = record.headers.map(([name, value]) => [name, value ?? new Uint8Array()] as const)
-  return { ...record, headers, timestamp: Math.max(0, record.timestamp) }
+  return { ...record, headers }
 }

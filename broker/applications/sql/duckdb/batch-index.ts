@@ -78,7 +78,7 @@ export class BatchIndex {
     const isAppendTime = kafka?.appendTime === true
     for (let i = 0; i < this.count; i++) {
       const end = input.varint() + input.at++
-      const created = Math.max(0, baseTimestamp + input.varint())
+      const created = Math.max(Number.MIN_SAFE_INTEGER, baseTimestamp + input.varint())
       this.timestamps[i] = isAppendTime ? maxTimestamp : created
       this.offsetDeltas[i] = input.varint()
       for (let range = 4 * i; range < 4 * i + 4; range += 2) {

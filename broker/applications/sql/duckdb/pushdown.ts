@@ -189,8 +189,8 @@ function narrowToNewest(relation: TypedRelation, scan: Operator, filter: ScanFil
     const cursor = new RecordCursor(relation, { ...filter, last })
     while (cursor.load())
       while (cursor.next()) values.push(column === '_offset' ? cursor.offset : cursor.timestamp)
-    // Records that the open transaction has written have neither value yet.
-    const bound = values.filter(value => value >= 0).sort((a, b) => b - a)[count - 1]
+    // Records that the open transaction has written have neither value yet, and a bound must be positive.
+    const bound = values.filter(value => value > 0).sort((a, b) => b - a)[count - 1]
     if (bound !== undefined)
       return { ...filter, [column === '_offset' ? 'fromOffset' : 'fromTimestamp']: bound }
   }

@@ -52,10 +52,10 @@ export const topicsWithHeaders = new Set<string>()
 export class RecordCursor {
   readonly key = new Slice()
   readonly value = new Slice()
-  /** These are -1 where a record has none. A row's offset is its revision. */
+  /** These are -1 where a record has none, and the timestamp NaN. A row's offset is its revision. */
   partition = -1
   offset = -1
-  timestamp = -1
+  timestamp = Number.NaN
   private readonly relation: Relation
   private readonly filter: ScanFilter
   private readonly fields: readonly RecordField[]
@@ -88,7 +88,7 @@ export class RecordCursor {
     this.isSample = isSample
     this.isPreloaded = chunks !== undefined
     this.parts = chunks ?? [].values()
-    this.fromTimestamp = filter.fromTimestamp ?? 0
+    this.fromTimestamp = filter.fromTimestamp ?? Number.NEGATIVE_INFINITY
     this.keys = keys && new Map()
     for (const key of keys ?? []) {
       this.key.set(Buffer.from(key))
@@ -121,7 +121,7 @@ export class RecordCursor {
       const { batch, key, keys } = this
       if (batch === undefined) this.moveTo(this.records[this.position++] as ScannedRecord)
       else if (!this.moveInBatch(batch, this.position++)) continue
-      if (this.timestamp < this.fromTimestamp && this.timestamp >= 0) continue
+      if (this.timestamp < this.fromTimestamp) continue
       if (keys === undefined || (key.from >= 0 && keys.get(key.hash())?.includes(key.text())))
         return true
     }
@@ -205,7 +205,7 @@ export class RecordCursor {
     this.value.set(record.value)
     this.partition = record.partition ?? -1
     this.offset = record.offset ?? record.revision ?? -1
-    this.timestamp = record.timestamp ?? -1
+    this.timestamp = record.timestamp ?? Number.NaN
   }
 
   private moveInBatch({ offset, from, to }: ScannedBatch, i: number): boolean {

@@ -195,7 +195,7 @@ export class Scan {
           : name === '_timestamp'
             ? cursor.timestamp
             : cursor.offset
-      if (value < 0) return
+      if (name === '_timestamp' ? Number.isNaN(value) : value < 0) return
       if (name !== '_timestamp') builder.setInteger(row, value)
       else builder.setInteger(row, value, 1000)
     }

@@ -35,7 +35,7 @@ export function encodeRecord({ timestamp, key, value, headers }: HashedRecord): 
   let length = 8
   for (const field of fields) length += 4 + (field?.length ?? 0)
   const bytes = length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length)
-  setU64(bytes === scratch ? scratchView : viewOf(bytes), 0, timestamp)
+  setU64(bytes === scratch ? scratchView : viewOf(bytes), 0, Math.max(0, timestamp))
   let at = 8
   for (const field of fields) {
     at = bytes.writeInt32BE(field?.length ?? -1, at)

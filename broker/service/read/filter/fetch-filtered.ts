@@ -92,7 +92,7 @@ export async function readCursor(
 ): Promise<ServiceResponse<'fetch'>> {
   const { topic } = request
   const { fetchBytesMax } = context.settings
-  const format = forTopic(context, topic, readFormat(request))
+  const format = forTopic(context, topic, readFormat(request, caller))
   const maxBytes = withinQuota(call.quota, request.maxBytes ?? maxBytesDefault, fetchBytesMax)
   const scanBytesMax = withinQuota(call.quota, fetchBytesMax)
   await caller.output.reserve(call, Math.max(maxBytes, 1))

@@ -4,7 +4,7 @@
 //     |-- none ----|-- candidates ---|---- none ----|
 
 import { compressBatch, encodeBatch } from '../../../../wire/batches/batch.ts'
-import { gzipLevel } from '../../../core/batches/convert.ts'
+import { earliestTimestamp, gzipLevel, notBefore } from '../../../core/batches/convert.ts'
 import { lastStableOffset } from '../../../core/state/topics/topics.ts'
 import type { ReadFormat, ReportedRead } from '../items.ts'
 import type { BatchItem } from './decoded-batches.ts'
@@ -138,7 +138,10 @@ export class FilterCursor implements TailSubscriber {
 function encode({ source, records }: Matches, format: ReadFormat): BatchItem | Promise<BatchItem> {
   const first = records[0]?.offsetDelta ?? 0
   const offsetDeltas = records.map(({ offsetDelta }) => offsetDelta - first)
-  const batch = encodeBatch(records, { now: 0, offsetDeltas })
+  const max = records.reduce((latest, { timestamp }) => Math.max(latest, timestamp), 0)
+  const earliest = earliestTimestamp(max, format.hasSignedTimes)
+  const encodable = records.map(record => notBefore(earliest, record))
+  const batch = encodeBatch(encodable, { now: 0, offsetDeltas, isSigned: true })
   const item: BatchItem = {
     kind: 'batch',
     offset: source.offset + first,

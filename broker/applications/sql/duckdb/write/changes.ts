@@ -3,6 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { DuckDBType } from '@duckdb/node-api'
+import { noTimestamp } from '../../../../../wire/batches/early-timestamp.ts'
 import { hasSchema } from '../../../../../wire/schemas.ts'
 import { cellJson, cellKindOf, type SqlCell } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
@@ -141,14 +142,19 @@ export class ChangeEncoder {
       if (value !== null) return { key, value, expiresAt: stored?.expiresAt }
       throw sqlError('notNullViolation', `a row of ${name} needs a value`, 'set _value or a field')
     }
-    const [headers, time, partition] = ['_headers', '_timestamp', '_partition'].map(changed)
+    const [headers, given, partition] = ['_headers', '_timestamp', '_partition'].map(changed)
+    const time = Date.parse(given ?? '') === noTimestamp ? undefined : given
     if (
       typeof partition === 'string' &&
       !(Number(partition) >= 0 && Number(partition) < partitions)
     )
       throw sqlError('dataException', `${name} has no partition ${partition}`, 'omit _partition')
     if (typeof time === 'string' && !(Date.parse(time) >= 0))
-      throw sqlError('dataException', `_timestamp must be between 1970 and 9999, not ${time}`)
+      throw sqlError(
+        'dataException',
+        `_timestamp must be between 1970 and 9999, not ${time}`,
+        'leave it out, or copy it to a column with AS',
+      )
     return {
       key,
       value,
