@@ -66,9 +66,20 @@ export function scalarConversion(id: string): Conversion {
       }
     default: {
       const pattern = new RegExp(`^(?:${patterns[id] ?? '.*'})$`)
-      return stringConversion(text => pattern.test(text))
+      const convert = stringConversion(text => pattern.test(text))
+      if (!id.startsWith('TIMESTAMP_TZ')) return convert
+      return json => {
+        const text = convert(json)
+        return text && withZone(text)
+      }
     }
   }
+}
+
+/** A stored time without a zone is in UTC, whatever the zone of the session is. */
+export function withZone(text: string): string {
+  if (/infinity$|:\d\d[\d.]*[Z+-]/.test(text)) return text
+  return text + (/:\d\d:/.test(text) ? 'Z' : text.includes(':') ? ':00Z' : ' 00:00:00Z')
 }
 
 export function decimalConversion(width: number, scale: number): Conversion {

@@ -88,7 +88,10 @@ export function quickCheckOf(
       }
     default: {
       if (patterns[DuckDBTypeId[type.typeId]] === undefined) return () => false
-      const pattern = new RegExp(`^"(?:${patterns[DuckDBTypeId[type.typeId]]})"$`)
+      const zoned = DuckDBTypeId[type.typeId].startsWith('TIMESTAMP_TZ')
+        ? String.raw`(?=.*:[\d.]+[Z+-])`
+        : ''
+      const pattern = new RegExp(`^"${zoned}(?:${patterns[DuckDBTypeId[type.typeId]]})"$`)
       return (_, bytes, from, to) => pattern.test(bytes.toString('latin1', from, to))
     }
   }

@@ -24,6 +24,7 @@ const states: readonly (readonly [RegExp, keyof typeof sqlStates])[] = [
   [/^Constraint .*CHECK/, 'checkViolation'],
   [/^Constraint /, 'uniqueViolation'],
   [/^[\w ]+: Division by zero/i, 'divisionByZero'],
+  [/^Invalid Input Error: (value out of range|the numeric .* exceeds)/, 'numericValueOutOfRange'],
   [/^Out of Range |^Conversion .*out of range for the destination/, 'numericValueOutOfRange'],
   [/^Conversion /, 'invalidTextRepresentation'],
   [/^Invalid Input /, 'dataException'],

@@ -2,6 +2,7 @@
 
 import type { DuckDBPreparedStatement, DuckDBValue } from '@duckdb/node-api'
 import type { EngineOptions } from '../session/engine-process.ts'
+import { quoteString } from '../session/lexer.ts'
 import { DuckDBInstance } from './duckdb-api.ts'
 
 export const options = JSON.parse(process.argv[2] as string) as EngineOptions
@@ -28,8 +29,19 @@ await connection.run(`
   create schema public;
   use public;
   ${isConfined ? 'set enable_external_access = false;' : ''}
-  set allowed_configs = ['disabled_optimizers'];
+  set allowed_configs = ['disabled_optimizers', 'TimeZone'];
   set lock_configuration = true`)
+
+let currentZone = 'UTC'
+
+/** @param zone an IANA name, or an offset such as `+05:30` */
+export async function setTimeZone(zone: string): Promise<void> {
+  if (zone === currentZone) return
+  const name = quoteString(zone.replace(/^[+-]/, 'GMT$&'))
+  for (const each of [connection, sideConnection])
+    await query(`set TimeZone = ${name}`, undefined, each)
+  currentZone = zone
+}
 
 /** Runs one of our own statements. */
 export async function query(

@@ -3,7 +3,8 @@
 
 import './keep-bom.ts'
 import type { EngineMessage, Execution } from '../session/messages.ts'
-import { query } from './duckdb.ts'
+import { zoneIdOf } from '../session/time-zone.ts'
+import { query, setTimeZone } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
 import { runExecution } from './execution.ts'
 import { nextExecution, send, terminate } from './parent.ts'
@@ -32,6 +33,7 @@ for (;;) {
 
 async function attempt(execution: Execution): Promise<EngineMessage> {
   try {
+    await setTimeZone(zoneIdOf(execution.postgres?.settings.get('TimeZone') ?? 'UTC'))
     const outcome =
       execution.type === 'parse'
         ? {

@@ -60,7 +60,7 @@ const has = (type: PlanType | undefined, id: string): boolean =>
   JSON.stringify(type ?? {}).includes(`"id":"${id}"`)
 
 /** Undefined for the types with members. */
-function nameOf({ id, type_info: info }: PlanType): string | undefined {
+export function nameOf({ id, type_info: info }: PlanType): string | undefined {
   if (info === undefined || info.alias) return info?.alias ?? id
   if (id === 'DECIMAL') return `DECIMAL(${info.width},${info.scale ?? 0})`
   const element = /^(LIST|ARRAY)$/.test(id) && info.child_type && nameOf(info.child_type)

@@ -13,6 +13,7 @@ import { type Plan, planOf } from './plan.ts'
 import { parseWithArrows } from './postgres/arrows.ts'
 import { translateStrings } from './postgres/strings.ts'
 import { translateSyntax } from './postgres/translate.ts'
+import { translateTypedOperations } from './postgres/typed-operations.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
 import { integerOf, isWrite, type Node, nodesOf, numberLiteral, replace } from './syntax/nodes.ts'
@@ -145,6 +146,7 @@ async function rewriteForTypes(execution: Execution, tree: Node | undefined, wid
       await unquoteOperands(tree, execution)
     }),
     await translateStrings(execution, tree, relations),
+    await translateTypedOperations(execution, tree),
   ]
   return { text: changes.includes(true) ? await render(tree) : text, relations, converter }
 }

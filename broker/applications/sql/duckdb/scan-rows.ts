@@ -6,7 +6,7 @@ import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
 import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
 import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { jsonHeaders } from '../../../core/batches/json-record.ts'
-import { keyCheckOf } from '../columns/conversions.ts'
+import { keyCheckOf, withZone } from '../columns/conversions.ts'
 import { sqlError } from '../session/errors.ts'
 import { quoteName, quoteString } from '../session/lexer.ts'
 import type { ScanFilter } from '../session/messages.ts'
@@ -211,6 +211,7 @@ export class Scan {
           JSON.stringify((jsonHeaders(cursor.headers()) as { headers: object }).headers),
         )
     const part = column.name === '_value' && column.field === undefined ? 'value' : 'key'
+    const isZoned = /^TIMESTAMP.*(ZONE|TZ)/.test(column.type)
     const isCanonical = column.field && keyCheckOf(column.type, conversionTo(column.field.type))
     return row => {
       const slice = part === 'key' ? cursor.key : cursor.writtenValue()
@@ -219,6 +220,7 @@ export class Scan {
       if (!isText(bytes, from, to)) this.problem ??= `its ${part} is not UTF-8`
       else if (isCanonical?.(slice.text()) === false)
         throw this.mismatch(column, JSON.stringify(slice.text()), '_key')
+      else if (isZoned) builder.setText(row, withZone(slice.text()))
       else builder.setBytes(row, bytes, from, to)
     }
   }

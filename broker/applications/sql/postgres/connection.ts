@@ -284,7 +284,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     const settings = new Settings(parameters)
     context.load.connectionLimiter.onHandshake(this.socket.stream)
     const database = parameters.get('database') || (parameters.get('user') ?? '')
-    this.send(authenticationOk, ...settings.warnings.map(warningNotice))
+    this.send(authenticationOk)
     this.send(message('K', [this.cancelKey]))
     this.queries = new Queries(this, { session, settings, user: principal.name, database })
     return this.queries

@@ -154,7 +154,7 @@ export class Executor {
     const { session, settings, user, database } = this.state
     const { signal } = this
     const warn = use === 'execute' ? this.warn : () => {}
-    const sql = await withCasts(await translateClauses(text, warn), parameters)
+    const sql = await withCasts(await translateClauses(text), parameters)
     const values = parameters.map(({ value }) => value)
     const current = new Map(parameterNames.map(name => [name, settings.get(name)]))
     const client = { user, database, settings: current }

@@ -10,6 +10,7 @@ import type { MemoryBudget } from '../../../core/load/memory-budget.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'
+import { zoneIdOf } from '../session/time-zone.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { Executor } from './executor.ts'
 import {
@@ -294,7 +295,11 @@ export class Queries {
 
   /** @param rowsMax 0 for all @returns whether rows remain */
   private async sendRows(portal: Portal, rowsMax: number): Promise<boolean> {
-    const encode = rowEncoder(portal.columns ?? [], portal.columns ? portal.formats : [])
+    const encode = rowEncoder(
+      portal.columns ?? [],
+      portal.columns ? portal.formats : [],
+      zoneIdOf(this.state.settings.get('TimeZone')),
+    )
     // A write may have committed already, and must then not be reported as canceled.
     const signal = isWriteWithResult(portal.statement.text) ? undefined : this.executor.signal
     for (let left = rowsMax > 0 ? rowsMax : Infinity; await portal.hasRows(); ) {

@@ -3,7 +3,9 @@
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlColumn } from '../../../../wire/sql.ts'
 import { sqlError, sqlStates } from '../session/errors.ts'
+import { hasVaryingScale, withoutTrailingZeros } from '../session/postgres-numeric.ts'
 import { dataRow, int16, int32, message, protocolViolation, uint16 } from './messages.ts'
+import { zonedToText } from './types/temporal.ts'
 import { postgresTypeOf, typeModifierOf } from './types/types.ts'
 
 /** Expands the format codes of a Bind message. @returns for each value whether it is binary */
@@ -28,14 +30,21 @@ export function rowDescription(
   return message('T', [uint16(columns.length), ...fields])
 }
 
+/** @param zone the session's, from `zoneIdOf` */
 export function rowEncoder(
   columns: readonly SqlColumn[],
   formats: readonly number[],
+  zone: string,
 ): (row: readonly SqlCell[]) => Buffer {
   const isBinary = binaryFlags(formats, columns.length)
   const encoders = columns.map(({ name, type }, i) => {
     const { toText = String, toBinary = toText } = postgresTypeOf(type)
-    if (!isBinary[i]) return toText
+    if (hasVaryingScale(type))
+      return (cell: string) => (isBinary[i] ? toBinary : toText)(withoutTrailingZeros(cell))
+    if (!isBinary[i])
+      return zone !== 'UTC' && postgresTypeOf(type).name === 'timestamptz'
+        ? (cell: string) => zonedToText(cell, zone)
+        : toText
     return (cell: string) => {
       try {
         return toBinary(cell)

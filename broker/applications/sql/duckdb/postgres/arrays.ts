@@ -1,4 +1,4 @@
-// Operators on arrays, which differ in how they treat null.
+// Operators on arrays, which differ in how they treat null and negative subscripts.
 
 import { invalidArray, parseArray } from '../../session/postgres-input.ts'
 import {
@@ -6,10 +6,12 @@ import {
   comparedArrayOf,
   constant,
   functionCall,
+  integerOf,
   type Node,
   nullLiteral,
   replace,
 } from '../syntax/nodes.ts'
+import type { Operand, Operation } from './operation.ts'
 import {
   castTypeOf,
   columnNamesOf,
@@ -41,6 +43,27 @@ export async function translateArrayCall(node: Node, translation: Translation): 
       : functionCall('cast_to_type', each, array),
   )
   await substitute(node, sql, ...typed)
+}
+
+/** For arrays that only their bound types reveal. */
+export function concatenateArrays(node: Node): Promise<void> {
+  return substitute(node, concatenation, ...argumentsOf(node))
+}
+
+/** DuckDB counts a negative subscript from the end, and in PostgreSQL it lies before the start. */
+export function subscriptOf(node: Node): Operation | undefined {
+  if (node.type !== 'ARRAY_EXTRACT' && node.type !== 'ARRAY_SLICE') return undefined
+  const [array = {}, ...bounds] = node['children'] as Node[]
+  // An omitted bound is an empty list.
+  const mayBeNegative = (bound: Node): boolean =>
+    functionNameOf(bound) !== 'list_value' && !((integerOf(bound) ?? -1) >= 0)
+  if (!bounds.some(mayBeNegative)) return undefined
+  const translate = async ([operand]: readonly Operand[]): Promise<boolean> => {
+    for (const bound of operand?.type.endsWith(']') ? bounds.filter(mayBeNegative) : [])
+      await substitute(bound, 'if($1::int < 0, 0, $1::int)', bound)
+    return false
+  }
+  return { node, operands: [array], translate }
 }
 
 /** Whether it is known to be an array without binding the statement. */

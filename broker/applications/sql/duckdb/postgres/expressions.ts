@@ -3,17 +3,27 @@
 import { isUtf8 } from 'node:buffer'
 import { sqlError } from '../../session/errors.ts'
 import {
+  decimalDigitsMax,
+  exactTypeOf,
+  numericText,
+  parseNumeric,
+  tooManyDigits,
+} from '../../session/postgres-numeric.ts'
+import {
   argumentsOf,
+  cast,
   conjunction,
   constant,
+  integerOf,
   type Node,
   nodesOf,
   replace,
   stringOf,
 } from '../syntax/nodes.ts'
 import { translateAny, translateArrayCall } from './arrays.ts'
+import { failure } from './failure.ts'
 import { translatePattern } from './patterns.ts'
-import { functionNameOf, substitute, type Translation, update } from './translation.ts'
+import { castTypeOf, functionNameOf, substitute, type Translation, update } from './translation.ts'
 
 const escapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 
@@ -22,7 +32,10 @@ export async function translateExpressions(translation: Translation): Promise<vo
   for (const node of [...nodesOf(translation.tree)].reverse()) {
     if (node.type === 'DESCENDING' && node['null_order'] === 'ORDER_DEFAULT')
       update(node, { null_order: 'NULLS FIRST' })
-    else if (node.class === 'CONSTANT') translateEscapes(node, translation.sourceOf(node))
+    else if (node.class === 'CONSTANT') {
+      translateEscapes(node, translation.sourceOf(node))
+      translateNumber(node)
+    } else if (node.class === 'CAST') await translateLength(node, translation)
     else if (node.class === 'TYPE') translateType(node, translation.sourceOf(node))
     else if (node.class === 'SUBQUERY') await translateAny(node, translation)
     else if (node.type?.startsWith('COMPARE_')) translateRows(node)
@@ -58,6 +71,36 @@ function unescape(escape: string): Buffer {
 function invalidEscape(text: string): Error {
   const reason = `invalid Unicode escape in ${text.slice(0, 100)}`
   return sqlError('syntaxError', reason, 'write \\uXXXX or \\UXXXXXXXX')
+}
+
+/** A literal with an exponent or with many digits is a double in DuckDB, and a `numeric` in PostgreSQL. */
+function translateNumber(node: Node): void {
+  const { kind, text = '' } = (node['literal'] ?? {}) as { kind?: string; text?: string }
+  const hasExponent = kind === 'NUMERIC' && /e/i.test(text)
+  if (!hasExponent && (text.length <= decimalDigitsMax || !/^(NUMERIC|INTEGER)$/.test(kind ?? '')))
+    return
+  const number = parseNumeric(text)
+  const type = number && exactTypeOf(number)
+  // A literal like 1e100 can only be meant as a float.
+  if (number === undefined || (type === undefined && hasExponent)) return
+  if (type === undefined) throw tooManyDigits(text)
+  replace(node, () => cast(constant(numericText(number)), type))
+}
+
+/** DuckDB ignores the length of a text type. */
+async function translateLength(node: Node, translation: Translation): Promise<void> {
+  const type = node['type_expr'] as Node
+  const isPadded = /^(n?char|character)\b(?!\s+varying)|^bpchar\s*\(/i.test(
+    translation.sourceOf(type),
+  )
+  const [length = isPadded ? constant(1) : undefined] = (type['children'] ?? []) as Node[]
+  if (length === undefined || !/^(varchar|bpchar)$/.test(castTypeOf(node))) return
+  const text = { ...node, alias: '', type_expr: cast(node, 'VARCHAR')['type_expr'] }
+  const padding = failure("'char(n) does not pad a shorter value: use varchar(n) or rpad()'")
+  const sql = isPadded
+    ? `case when length($1) < $2 then ${padding} else left($1, $2) end`
+    : 'left($1, $2)'
+  await substitute(node, sql, text, length)
 }
 
 function translateType(node: Node, source: string): void {
@@ -107,9 +150,29 @@ async function translateCall(node: Node, translation: Translation): Promise<void
   } else if (/^date_?part$/.test(name)) {
     // PostgreSQL's seconds and milliseconds have a fraction.
     const field = translation.textOf(first) ?? ''
-    if (/^(s|secs?|seconds?)$/i.test(field))
-      await substitute(node, "date_part('microsecond', $1) / 1e6", second)
-    else if (/^(ms|msecs?|mseconds?|milliseconds?)$/i.test(field))
-      await substitute(node, "date_part('microsecond', $1) / 1e3", second)
+    const isExtract = /^extract\b/i.test(translation.sourceOf(node))
+    const isSeconds = /^(s|secs?|seconds?)$/i.test(field)
+    const isMilliseconds = /^(ms|msecs?|mseconds?|milliseconds?)$/i.test(field)
+    const scale = isSeconds || /^(epoch|julian)$/i.test(field) ? 6 : isMilliseconds ? 3 : 0
+    if (isSeconds || isMilliseconds)
+      await substitute(node, `date_part('microsecond', $1) / 1e${scale}`, second)
+    replace(node, copy => cast(copy, isExtract ? `DECIMAL(${20 + scale},${scale})` : 'DOUBLE'))
+  } else if (/^substr(ing)?$/.test(name) && first !== undefined) {
+    await translateSubstring(node)
   } else if (!translatePattern(node, translation)) await translateArrayCall(node, translation)
+}
+
+/** DuckDB counts a negative start from the end, and a negative length backward. */
+async function translateSubstring(node: Node): Promise<void> {
+  const [text = {}, ...bounds] = argumentsOf(node)
+  if (bounds.every(bound => (integerOf(bound) ?? -1) >= 0)) return
+  const start = 'if($2::int < 1, 1, $2::int)'
+  const length = `case when $3::int < 0 then ${failure("'negative substring length not allowed'")}
+    when $2::int >= 1 then $3::int when $2::int + $3::int < 1 then 0 else $2::int + $3::int - 1 end`
+  await substitute(
+    node,
+    `substr($1, ${start}${bounds.length > 1 ? `, ${length}` : ''})`,
+    text,
+    ...bounds,
+  )
 }

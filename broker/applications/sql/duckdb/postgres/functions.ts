@@ -55,8 +55,6 @@ const synonyms: ReadonlyMap<string, string> = new Map([
   ['json_build_array', 'json_array'],
   ['json_build_object', 'json_object'],
 ])
-/** DuckDB has these too, so their columns keep its names. */
-const namedByDuckDb = /^(array_(length|to_string)|decode|string_to_array|to_hex)$/
 /** The functions that need no parentheses. */
 const niladic = /^(current_(user|role|catalog|schema)|(session_)?user)$/
 /** In PostgreSQL, the alias of such a function in `FROM` also names its column. */
@@ -81,7 +79,7 @@ export async function translateFunctions(translation: Translation): Promise<void
     const name =
       isNiladic && !translation.sourceOf(node).includes('"') ? word : functionNameOf(node)
     const isReplaced = name !== '' && (await translateCall(node, name, translation))
-    if (isReplaced && !namedByDuckDb.test(name)) translation.nameItem(node, name)
+    if (isReplaced && isNiladic) translation.nameItem(node, name)
   }
 }
 

@@ -13,6 +13,7 @@ import { scopeQueryOf } from './catalog-scope.ts'
 import { translateExpressions } from './expressions.ts'
 import { translateFunctions } from './functions.ts'
 import { type Declared, Translation } from './translation.ts'
+import { markWrittenOperations } from './typed-operations.ts'
 
 /**
  * Call it before the relations are declared.
@@ -53,11 +54,13 @@ export async function translateSyntax(
   const { postgres: client } = execution
   if (client === undefined) return false
   const translation = new Translation(execution, client, tree, relations)
+  markWrittenOperations(tree)
   const isChanged = await rewrite(tree, () => translateNodes(translation))
-  for (const [item, name] of translation.itemNames) if (name !== '') item.alias = name
+  const named = [...translation.itemNames].filter(([, name]) => name !== '')
+  for (const [item, name] of named) item.alias = name
   if (isChanged) unshare(tree)
   if (client.catalog !== undefined) await defineCatalogs(tree, client)
-  return isChanged || maskArrows(execution.text) !== execution.text
+  return isChanged || named.length > 0 || maskArrows(execution.text) !== execution.text
 }
 
 /** Copies the operands that a translation uses several times, since later steps change each node that they meet. */

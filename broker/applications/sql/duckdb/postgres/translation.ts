@@ -3,6 +3,7 @@
 import type { Execution, PostgresClient } from '../../session/messages.ts'
 import { type Node, nodesOf, parameterIndexOf, replace, stringOf } from '../syntax/nodes.ts'
 import { template } from '../syntax/tree.ts'
+import { columnNameOf } from './column-names.ts'
 
 const templates = new Map<string, (...operands: Node[]) => Node>()
 
@@ -17,7 +18,7 @@ export class Translation {
   readonly tree: Node
   /** Those of all relations of the statement. */
   readonly columns: Declared['columns']
-  /** The items of select lists that have no alias. A step may enter the name that PostgreSQL gives one. */
+  /** The items of select lists that have no alias, with the names that PostgreSQL gives them. */
   readonly itemNames = new Map<Node, string>()
   private readonly source: Buffer
 
@@ -34,7 +35,11 @@ export class Translation {
     this.source = Buffer.from(execution.text)
     for (const { select_list, returning_list = [] } of nodesOf(tree))
       for (const item of (select_list ?? returning_list) as Node[])
-        if (!item.alias) this.itemNames.set(item, '')
+        if (!item.alias)
+          this.itemNames.set(
+            item,
+            columnNameOf(item, node => this.sourceOf(node)),
+          )
   }
 
   /** Names the result column of `node`, if it is one without an alias. */

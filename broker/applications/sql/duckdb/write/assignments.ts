@@ -6,6 +6,7 @@
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { quoteName } from '../../session/lexer.ts'
+import { unconstrainedType } from '../../session/postgres-numeric.ts'
 import { castText, parsedType } from '../conversions.ts'
 import { connection, sideConnection, withPrepared } from '../duckdb.ts'
 import {
@@ -66,7 +67,9 @@ export class Assignments {
       if (type === undefined || type.typeId === DuckDBTypeId.VARIANT) continue
       const isInferred = field !== undefined && target.definition === undefined
       const origin = isUntyped === true ? 'untyped' : isInferred ? 'inferred' : 'declared'
-      const mayRound = field !== undefined && !isInferred && !readsFile
+      // PostgreSQL's `numeric` without a precision rounds nothing.
+      const isExact = typeName(type).startsWith(unconstrainedType)
+      const mayRound = field !== undefined && !isInferred && !readsFile && !isExact
       const converter = new Converter({ name, type, origin, mayRound, readsFile, warn: warnOnce })
       this.byColumn.set(name.toLowerCase(), converter)
     }

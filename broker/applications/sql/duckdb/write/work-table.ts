@@ -278,7 +278,7 @@ export class WorkTable {
     const isChecked = this.execution.isBulk && !this.write.isUpsert
     if (isChecked && spellingsOf(relation.key?.type ?? '') === undefined) return []
     const added = await this.query(
-      `select ${key}::varchar from ${table} anti join ${before} using (${key})`,
+      `select ${this.keyText(key as string)} from ${table} anti join ${before} using (${key})`,
     )
     const canonical = added.map(([text]) => text as string).filter(text => !stored.has(text))
     const keys = [...(isChecked ? [] : canonical), ...otherSpellings(relation, canonical, true)]
@@ -314,7 +314,7 @@ export class WorkTable {
         `insert into ${sideSchema}.${quoteName(relation.name)} select ${fields.join()} from ${changed}`,
       )
     const after = names.map(name => `n.${name}`).join()
-    const newKey = key === undefined ? 'null::varchar' : `n.${key}::varchar`
+    const newKey = key === undefined ? 'null::varchar' : this.keyText(`n.${key}`)
     // A row that takes the key of another also takes its spelling.
     const select = relation.isTable
       ? `select coalesce(r."${storedKey}", ${newKey}), ${after}, o.*
@@ -413,6 +413,12 @@ export class WorkTable {
       emit({ ...event, rows: event.rows.filter(isReturned).map(row => row.filter(isKept)) })
     else if (!this.hasSentColumns) emit({ ...event, columns: event.columns.filter(isKept) })
     this.hasSentColumns = true
+  }
+
+  /** How SQL spells a key. That does not depend on the session's time zone. */
+  private keyText(column: string): string {
+    if (this.relation.key?.type !== 'TIMESTAMP WITH TIME ZONE') return `${column}::varchar`
+    return `timezone('UTC', ${column})::varchar || if(isfinite(${column}), '+00', '')`
   }
 
   private keyOf({ key }: ScannedRecord): string {

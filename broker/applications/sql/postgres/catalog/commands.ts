@@ -6,6 +6,7 @@ import { isReadOnlyIn } from '../../session/control.ts'
 import { sqlError } from '../../session/errors.ts'
 import { leadingWords, quoteName } from '../../session/lexer.ts'
 import { type PostgresNode, parsePostgres } from '../../session/postgres-parser.ts'
+import { fixedZone } from '../../session/time-zone.ts'
 import type { ClientState, Command } from './client-state.ts'
 import { parameterNamed, parameterNames, type Settings } from './settings.ts'
 
@@ -85,7 +86,13 @@ function set(fields: Fields<'VariableSetStmt'>, settings: Settings): void {
 
 function valueOf(node: PostgresNode | undefined): string {
   // As in `SET TIME ZONE INTERVAL '+00:00'`.
-  if (node !== undefined && 'TypeCast' in node) return valueOf(node.TypeCast.arg)
+  if (node !== undefined && 'TypeCast' in node) {
+    const text = valueOf(node.TypeCast.arg)
+    const [, sign, hours, minutes] = /^([+-]?)(\d\d?):(\d\d)$/.exec(text) ?? []
+    return sign === undefined
+      ? text
+      : fixedZone(Number(`${sign}1`) * (60 * Number(hours) + Number(minutes)))
+  }
   if (node === undefined || !('A_Const' in node))
     throw sqlError('syntaxError', 'SET takes only constants')
   const { sval, fval, ival } = node.A_Const

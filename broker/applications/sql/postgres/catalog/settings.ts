@@ -3,6 +3,7 @@
 
 import { sqlError } from '../../session/errors.ts'
 import type { ExecuteOptions } from '../../session/session.ts'
+import { parseTimeZone } from '../../session/time-zone.ts'
 
 interface Parameter {
   readonly initial: string
@@ -77,7 +78,12 @@ const parameters: Readonly<Record<string, Parameter>> = {
   server_version_num: { initial: '150000' },
   standard_conforming_strings: { ...fixed('on', on), isReported: true },
   statement_timeout: timeout,
-  TimeZone: { ...fixed('UTC', /^((etc\/)?(utc|gmt)|z)?([+-]?0+(:00)?)?$/i), isReported: true },
+  TimeZone: {
+    initial: 'UTC',
+    parse: parseTimeZone,
+    expected: 'a zone such as Europe/Berlin',
+    isReported: true,
+  },
   transaction_isolation: isolation,
 }
 
@@ -89,8 +95,6 @@ export function parameterNamed(name: string): string | undefined {
 }
 
 export class Settings {
-  /** To be sent as notices after authentication. */
-  readonly warnings: string[] = []
   private readonly defaults = new Map<string, string>()
   private readonly committed = new Map<string, string>()
   /** What `SET` and `SET LOCAL` have changed in the current transaction. */
@@ -102,11 +106,8 @@ export class Settings {
   /** @param startup all parameters of the startup message @throws SQL_ERROR, which is fatal for the connection */
   constructor(startup: Iterable<readonly [string, string]>) {
     for (const [name, { initial }] of Object.entries(parameters)) this.defaults.set(name, initial)
-    // JDBC always sends the JVM's zone, and adapts to the one that the server reports.
     for (const [name, value] of [...startup].flatMap(expandOptions))
-      if (/^timezone$/i.test(name) && parameters['TimeZone']?.parse?.(value) === undefined)
-        this.warnings.push(`the session's time zone is UTC, not ${value}`)
-      else if (!/^(user|database|_pq_\..*)$/.test(name)) this.defaults.set(...parse(name, value))
+      if (!/^(user|database|_pq_\..*)$/.test(name)) this.defaults.set(...parse(name, value))
   }
 
   /** For each call of the session. */

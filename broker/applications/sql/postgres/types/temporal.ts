@@ -15,6 +15,15 @@ export function temporalToText(cell: string): string {
   return text.includes(' (BC)') ? `${text.replace(' (BC)', '')} BC` : text
 }
 
+/** A `timestamptz` in a zone. Outside the years 1 to 9999 it stays in UTC, which is the same instant. */
+export function zonedToText(cell: string, zone: string): string {
+  if (!/^(?!0001|9999)\d{4}-\d\d-\d\dT/.test(cell)) return temporalToText(cell)
+  const time = Temporal.Instant.from(cell).toZonedDateTimeISO(zone)
+  return (
+    time.toPlainDateTime().toString().replace('T', ' ') + time.offset.replace(/^(...):00$/, '$1')
+  )
+}
+
 export function dateToBinary(cell: string): Buffer {
   return int32(cell === 'infinity' ? dateMax : cell === '-infinity' ? -dateMax - 1 : daysOf(cell))
 }

@@ -4,6 +4,7 @@ import { uuidText } from '../../../../../wire/bytes/uuid-text.ts'
 import { cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
 import { parseBytea } from '../../session/postgres-input.ts'
+import { hasVaryingScale } from '../../session/postgres-numeric.ts'
 import { float32, float64, int16, int32, int64, utf8Of } from '../messages.ts'
 import { numericFromBinary, numericToBinary } from './numeric.ts'
 import * as temporal from './temporal.ts'
@@ -140,7 +141,9 @@ export function typeOfOid(oid: number): PostgresType | undefined {
 /** `atttypmod`: the precision and scale of a decimal, and otherwise -1. */
 export function typeModifierOf(duckDbType: string): number {
   const [, precision, scale] = /^DECIMAL\((\d+), ?(\d+)\)$/.exec(duckDbType) ?? []
-  return precision === undefined ? -1 : (Number(precision) << 16) + Number(scale) + 4
+  return precision === undefined || hasVaryingScale(duckDbType)
+    ? -1
+    : (Number(precision) << 16) + Number(scale) + 4
 }
 
 function byteaFromText(text: string): Uint8Array {

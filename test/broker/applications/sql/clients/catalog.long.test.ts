@@ -53,8 +53,8 @@ describe('parameters', () => {
 
   it('reject values that would not be honored', async () => {
     for (const each of [
-      "time zone 'Europe/Berlin'",
-      'time zone -8',
+      "time zone 'Mars/Base'",
+      'time zone -80',
       'datestyle to sql, dmy',
       "names 'latin1'",
       'search_path = other',
@@ -67,7 +67,7 @@ describe('parameters', () => {
     expect(await stateOf('set enable_external_access = true')).toBe('42704')
     expect(await stateOf('set role admin')).toBe('42704')
     expect(await cells("set time zone 'Etc/UTC'; select current_setting('timezone')")).toEqual([
-      'UTC',
+      'Etc/UTC',
     ])
     await expect(server.connect({ options: '-c DateStyle=German' })).rejects.toThrow(/DateStyle/)
   })

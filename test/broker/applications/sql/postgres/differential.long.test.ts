@@ -1,6 +1,5 @@
-// Random statements and parameters must give the rows that a real PostgreSQL gives, an error or a warning, unless the
-// manual lists the difference. LOGLOOM_TEST_STATEMENTS sets their number, and LOGLOOM_TEST_REPORT names a file for all
-// that are not equal.
+// Random statements and parameters must give the columns and rows that a real PostgreSQL gives, or an error, in any
+// time zone. LOGLOOM_TEST_STATEMENTS sets their number, and LOGLOOM_TEST_REPORT names a file for all that are not equal.
 
 import { appendFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
@@ -18,14 +17,23 @@ const report = process.env['LOGLOOM_TEST_REPORT']
 const statementsPerTable = 300
 const allRows = 'select * from t order by id'
 
+const zones = ['America/New_York', 'UTC', 'GMT-05:30', 'Europe/Berlin']
+/** PostgreSQL's errors about values, which must be errors here too. */
+const valueError = /division by zero|out of range|too long|negative substring|check constraint/
+
 /** `invalid` is rejected by both, and `accepted` only by PostgreSQL, whose dialect is stricter. */
-type Outcome = 'equal' | 'invalid' | 'accepted' | 'rejected' | 'warned' | 'listed' | 'different'
+type Outcome = 'equal' | 'invalid' | 'accepted' | 'rejected' | 'listed' | 'different'
 
 function outcomeOf(expected: Result, actual: Result, isListed: boolean): Outcome {
-  if (expected.error !== undefined) return actual.error === undefined ? 'accepted' : 'invalid'
+  if (expected.error !== undefined)
+    return actual.error !== undefined
+      ? 'invalid'
+      : valueError.test(expected.error)
+        ? 'different'
+        : 'accepted'
   if (actual.error !== undefined) return 'rejected'
   if (isSameResult(expected, actual)) return 'equal'
-  return actual.isWarned ? 'warned' : isListed ? 'listed' : 'different'
+  return isListed ? 'listed' : 'different'
 }
 
 /** The rows of a write are those of the table after it. It is then rolled back. */
@@ -39,7 +47,7 @@ async function resultOf(runner: Runner, statement: Statement, mode: Mode): Promi
 }
 
 it.skipIf(sqlToolsDirectory() === undefined)(
-  'gives the results of PostgreSQL, an error or a warning',
+  'gives the results of PostgreSQL or an error',
   { timeout: 600_000 + 100 * count },
   async () => {
     const postgres = await startPostgres()
@@ -60,7 +68,6 @@ it.skipIf(sqlToolsDirectory() === undefined)(
       invalid: 0,
       accepted: 0,
       rejected: 0,
-      warned: 0,
       listed: 0,
       different: 0,
     }
@@ -68,8 +75,8 @@ it.skipIf(sqlToolsDirectory() === undefined)(
     const compare = (statement: object, expected: Result, actual: Result, isListed = false) => {
       const outcome = outcomeOf(expected, actual, isListed)
       counts[outcome]++
-      const show = ({ error, rows }: Result) =>
-        error ?? rows.map(row => row.map(({ text }) => text))
+      const show = ({ error, names, rows }: Result) =>
+        error ?? [names, ...rows.map(row => row.map(({ text }) => text))]
       const line = JSON.stringify({
         outcome,
         ...statement,
@@ -97,14 +104,18 @@ it.skipIf(sqlToolsDirectory() === undefined)(
         expect(attempt, differences.join('\n')).toBeLessThan(20)
     }
     for (let i = 0; i < count; i++) {
-      if (i % statementsPerTable === 0) await replaceTable()
+      const zone = zones[Math.floor(i / statementsPerTable) % zones.length]
+      if (i % statementsPerTable === 0) {
+        for (const each of [reference, subject]) await each.setZone(zone as string)
+        await replaceTable()
+      }
       const mode = random.pick(modes)
       const statement = statementOf(random, mode !== 'simple')
       const [expected, actual] = await Promise.all([
         resultOf(reference, statement, mode),
         resultOf(subject, statement, mode),
       ])
-      compare({ mode, ...statement }, expected, actual, statement.listed.length > 0)
+      compare({ mode, zone, ...statement }, expected, actual, statement.mayStoreJsonNull)
     }
     console.log(`seed ${testSeed}:`, JSON.stringify(counts))
     expect(differences.slice(0, 10)).toEqual([])

@@ -180,7 +180,7 @@ it('stores an interval that equals the old one, but has other fields', async () 
     "create table spans (id int primary key, span interval); insert into spans values (1, '30 days')",
   )
   expect(await cells("update spans set span = '1 month'; select span::text from spans")).toEqual([
-    '1 month',
+    '1 mon',
   ])
   const upsert =
     "insert into spans values (1, '720 hours') on conflict do update set span = excluded.span"
@@ -191,6 +191,68 @@ it('stores the local time of a driver in a TIMESTAMP, as PostgreSQL does', async
   await db.query('create table local (at_ timestamp)')
   const insert = 'insert into local values ($1) returning at_::text'
   expect(await cells(insert, ['2026-01-01T00:30:00.000+02:00'])).toEqual(['2026-01-01 00:30:00'])
+})
+
+describe('numeric', () => {
+  it('keeps the digits of a column without a precision, or rejects the value', async () => {
+    await cells('create table rates (id int primary key, r numeric)')
+    await cells('insert into rates values (1, 0.00012345), (2, $1)', ['9223372036854775807'])
+    expect(await cells('select r from rates order by id')).toEqual([
+      '0.00012345',
+      '9223372036854775807',
+    ])
+    expect(await cells('select r * r, r / 3 from rates where id = 1')).toEqual([
+      '0.0000000152399025',
+      '0.00004115',
+    ])
+    for (const value of ['1e-20', '1e19', '1.0 / 3'])
+      await expect(cells(`insert into rates values (3, ${value})`)).rejects.toMatchObject({
+        code: expect.stringMatching(/^22/),
+      })
+  })
+
+  it.each([
+    ['1 / 0', '22012'],
+    ['1.0 / 0', '22012'],
+    ['1::float8 / 0', '22012'],
+    ['1e308::float8 * 10', '22003'],
+    ['exp(1000::float8)', '22003'],
+    ['1e20 / 3', '22003'],
+    ["'a'::char(2)", '22000'],
+    ['(1 / 3.0)::text', '0A000'],
+  ])('rejects %s', async (expression, code) => {
+    await expect(cells(`select ${expression}`)).rejects.toMatchObject({ code })
+  })
+
+  it('divides inferred integers as integers, but not for other clients', async () => {
+    const client = await connect(broker.url)
+    onTestFinished(() => client.close())
+    await client.producer().send('halves', { value: { n: 7, inner: { n: 7 } } })
+    const text = 'select n / 2 as a, "inner".n * 3 / 2 as b from halves'
+    expect(await cells(text)).toEqual(['3', '10'])
+    expect((await client.sql(text)).rows).toEqual([{ a: 3.5, b: 10.5 }])
+  })
+})
+
+it("computes in the session's time zone, and stores keys and reads times in UTC", async () => {
+  onTestFinished(async () => void (await db.query('reset time zone')))
+  const client = await connect(broker.url)
+  onTestFinished(() => client.close())
+  await cells(
+    "create table zoned (k timestamptz primary key, seen timestamptz); set time zone 'America/New_York'",
+  )
+  await client.table('zoned').put('2026-01-31T02:00', '{"seen":"2026-01-31"}')
+  await cells("insert into zoned values ('2026-07-01', '2026-07-01')")
+  expect(await cells('select _key, k::date::text, seen::text from zoned order by k')).toEqual([
+    ...['2026-01-31T02:00', '2026-01-30', '2026-01-30 19:00:00-05'],
+    ...['2026-07-01 04:00:00+00', '2026-07-01', '2026-07-01 00:00:00-04'],
+  ])
+  await expect(cells("insert into zoned values ('2026-01-30 21:00', null)")).rejects.toThrow(
+    'duplicate key',
+  )
+  expect((await overHttp(broker, 'select min(k)::date as day from zoned')).rows).toEqual([
+    { day: '2026-01-31' },
+  ])
 })
 
 describe('the operator ->', () => {

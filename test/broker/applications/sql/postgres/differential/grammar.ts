@@ -1,13 +1,12 @@
 // The values and expressions of the generated statements. In a template, `{int}` is any expression of that type, and
-// `{int?}` may also be an untyped literal or parameter. `{:a|b}` is one of the words. A template that starts with
-// `name: ` has one of the differences that docs/develop/sql.md lists.
+// `{int?}` may also be an untyped literal or parameter. `{:a|b}` is one of the words.
 
 export const types = {
   int: { oid: 23, names: ['int', 'integer', 'int4'], column: 'n' },
   bigint: { oid: 20, names: ['bigint', 'int8'], column: 'big' },
-  numeric: { oid: 1700, names: ['numeric(12,4)', 'decimal(14,4)'], column: 'price' },
+  numeric: { oid: 1700, names: ['numeric(12,4)', 'decimal(14,4)', 'numeric'], column: 'price' },
   float: { oid: 701, names: ['float', 'float8', 'double precision', 'float(53)'], column: 'x' },
-  text: { oid: 25, names: ['text', 'varchar'], column: 's' },
+  text: { oid: 25, names: ['text', 'varchar', 'varchar(8)'], column: 's' },
   bool: { oid: 16, names: ['boolean', 'bool'], column: 'flag' },
   date: { oid: 1082, names: ['date'], column: 'd' },
   time: { oid: 1083, names: ['time'], column: 'clock' },
@@ -89,17 +88,21 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     {ints}[{:0|1|2|5}] · array_length({ints}, 1) · cardinality({texts}) · array_{:lower|upper}({ints}, 1) · {bool}::int
     array_position({texts}, {text}) · {numeric}::int · round({numeric})::int · sign({int})::int · {int} {:&|>>} 3
     greatest({int}, {int?}) · nullif({int}, {int?}) · mod({int}, 4) · 2.5::float8::int · char_length({text})
-    division: {int} / 2 · position: {ints}[-1]`),
+    {int} / {:2|-3|{int?}} · {ints}[{:-1|{int}}] · {text}::int · ({int} / 2.0)::int`),
   bigint:
     lines(`{bigint} {:+|-} {bigint?} · {bigint} + {int} · {int}::bigint * {int} · {bigint} % 10 · abs({bigint})
-    least({bigint}, {int}) · (select count(*) from t u where u.n < {int?})`),
+    {bigint} / {int?} · (select sum(u.n) / count(*) from t u) · least({bigint}, {int}) · (select count(*) from t u where u.n < {int?})`),
   numeric:
     lines(`{numeric} {:+|-} {numeric?} · {numeric} * {int} · {numeric} + {int} · round({numeric}, {:0|1|2|-1})
     {:round|trunc|ceil|floor|abs}({numeric}) · trunc({numeric}, 1) · {int}::numeric(12,2) · {numeric}::numeric(12,1)
-    {numeric} % 2 · {numeric} * 1.5 · numeric: 0.12345::numeric`),
+    {numeric} % 2 · {numeric} * 1.5 · {:0.12345|'1.234567'|{numeric}|{int}|{bigint}|{int}::text|1e-3|25e2}::numeric
+    round({:{numeric}|{int}|{float}::numeric|1.0049::float8::numeric}, {:2|5}) · sign({numeric})
+    {:{numeric}|{int}|{bigint}::numeric} / {:{numeric}|3.0|1e3|{int}::numeric} · {numeric} / {numeric?}
+    round({numeric} * {numeric} / 7, 3) · floor(0.3 / 0.1) · (select {:avg(u.n)|avg(u.price)|sum(u.big) / 7} from t u)
+    extract({:year|second|epoch} from {timestamp}) / 10 · (select q.v * 2 from (select {int} / 4.0 as v) q)`),
   float:
     lines(`{float} {:+|-|*} {float?} · {float} / 4 · {float} + {int} · {numeric}::float · {int}::float / 3
-    {:trunc|ceil|floor|abs|sign}({float}) · round({numeric}::float + 0.25) · round: round({float})
+    {:trunc|ceil|floor|abs|sign}({float}) · round({numeric}::float + 0.25) · round({float}) · {float} / {float?} · round({int}) / 2
     sqrt(abs({float})) · power({int}, 2) · ln(abs({int}) + 1)
     log(abs({int}) + 1) · extract({:${fields}} from {timestamp})::float · date_part('{:${fields}}', {timestamptz})
     extract({:year|month|day|dow|doy|week|isoyear|century|decade|epoch} from {date})::float · {numeric}::real::float
@@ -108,7 +111,7 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
   text: lines(String.raw`{text} || {text?} · {text} || {int} · {:upper|lower|trim|ltrim|rtrim|reverse|md5}({text})
     substr({text}, {:0|1|3|9}) · substr({text}, {:0|1|2}, {:0|1|2|5}) · substring({text} from 2 for 2)
     left({text}, {int})
-    position: substr({text}, -1)
+    substr({text}, {int}) · substr({text}, {int}, {int?})
     right({text}, {int?}) · replace({text}, {text?}, {text}) · concat({text}, {int}, {text}) · repeat({text}, {:0|2|-1})
     concat_ws(',', {text}, {text}) · split_part({text}, ',', {:1|2|4|-1}) · {:lpad|rpad}({text}, {:0|2|6}, '*-')
     trim(both 'a' from {text}) · translate({text}, 'ab', 'x') · regexp_replace({text}, '[a-b]', 'x'{:|, 'g'})
@@ -116,8 +119,8 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     {int}::text · {bool}::text · {date}::text · {timestamp}::text · {timestamptz}::text · {uuid}::text · {time}::text
     {texts}[{:0|1|2|5}] · array_to_string({texts}, '-') · {json} ->> {:'a'|'b'|0|1} · {json} -> 'a' ->> 'b'
     quote_ident({text}) · md5({bytea}) · encode({bytea}, '{:hex|base64}') · to_hex(abs({int})) · chr(97)
-    text: {float}::text · text: {bytea}::text · text: {ints}::text · text: {interval}::text · text: {numeric}::text
-    length: {text}::varchar(2)`),
+    {:{float}|{bytea}|{ints}|{texts}|{interval}|{numeric}::numeric(14,4)|date '0044-03-15 BC'}::text
+    {text}::varchar(2) · ({text} || 'abc')::char(3) · {text} || {:{float}|{interval}} · concat({bool}, {float})`),
   bool: [
     ...comparisons,
     ...jsonConditions,
@@ -152,7 +155,7 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
   uuid: lines('{uuid}::text::uuid'),
   json: lines(`{json} -> {:'a'|'b'|0} · to_json({:{int}|{text}|{bool}|{ints}|{texts}})
     json_build_object('a', {int}, 'b', {text}) · json_build_array({text}, {bool})`),
-  ints: lines(`array[{int}, {int?}] · {ints} || {ints?} · array_append({ints}, {int}) · {ints}[{:1|2|0}:{:1|2|5}]
+  ints: lines(`array[{int}, {int?}] · {ints} || {ints?} · array_append({ints}, {int}) · {ints}[{:1|2|0|-1}:{:1|2|5|-1}]
     array_cat({ints}, {ints}) · array(select u.n from t u order by u.id)`),
   texts: lines(`array[{text}, {text}] · string_to_array({text}, '{:,|b}') · {texts} || {texts}`),
   byteas: lines('array[{bytea}, {bytea?}]'),
@@ -168,6 +171,8 @@ export const queries = lines(`
   select string_agg({text}, ',' order by {key} desc, id), array_agg({int} order by id), json_agg(n order by id) from t
   select id, {:rank()|dense_rank()|count(*)|sum(n)} over (order by {key} {:|desc}) from t order by id
   select id, lag({any}) over (partition by flag order by id) from t order by id
+  select n / 2, sum(n) / 2, avg(n), avg(distinct price), avg(big) filter (where n > 0) from t group by t.n / 2 order by 1
+  select id, avg(n) over (order by id), sum(n) over () / 3 from t order by id
   select distinct {key} from t order by 1 {:|desc}
   select distinct on (flag) flag, id from t order by flag, {key} desc, id
   select {int} from t {:union|union all|except|intersect} select {int} from t order by 1 desc

@@ -17,12 +17,19 @@ interface Cell {
 
 export interface Result {
   readonly error?: string | undefined
-  readonly isWarned?: boolean
+  readonly names?: readonly string[]
   readonly tag?: string | undefined
   readonly rows: readonly (readonly Cell[])[]
 }
 
-const arrayOids = new Set<number>([types.ints.oid, types.texts.oid, types.byteas.oid, 1015, 1016])
+const arrayOids = new Set<number>([
+  types.ints.oid,
+  types.texts.oid,
+  types.byteas.oid,
+  1014,
+  1015,
+  1016,
+])
 const floatDigits = new Map([
   [700, 6],
   [701, 12],
@@ -37,6 +44,11 @@ export class Runner {
   constructor(client: raw.RawPostgres, converter: raw.RawPostgres) {
     this.client = client
     this.converter = converter
+  }
+
+  async setZone(zone: string): Promise<void> {
+    for (const each of [this.client, this.converter])
+      await exchange(each, raw.query(`set time zone '${zone}'`))
   }
 
   async query(text: string): Promise<Result> {
@@ -73,8 +85,10 @@ export class Runner {
   private async resultOf(replies: readonly raw.Reply[], isBinary: boolean): Promise<Result> {
     const find = (wanted: string) => replies.findLast(({ type }) => type === wanted)?.body
     const oids: number[] = []
+    const names: string[] = []
     const columns = find('T') ?? Buffer.alloc(0)
     for (let at = 2; at < columns.length; at += 19) {
+      names.push(columns.toString('utf8', at, columns.indexOf(0, at)))
       at = columns.indexOf(0, at)
       oids.push(columns.readInt32BE(at + 7))
     }
@@ -90,7 +104,7 @@ export class Runner {
       .split('\0')
       .find(field => field.startsWith('M'))
       ?.slice(1)
-    return { error, isWarned: find('N') !== undefined, tag: find('C')?.toString(), rows }
+    return { error, names, tag: find('C')?.toString(), rows }
   }
 
   /** The broker sends an array as JSON, with bytes in base64. */
@@ -117,12 +131,13 @@ function exchange(client: raw.RawPostgres, ...messages: Buffer[]): Promise<raw.R
   return client.replies()
 }
 
-/** Compares values, but not their types: `sum` of integers is a `numeric` here, and `avg` a `float8`. */
+/** Compares names and values, but not types: `stddev` is a `float8` here, and `length` an `int8`. */
 export function isSameResult(a: Result, b: Result): boolean {
   const isSameRow = (row: readonly Cell[], other: readonly Cell[] = []): boolean =>
     row.length === other.length && row.every((cell, i) => isSameCell(cell, other[i] as Cell))
   return (
     a.tag === b.tag &&
+    isDeepStrictEqual(a.names, b.names) &&
     a.rows.length === b.rows.length &&
     a.rows.every((row, i) => isSameRow(row, b.rows[i]))
   )

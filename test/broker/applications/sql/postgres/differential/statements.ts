@@ -6,8 +6,8 @@ import { expressions, queries, type Type, types, values, writes } from './gramma
 export interface Statement {
   readonly text: string
   readonly parameters: readonly { readonly type: Type; readonly text: string | null }[]
-  /** The listed differences that it may show. */
-  readonly listed: readonly string[]
+  /** Whether it may write JSON's null to a column, which reads back as SQL's NULL. */
+  readonly mayStoreJsonNull: boolean
   readonly isWrite: boolean
 }
 
@@ -23,7 +23,11 @@ export function tableOf(random: FuzzRandom): string[] {
     const { column, names } = types[type]
     return `${column} ${random.pick<string>(names)}${random.oneIn(3) ? ` default ${literal(type)}` : ''}`
   })
-  const check = random.pick([String.raw`s not like 'ab\_%'`, 'n <> 10', 'x::float <> 1234567.875'])
+  const check = random.pick([
+    String.raw`s not like 'ab\_%'`,
+    'n / 3 <> 3',
+    'x::float <> 1234567.875',
+  ])
   const rows = Array.from({ length: 7 }, (_, id) => {
     const cells = allTypes.map(type =>
       random.pick(['null', 'default', ...Array(5).fill(literal(type))]),
@@ -41,7 +45,6 @@ export function statementOf(random: FuzzRandom, hasParameters: boolean): Stateme
     isWrite ? writes : percentile < 28 ? queries : ['select {any}', 'select {any}, {any}'],
   )
   const parameters: Statement['parameters'][number][] = []
-  const listed: string[] = []
   const hasColumns = /\b(from t|update t)\b/.test(template)
 
   const value = (type: Type, isUntyped: boolean): string => {
@@ -64,16 +67,14 @@ export function statementOf(random: FuzzRandom, hasParameters: boolean): Stateme
       `case when {bool} then {${type}} else {${type}?} end`,
     ]
     const chosen = random.pick(random.oneIn(10) ? generic : expressions[type])
-    const [, name, body = ''] = /^(?:(\w+): )?(.*)/s.exec(chosen) ?? []
-    if (name !== undefined) listed.push(name)
-    return `(${expand(body, depth - 1)})`
+    return `(${expand(chosen, depth - 1)})`
   }
   const operand = (type: Type, depth: number): string =>
     random.oneIn(3) ? expression(type, depth) : value(type, true)
   const some = (): Type[] => [...new Set([0, 1, 2].map(() => random.pick(allTypes)))]
   const expand = (text: string, depth: number): string =>
     text
-      .replace(/\{:((?:[^{}]|\{\w+\})*)\}/g, (_, words: string) =>
+      .replace(/\{:((?:[^{}]|\{\w+\??\})*)\}/g, (_, words: string) =>
         random.pick(words.split('|')).replaceAll('¦', '|'),
       )
       .replace(/\{(\w+)(\??)\}/g, (_, name: string, mayBeUntyped: string) => {
@@ -92,6 +93,5 @@ export function statementOf(random: FuzzRandom, hasParameters: boolean): Stateme
         return mayBeUntyped ? operand(name as Type, depth) : expression(name as Type, depth)
       })
   const text = expand(template, 1 + random.below(2))
-  if (isWrite && /-> |to_json/.test(text)) listed.push('JSON null')
-  return { text, parameters, listed, isWrite }
+  return { text, parameters, isWrite, mayStoreJsonNull: isWrite && /-> |to_json/.test(text) }
 }
