@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { matchChoice } from '../../../wire/text/choice.ts'
+import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { isNumeric } from '../sql/files/cell-forms.ts'
 import { CsvSource } from '../sql/files/csv-source.ts'
 import type { CsvOptions } from '../sql/files/csv-survey.ts'
@@ -20,6 +21,8 @@ import { type FileContext, fileError, openTextFile } from '../sql/files/text-fil
 interface RowOptions extends CsvOptions {
   /** The column of the key, in any letter case, as in SQL. */
   readonly keyField?: string
+  /** The columns that stay text, whatever their values are. */
+  readonly text?: readonly string[]
 }
 
 export interface CsvRecord {
@@ -58,7 +61,22 @@ async function* rowsOf(
 ): AsyncGenerator<CsvRecord, void> {
   const file = withoutLines(await openTextFile(path, context, name), options.skipLines ?? [])
   const source = await CsvSource.open(file, options)
-  const table = await source.convert(undefined, () => undefined, [])
+  const columns = source.describe().map(column => column.name)
+  const columnNamed = (given: string, flag: string): string => {
+    const found = matchChoice(given, columns)
+    if (columns.includes(found)) return found
+    const hint = `pass one of its columns to ${flag}: ${columns
+      .map(each => JSON.stringify(each))
+      .join(', ')
+      .slice(0, 500)}`
+    throw fileError(`${name} has no column ${JSON.stringify(given)}`, hint)
+  }
+  const texts = (options.text ?? []).map(each => columnNamed(each, '--text'))
+  const table = await source.convert(
+    undefined,
+    each => (texts.includes(each) ? 'VARCHAR' : undefined),
+    [],
+  )
   if (/^\s*(\[\s*$|\[?\s*\{)/.test(table.names[0] ?? ''))
     throw fileError(`${name} looks like JSON`, 'omit --input csv')
   for (const { message, hint, isCertain } of [...table.suspicions, ...unusualHeader(table)]) {
@@ -67,12 +85,10 @@ async function* rowsOf(
   }
   const names = table.names.map(each => JSON.stringify(each))
   const { keyField } = options
-  const keyAt =
-    keyField === undefined ? -1 : table.names.indexOf(matchChoice(keyField, table.names))
-  if (keyField !== undefined && keyAt < 0) {
-    const hint = `pass one of its columns to --key-field: ${names.join(', ').slice(0, 500)}`
-    throw fileError(`${name} has no column ${JSON.stringify(keyField)}`, hint)
-  }
+  const keyAt = keyField === undefined ? -1 : columns.indexOf(columnNamed(keyField, '--key-field'))
+  for (const each of columns)
+    if (!texts.includes(each))
+      source.rejectOddCell(each, `keep the text with ${shellCommand(['--text', each])}`)
   let row = 0
   let hasWarned = keyAt < 0
   for await (const rows of table.rows()) {

@@ -2,7 +2,7 @@
 
 import { type Command } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { choiceOption, duration, examples, header, integer } from '../base/options.ts'
+import { choiceOption, collect, duration, examples, header, integer } from '../base/options.ts'
 import { addFileOptions } from '../sql/file-options.ts'
 import type { ProduceOptions } from './produce.ts'
 
@@ -45,11 +45,12 @@ export function addProduceCommand(program: Command): void {
       120_000,
     )
   addFileOptions(declared)
+    .option('--text <column>', 'write this column of a CSV file as strings; repeatable', collect)
     .addHelpText(
       'after',
       String.raw`
 Delimiters accept the escapes \n \r \t \0 \\ \xNN.
---date-order, --decimal-separator, --null, --skip-lines and --columns require
+--date-order, --decimal-separator, --null, --skip-lines, --columns and --text require
 --input csv.
 ${examples(
   'echo hello | logloom produce greetings',
@@ -89,10 +90,10 @@ function checkConflicts(o: ProduceOptions): void {
   const { dateOrder, decimalSeparator, skipLines, columns } = o
   if (
     o.input !== 'csv' &&
-    (dateOrder ?? decimalSeparator ?? o.null ?? skipLines ?? columns) !== undefined
+    (dateOrder ?? decimalSeparator ?? o.null ?? skipLines ?? columns ?? o.text) !== undefined
   )
     throw new UsageError(
-      '--date-order, --decimal-separator, --null, --skip-lines and --columns require --input csv',
+      '--date-order, --decimal-separator, --null, --skip-lines, --columns and --text require --input csv',
     )
   if (o.input === 'json') {
     if (o.file !== undefined) conflicting.push('--file')

@@ -37,6 +37,7 @@ export interface ProduceOptions extends GlobalOptions, CsvOptions {
   readonly key?: string
   readonly keyDelimiter?: string
   readonly keyField?: string
+  readonly text?: readonly string[]
   readonly header?: readonly Header[]
   readonly tombstone?: true
   readonly raw?: true

@@ -116,6 +116,10 @@ export const shortYearError = (cell: string): Error =>
     "save the dates as YYYY-MM-DD, or give their format: strptime(COLUMN, '%m/%d/%y')",
   )
 
+/** A column with more cells that do not fit a notation is ordinary text. */
+const oddCellsMax = 100
+const oddShareMax = 0.05
+
 export class CsvColumn {
   /** The notations that fit all values so far. */
   candidates = notations.map(notation => new Candidate(notation))
@@ -137,23 +141,40 @@ export class CsvColumn {
   hasPadding = false
   readonly versions = new VersionDetector()
   private plainIntegerLength = 0
+  private count = 0
+  /** For the notations that few values have ruled out: how many, and the first. */
+  private readonly misses = new Map<Notation, { count: number; readonly first: Example }>()
 
   get isTyped(): boolean {
     return this.first !== undefined && this.candidates.some(({ type }) => type !== undefined)
+  }
+
+  /** A cell that makes the column text, although it and a few others are the only ones that fit no type. */
+  get oddCell(): Example | undefined {
+    if (this.candidates.length > 0) return this.isTyped ? this.placeholder : undefined
+    const [fewest] = [...this.misses.values()].sort((a, b) => a.count - b.count)
+    const limit = this.count > 2 ? Math.max(1, this.count * oddShareMax) : 0
+    // These are codes and phone numbers, which show that the other values are too.
+    const isCode = /^(0|\+)\d+$/.test(fewest?.first.text ?? '')
+    return fewest !== undefined && fewest.count <= limit && !isCode ? fewest.first : undefined
   }
 
   add(field: string | null | undefined, line: number): void {
     const text = field?.trim()
     this.hasPadding ||= text === '' || (text !== undefined && text !== field)
     if (!text) return
-    if (plainInteger.test(text)) {
-      // Only a longer one can change the type.
-      if (text.length <= this.plainIntegerLength) return
-      this.plainIntegerLength = text.length
-    } else if (isPlaceholder(text)) {
+    const isPlain = plainInteger.test(text)
+    if (!isPlain && isPlaceholder(text)) {
       this.placeholder ??= { text, line }
       return
     }
+    this.count++
+    for (const [notation, misses] of this.misses)
+      if (notation.parse(text) === undefined && ++misses.count > oddCellsMax)
+        this.misses.delete(notation)
+    // Only a longer one can change the type.
+    if (isPlain && text.length <= this.plainIntegerLength) return
+    if (isPlain) this.plainIntegerLength = text.length
     this.first ??= { text, line }
     this.hasShortYears &&= hasShortYear(text)
     if (/^\d[.,]\d+E\+0?(1[1-9]|2[0-2])$/.test(text)) this.rounded ??= { text, line }
@@ -161,8 +182,11 @@ export class CsvColumn {
     if (this.candidates.length === 0) return
     this.versions.add(text, line)
     const values = this.candidates.map(candidate => candidate.add(text))
-    if (values.includes(undefined))
+    if (values.includes(undefined)) {
+      for (const { notation } of this.candidates.filter((_, i) => values[i] === undefined))
+        this.misses.set(notation, { count: 1, first: { text, line } })
       this.candidates = this.candidates.filter((_, i) => values[i] !== undefined)
+    }
     if (this.candidates.length === 0) this.misfit = { text, line }
     const [one, other = one] = values.filter(value => value !== undefined)
     if (one !== other) this.ambiguous ??= { text, line }

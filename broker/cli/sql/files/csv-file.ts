@@ -5,20 +5,17 @@ import { appendFile } from 'node:fs/promises'
 import { rawCsvField, withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteString } from '../../../applications/sql/session/lexer.ts'
-import { nullHint } from './cell-forms.ts'
-import { type CsvColumn, isValue } from './csv-column.ts'
+import { isValue } from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'
 import { type CsvOptions, isBlankLine, type Survey, type TypedColumn } from './csv-survey.ts'
 import { looksLike, missingHeader, totalsRow } from './csv-suspicions.ts'
-import type { TargetTypes } from './insert-target.ts'
 import { linesOf } from './skipped-lines.ts'
-import { type Cell, cellText, type FileTable, type TextFile } from './text-file.ts'
+import { type Cell, type FileTable, type TextFile } from './text-file.ts'
 
 interface CopyPlan {
   readonly options: CsvOptions
   readonly survey: Survey
   readonly columns: readonly TypedColumn[]
-  readonly types: TargetTypes
 }
 
 export interface CsvTable extends FileTable {
@@ -32,7 +29,7 @@ export interface CsvTable extends FileTable {
 export async function writeCsvCopy(
   file: TextFile,
   copy: string | undefined,
-  { options, survey, columns, types: targetTypes }: CopyPlan,
+  { options, survey, columns }: CopyPlan,
 ): Promise<CsvTable> {
   const { path } = file
   const { header, isExport, readers } = survey
@@ -133,13 +130,6 @@ export async function writeCsvCopy(
   const suspicions = [
     value && missingHeader(path, `${JSON.stringify(value.name)} looks like a value`),
     totalsRow(path, last, sums),
-    ...columns.map(({ index, name }, i) => {
-      const { isTyped, placeholder } = survey.columns[index] as CsvColumn
-      if (!isTyped || placeholder === undefined || targetTypes(name, i) !== undefined)
-        return undefined
-      const message = `${cellText(path, { ...placeholder, name })}, so that column is text`
-      return { message, hint: nullHint(placeholder.text) }
-    }),
   ].filter(each => each !== undefined)
   return { ...copied, mayLackHeader: isText && value === undefined, suspicions }
 }

@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../../wire/errors.ts'
 import { quoteName } from '../../../applications/sql/session/lexer.ts'
 import type { ColumnRead, FileColumn } from '../../../applications/sql/session/messages.ts'
-import { isNumeric, isTemporal } from './cell-forms.ts'
+import { isNumeric, isTemporal, nullHint } from './cell-forms.ts'
 import { CellParser } from './cell-parser.ts'
 import { type CsvColumn, chooseCandidate, type NotationContext } from './csv-column.ts'
 import { type CsvTable, writeCsvCopy } from './csv-file.ts'
@@ -104,13 +104,17 @@ export class CsvSource {
       const read = reads[i]
       if (read?.isStoredAsInferred) suspicions.push(...this.checkVersions(name))
       if (column.type !== 'VARCHAR') continue
+      if (read?.isStoredAsInferred && read.type === undefined)
+        this.rejectOddCell(name, `keep the text with ${quoteName(name)}::text`)
+      const odd = types(name, i) === undefined ? this.oddCellOf(name) : undefined
+      if (odd !== undefined && reads.length > 0) suspicions.push(odd)
       const cause = read?.isCompared ? await this.explain(name) : undefined
       if (cause?.isCertain) throw fileError(cause.message, cause.hint)
       if (targets.has(index)) {
         columns[i] = { ...column, parse: (await this.parser(name, targets.get(index))).parse }
       }
     }
-    const table = await writeCsvCopy(file, copy, { options, survey, columns, types })
+    const table = await writeCsvCopy(file, copy, { options, survey, columns })
     if (title !== undefined) {
       // A table with numbers or dates shows that its first line is a header, so what is above must be a title.
       if (table.mayLackHeader !== false || table.suspicions.length > 0) throw title.cause
@@ -146,6 +150,19 @@ export class CsvSource {
     return isText(column)
       ? explainTextColumn(this.file.path, name, column, this.cells(name))
       : undefined
+  }
+
+  /** For a column that is stored with its inferred type. @throws SQL_ERROR if that is text because of a few cells */
+  rejectOddCell(name: string, textRemedy: string): void {
+    const odd = this.oddCellOf(name)
+    if (odd !== undefined) throw fileError(odd.message, `${odd.hint}, or ${textRemedy}`)
+  }
+
+  private oddCellOf(name: string): Suspicion | undefined {
+    const cell = this.survey.isExport ? undefined : this.find(name).column.oddCell
+    if (cell === undefined) return undefined
+    const message = `${cellText(this.file.path, { ...cell, name })}, so that column is text`
+    return { message, hint: `correct the value, or ${nullHint(cell.text)}` }
   }
 
   /** @throws SQL_ERROR if two different cells would be stored as one number */

@@ -128,6 +128,41 @@ it.each([
   expect((await run('f.csv', content)).warnings.join()).toMatch(warning)
 })
 
+describe('a column with an odd cell', () => {
+  const csvOf = (cells: readonly string[]) =>
+    `k;n\n${cells.map((cell, i) => `k${i};${cell}`).join('\n')}\n`
+  const numbers = (count: number) => Array.from({ length: count }, (_, i) => `${i}.5`)
+  let tables = 0
+  const store = (cells: readonly string[], list = '*') =>
+    run('f.csv', csvOf(cells), `create table odd_${tables++} as select ${list} from FILE`)
+
+  it.each([
+    [['12.5', 'about 3', '7'], 3],
+    [['１２', '2', '7'], 2],
+    [['1', '1', '1', '2026-01-31'], 5],
+    [['2026-01-31', '2026-02-30', '2026-03-01'], 3],
+    [['true', 'false', 'maybe'], 4],
+    [['NaN', 'n/a', '7'], 2],
+    [[...numbers(50), '3 kg', ...numbers(50), '4 kg'], 52],
+  ])('is not stored as text unless the statement casts it: %j', async (cells, line) => {
+    await expect(store(cells)).rejects.toMatchObject({
+      message: expect.stringMatching(new RegExp(`^line ${line} .* in column "n"`)),
+      hint: expect.stringContaining('"n"::text'),
+    })
+    await store(cells, 'k, n::text as n')
+    await store(cells, 'k')
+  })
+
+  it.each([
+    [['tea', 'rice', '7']],
+    [['12', '12b', '7', '3a', '9']],
+    [['10115', '01067', '20095']],
+    [['38', 'XL']],
+  ])('is not found in ordinary text: %j', async cells => {
+    expect((await store(cells)).warnings).toEqual([])
+  })
+})
+
 it("reports a failed cast without the copy's line number", async () => {
   await expect(run('f.csv', 'a\nx\n', 'select a::int from FILE')).rejects.toThrow(
     /^[^\n]*"x"[^\n]*$/,
