@@ -1,5 +1,6 @@
 // Runs statements, and prints their rows to stdout and their progress, warnings and summaries to stderr.
 
+import { fstatSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
 import { isatty } from 'node:tty'
 import type { Connection } from '../../../client/connection/connection.ts'
@@ -142,7 +143,12 @@ export class Runner {
   private formatOf(columns: readonly SqlColumn[], isFile: boolean): ResultFormat {
     const { csv, format, output, raw } = this.o
     const name = isFile ? exportFormatOf(output as string) : csv === true ? 'csv' : format
-    if (name === 'csv') return csvFormat(columns, { isRaw: raw === true, isFile })
+    // A pipe leads to a program, which needs the exact values, and a file may be opened in a spreadsheet.
+    if (name === 'csv')
+      return csvFormat(columns, {
+        isRaw: raw === true || !(isFile || fstatSync(1).isFile()),
+        isFile,
+      })
     return name === 'table' ? tableFormat(columns) : jsonFormat(columns)
   }
 

@@ -86,7 +86,7 @@ async function runWithWidening(execution: Execution): Promise<Outcome> {
 
 async function run(
   execution: Execution,
-  { relations, plan, hasChecks }: Prepared,
+  { relations, plan, hasChecks, absentField }: Prepared,
   isExplained: boolean,
 ): Promise<Outcome> {
   if (plan === undefined || execution.type === 'describe')
@@ -105,8 +105,15 @@ async function run(
     const name = `public.${quoteName(relation.name)}`
     await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
   }
-  if (write !== undefined && target !== undefined)
-    return { command: write.command, rowCount: await runWrite(execution, write, target, plan) }
+  if (write !== undefined && target !== undefined) {
+    // Bulk mode has searched all records, and commits as it goes. Other writes have read them only at their end.
+    const hasRecords = relations.some(({ recordsEstimate }) => recordsEstimate > 0)
+    const isDestructive = write.command !== 'INSERT'
+    if (isDestructive && execution.isBulk && hasRecords) rejectAbsent(absentField)
+    const rowCount = await runWrite(execution, write, target, plan)
+    if (isDestructive && rowCount > 0) rejectAbsent(absentField)
+    return { command: write.command, rowCount }
+  }
   if (execution.output !== undefined) return exportResult(execution, execution.output.path)
   return withBound(execution.text, execution.values, async prepared => {
     requireQuery(prepared)
@@ -115,6 +122,13 @@ async function run(
     output.flush()
     return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }
   })
+}
+
+/** A misspelled field is null in each row, so a write would change them all. */
+function rejectAbsent(field: string | undefined): void {
+  if (field === undefined) return
+  const hint = "correct its name, or if it may be missing, read it with ->>, as in address->>'zip'"
+  throw sqlError('undefinedColumn', `no record has a value in ${field}`, hint)
 }
 
 /** Also rejects other kinds of statement, before DuckDB sees them: for some, preparing already has effects. */

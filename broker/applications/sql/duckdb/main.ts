@@ -11,6 +11,7 @@ import { nextExecution, send, terminate } from './parent.ts'
 import { topicsWithHeaders } from './record-cursor.ts'
 import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
+import { topicsWithTombstones } from './scan-rows.ts'
 import { resetSchemaVersions } from './schema-versions.ts'
 import { parseStatements } from './write/parse-statements.ts'
 import { writeWarnings } from './write/warnings.ts'
@@ -24,6 +25,7 @@ for (;;) {
   await query('begin')
   invalidDefinitions.clear()
   topicsWithHeaders.clear()
+  topicsWithTombstones.clear()
   writeWarnings.clear()
   resetSchemaVersions()
   const message = await attempt(execution)

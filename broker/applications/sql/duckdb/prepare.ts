@@ -39,6 +39,8 @@ export interface Prepared {
   readonly readsFile: boolean
   /** Whether a record may still widen a type. */
   readonly hasChecks: boolean
+  /** A nested field that the statement names, and that none of the records has so far. */
+  readonly absentField: string | undefined
   readonly warnings: readonly string[]
 }
 
@@ -58,7 +60,8 @@ export async function prepare(
   forgetSpellings()
   surrogates.reset()
   const isAssignedFrom = (column: string): boolean => converter.assignedFrom.has(column)
-  beginScans({ canWiden: () => widening.canWidenScan, isStrict, isAssignedFrom })
+  const copiesAll = isStrict && !nodesOf(tree).some(node => node['where_clause'] !== undefined)
+  beginScans({ canWiden: () => widening.canWidenScan, isStrict, copiesAll, isAssignedFrom })
   const rewritten = await rewriteForTypes({ ...execution, text: listed }, tree, widening)
   const { relations, converter } = rewritten
   const files = relations.flatMap(({ file, inference }) => (file && inference) ?? [])
@@ -95,7 +98,12 @@ export async function prepare(
   if (widened.length > 0) return undefined
 
   const inferences = relations.flatMap(({ inference }) => (inference?.isSampled ? inference : []))
+  const [wide] = widthOmissionsOf(inferences)
+  if (isStrict && wide !== undefined)
+    throw sqlError('programLimitExceeded', wide, 'name the fields instead of *')
+  const [absent] = converter.absent
   return {
+    absentField: absent && nameOf([absent]),
     text,
     relations,
     plan,
@@ -176,6 +184,10 @@ function* omissionsOf(
   inferences: readonly Inference[],
 ): Generator<string> {
   for (const origin of absent) yield `no record that was read has a value in ${nameOf([origin])}`
+  yield* widthOmissionsOf(inferences)
+}
+
+function* widthOmissionsOf(inferences: readonly Inference[]): Generator<string> {
   for (const { record, needs, relation } of inferences)
     if (record.isMap && needs.get(record) === 'members')
       yield `${quoteName(relation.name)} has more than ${membersMax} fields; read the others from _value`

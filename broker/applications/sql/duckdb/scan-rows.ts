@@ -41,9 +41,14 @@ export interface ScanPolicy {
   canWiden(): boolean
   /** Whether it is otherwise an error even if the value can be read as text, or the field be left out. */
   readonly isStrict: boolean
+  /** Whether the statement stores or exports all records, so that it must not take an unreadable one for nulls. */
+  readonly copiesAll: boolean
   /** Whether the new values of an update read this column. */
   isAssignedFrom(column: string): boolean
 }
+
+/** Those from which the current execution has read the fields of a tombstone. */
+export const topicsWithTombstones = new Set<string>()
 
 const chunkBytesMax = 4 << 20
 const quotedLengthMax = 100
@@ -158,6 +163,12 @@ export class Scan {
       }
       for (const write of writers) write(count)
       if (this.isParsed && this.parse()) for (const write of fieldWriters) write(count)
+      if (this.problem !== undefined && this.policy.copiesAll && !this.isPreloaded)
+        throw sqlError(
+          'dataException',
+          `the record of ${quoteName(this.relation.name)} at ${this.location()} would be copied as nulls: ${this.problem}`,
+          'copy _value instead of its fields, or choose the records with WHERE',
+        )
       if (this.problem !== undefined && this.unreadable++ === 0)
         this.firstProblem = `${this.location()}: ${this.problem}`
       this.problem = undefined
@@ -172,6 +183,7 @@ export class Scan {
 
   private parse(): boolean {
     const { bytes, from, to } = this.cursor.value
+    if (from < 0 && this.fieldWriters.length > 0) topicsWithTombstones.add(this.relation.name)
     if (from < 0) return false
     if (this.fields.parse(bytes, from, to)) {
       const { unknown: member } = this.fields

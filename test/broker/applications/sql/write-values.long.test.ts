@@ -192,16 +192,56 @@ describe('a key in another spelling', () => {
   })
 })
 
-it('warns of the tombstones and headers that a copy loses, and keeps those that it names', async () => {
+it('rejects a copy that loses tombstones, warns of headers, and keeps those that it names', async () => {
   await client.producer().send('users', { key: 'a', value: '{"n":1}', headers: { h: 'v' } })
   await client.producer().send('users', { key: 'a', value: null })
-  const { warnings } = await sql.run('create table lossy as from users')
-  expect(warnings).toEqual(
-    expect.arrayContaining([containing('tombstone'), containing('headers of')]),
+  await expect(sql.run('create table lossy as from users')).rejects.toThrow('a tombstone')
+  const { rowCount, warnings } = await sql.run(
+    'create table lossy as from users where _value is not null',
   )
+  expect([rowCount, warnings]).toEqual([1, expect.arrayContaining([containing('headers of')])])
   const select = 'select _key, _value, _headers from'
   expect((await sql.run(`create table whole as ${select} users`)).warnings).toEqual([])
   expect((await sql.run(`${select} whole`)).rows).toEqual((await sql.run(`${select} users`)).rows)
+})
+
+describe('a write that would take missing data for nulls', () => {
+  const rows = { a: '{"n":1,"address":{"city":"Oslo"}}', b: 'text', c: '{"address":{}}' }
+
+  it.each([
+    ['create table t_copy as from t', /would be copied as nulls/],
+    ['delete from t where n is null', /row "b" .* not a JSON object/],
+    [
+      "delete from t where address.citty is null and _key <> 'b'",
+      /no record has a value in field address.citty/,
+    ],
+    ["update t set n = address.citty where _key = 'a'", /address.citty/],
+  ])('fails: %s', async (text, message) => {
+    expect(await write(undefined, rows, text)).toEqual({
+      stored: rows,
+      error: expect.stringMatching(message),
+    })
+  })
+
+  it.each([
+    ['create table t_part as from t where n is not null', ['a', 'b', 'c']],
+    ["delete from t where _key = 'b'", ['a', 'c']],
+    ['delete from t where n = 1', ['b', 'c']],
+    ["delete from t where address->>'zip' is null and _key <> 'b'", ['b']],
+    ['truncate t', []],
+  ])('succeeds if it chooses the rows: %s', async (text, keys) => {
+    const outcome = await write(undefined, rows, text)
+    expect([Object.keys(outcome.stored), 'error' in outcome]).toEqual([keys, false])
+  })
+
+  it('fails if * lacks some fields', async () => {
+    const wide = JSON.stringify(
+      Object.fromEntries(Array.from({ length: 600 }, (_, i) => [`f${i}`, i])),
+    )
+    expect(await write(undefined, { a: wide }, 'create table t_wide as from t')).toMatchObject({
+      error: containing('more than 500 fields'),
+    })
+  })
 })
 
 it('warns if a trim since the position may have removed records of a time range', async () => {

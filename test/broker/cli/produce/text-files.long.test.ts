@@ -248,6 +248,18 @@ describe('--input csv', () => {
     }
   })
 
+  it('names an odd cell instead of making its column text, unless --text names the column', async () => {
+    const broker = await startBroker()
+    const input = 'id,kg\n1,12.5\n2,about 3\n3,7\n'
+    const { code, stderr } = await broker.run(['produce', 't', ...args], { input })
+    expect([code === 0, stderr]).toEqual([
+      false,
+      expect.stringMatching(/line 3 .*"about 3"[^]*--text kg/),
+    ])
+    await broker.run(['produce', 't', ...args, '--text', 'KG'], { input })
+    expect(await records(broker, 't')).toMatch(/^1\|\{"id":1,"kg":"12.5"\}\n.*\n.*\n$/)
+  })
+
   it('writes nothing of a file that is ambiguous, malformed or without the key', async () => {
     const broker = await startBroker()
     const ambiguous = 'id,day\n1,01/02/2024\n'

@@ -90,6 +90,7 @@ it('exports exact values, and keeps the old file after a failure', async () => {
   const failing = "select if(range < 500000, range, error('late')) from range(600000)"
   expect((await sql([failing, '--output', 'o.csv'], { cwd })).stderr).toContain('late')
   expect(readFileSync(join(cwd, 'o.csv'), 'utf8')).toBe('old')
+  expect((await sql([text, '--csv'])).stdout).toContain('"=-7"')
   expect((await sql([text, '--output', 'o.csv'], { cwd })).stderr).toContain('an apostrophe')
   expect(readFileSync(join(cwd, 'o.csv'), 'utf8')).toBe(
     `\ufeff"note","n"\r\n"'=-7",9007199254739993\r\n`,

@@ -198,10 +198,11 @@ export class FieldConverter {
     const type = typeOfField(field)
     if (isScalar(type) || type === 'object' || !this.isJson(field)) return undefined
     if (declared !== undefined) {
-      if (type === 'array' && (position ?? 0) >= 0)
-        this.warnings.add(
-          `${nameOf(origins)} is declared as JSON, whose arrays start at 0, unlike lists; ` +
-            'write -> to make that clear, or declare a list',
+      if (type === 'array' && (position ?? 1) > 0)
+        throw sqlError(
+          'dataException',
+          `${nameOf(origins)} is declared as JSON, whose arrays start at 0, unlike lists`,
+          'use ->0 for its first item, or declare a list',
         )
       if (position === undefined) return undefined
     } else if (position === 0)

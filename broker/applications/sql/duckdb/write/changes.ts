@@ -12,6 +12,7 @@ import type { Change } from '../../session/messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { Column, TypedRelation } from '../relations.ts'
+import { topicsWithTombstones } from '../scan-rows.ts'
 import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { type MemberPatch, type PatchOptions, patchObject, patchValue } from './json-patch.ts'
 import { namesOf, type SetList } from './parse-write.ts'
@@ -30,8 +31,8 @@ interface Field {
 }
 
 export class ChangeEncoder {
-  /** The number of new rows whose fields, apart from the key, are all null. */
-  emptyRows = 0
+  /** Whether the statement names `_value`, by which it can tell a tombstone from an empty object. */
+  private readonly namesValue: boolean
   private readonly relation: TypedRelation
   private readonly fields: readonly Field[]
   private readonly nonKeyFields: readonly Field[]
@@ -45,8 +46,14 @@ export class ChangeEncoder {
   /** For each update that sets `_value`, the indexes of the fields that it also sets. */
   private readonly setWithValue: readonly number[][]
 
-  constructor(relation: TypedRelation, updates: readonly SetList[], alias: string) {
+  constructor(
+    relation: TypedRelation,
+    updates: readonly SetList[],
+    alias: string,
+    namesValue: boolean,
+  ) {
     this.relation = relation
+    this.namesValue = namesValue
     this.setWithValue = updates
       .filter(update => update.has('_value'))
       .map(update =>
@@ -135,7 +142,7 @@ export class ChangeEncoder {
       const isNull = ({ index }: Field): boolean => after[index] === null
       const isEmpty =
         this.nonKeyFields.every(isNull) && (this.nonKeyFields.length > 0 || fields.length === 0)
-      if (before === undefined && whole === undefined && isEmpty) this.emptyRows++
+      if (before === undefined && whole === undefined && isEmpty) this.rejectTombstone()
     }
     if (before === undefined && value !== null) this.checkNoSchema()
     if (isTable) {
@@ -162,6 +169,17 @@ export class ChangeEncoder {
       ...(typeof time === 'string' && { timestamp: Date.parse(time) }),
       ...(typeof partition === 'string' && { partition: Number(partition) }),
     }
+  }
+
+  /** A copy of a tombstone's fields would bring its key back as an object. */
+  private rejectTombstone(): void {
+    const [topic] = topicsWithTombstones
+    if (topic === undefined || this.namesValue) return
+    throw sqlError(
+      'dataException',
+      `a tombstone of ${quoteName(topic)} would become an object without fields in ${quoteName(this.relation.name)}`,
+      'copy only _key and _value to keep tombstones, or leave them out with WHERE _value IS NOT NULL',
+    )
   }
 
   private textOf({ value }: ScannedRecord, key: string | null): string {
@@ -243,6 +261,13 @@ function patchOptionsOf(
 
 function unsupported(message: string, hint = 'write the columns instead'): Error {
   return sqlError('featureNotSupported', message, hint)
+}
+
+export function isJsonObject(value: Uint8Array | null): boolean {
+  const text = Buffer.from(value ?? [])
+    .toString()
+    .trim()
+  return text.startsWith('{') && isJson(text)
 }
 
 function isJson(text: string): boolean {

@@ -1,6 +1,5 @@
-// Warns of what a copy from a topic loses, because `*` does not show it: tombstones and headers.
+// Warns of what a copy from a topic loses, because `*` does not show it: its headers.
 
-import { pluralize } from '../../../../../wire/text/plural.ts'
 import { quoteName } from '../../session/lexer.ts'
 import type { Relation } from '../../session/messages.ts'
 import { topicsWithHeaders } from '../record-cursor.ts'
@@ -11,22 +10,13 @@ import { warnOnce } from './warnings.ts'
 /**
  * @param source the query of an `INSERT`, or the source of a `MERGE`, and its CTEs
  * @param topics those that the statement has read
- * @param emptyRows the number of new rows whose fields are all null
  */
-export function warnOfLostParts(
+export function warnOfLostHeaders(
   source: unknown,
   topics: readonly Relation[],
   target: TypedRelation,
-  emptyRows: number,
 ): void {
   const has = (column: string): boolean => target.columns.some(({ name }) => name === column)
-  if (emptyRows > 0 && topics.length > 0)
-    warnOnce(
-      'tombstones',
-      `${pluralize(emptyRows, 'row')} without fields became JSON objects in ${quoteName(target.name)}, also where ` +
-        `${topics.map(({ name }) => quoteName(name)).join(' or ')} has a tombstone; copy only _key and _value to ` +
-        'keep tombstones, or leave them out with WHERE _value IS NOT NULL',
-    )
   if (target.isTable || has('_headers')) return
   const starred = [...nodesOf(source)]
     .filter(({ select_list }) => (select_list as Node[] | undefined)?.some(e => e.class === 'STAR'))

@@ -16,7 +16,7 @@ import { nameMergeColumns } from '../syntax/merge-columns.ts'
 import { columnRef, type Node, nodesOf, replace, selectOf } from '../syntax/nodes.ts'
 import { parse, template } from '../syntax/tree.ts'
 import { Assignments } from './assignments.ts'
-import { warnOfLostParts } from './copies.ts'
+import { warnOfLostHeaders } from './copies.ts'
 import {
   actionsOf,
   isRowWise,
@@ -33,11 +33,6 @@ import { WorkTable, type WriteContext, workSchema } from './work-table.ts'
 const partRowsMax = 32_768
 const partBytesMax = 8 << 20
 const sourceTable = 'logloom source'
-
-interface Outcome {
-  readonly rowCount: number
-  readonly table: WorkTable
-}
 
 /** @returns the row count */
 export async function runWrite(
@@ -58,16 +53,15 @@ export async function runWrite(
   const assignments = new Assignments(target, execution.values, execution.readsFile === true)
   const source = structuredClone(write.query ?? write.tree['source'])
   const run = write.query === undefined ? runOnRows : insertQuery
-  const { rowCount, table } = await assignments.during(() =>
+  const rowCount = await assignments.during(() =>
     run({ execution, write, target, assignments }, plan),
   )
   const topics = execution.relations.filter(({ name, isTable }) => !isTable && plan.scans.has(name))
-  if (source !== undefined)
-    warnOfLostParts([source, write.tree['cte_map']], topics, target, table.emptyRows)
+  if (source !== undefined) warnOfLostHeaders([source, write.tree['cte_map']], topics, target)
   return rowCount
 }
 
-async function runOnRows(context: WriteContext, plan: Plan): Promise<Outcome> {
+async function runOnRows(context: WriteContext, plan: Plan): Promise<number> {
   const { execution, write, target, assignments } = context
   const { tree, rows = [] } = write
   await nameMergeColumns(tree, actionsOf(write), namesIn(target), async select => {
@@ -93,7 +87,7 @@ async function runOnRows(context: WriteContext, plan: Plan): Promise<Outcome> {
   let rowCount = 0
   for (const part of parts)
     rowCount += await table.withSchemas(() => table.run(text, part, rows.length))
-  return { rowCount, table }
+  return rowCount
 }
 
 const namesIn = ({ columns }: TypedRelation): string[] => columns.map(({ name }) => name)
@@ -171,7 +165,7 @@ function* partsOf(
 }
 
 /** A streamed result occupies its connection, so the side connection inserts its parts. */
-async function insertQuery(context: WriteContext): Promise<Outcome> {
+async function insertQuery(context: WriteContext): Promise<number> {
   const { execution, write, assignments } = context
   const { tree } = write
   const source = `${workSchema}."${sourceTable}"`
@@ -236,7 +230,7 @@ async function insertQuery(context: WriteContext): Promise<Outcome> {
       let rowCount = 0
       for (;;) {
         rowCount += await table.withSchemas(() => insertPart(insert))
-        if (chunk === undefined) return { rowCount, table }
+        if (chunk === undefined) return rowCount
       }
     } finally {
       result.closeSync()

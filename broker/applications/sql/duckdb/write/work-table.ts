@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import type { DuckDBConnection } from '@duckdb/node-api'
 import type { SqlCell } from '../../../../../wire/sql.ts'
 import { duplicateKey, sqlError } from '../../session/errors.ts'
-import { quoteName, quoteString } from '../../session/lexer.ts'
+import { namesIn, quoteName, quoteString } from '../../session/lexer.ts'
 import type { Change, Execution, ResultEvent } from '../../session/messages.ts'
 import { spellingsOf } from '../../session/read/key-spellings.ts'
 import { query, sideConnection } from '../duckdb.ts'
@@ -19,7 +19,7 @@ import { cellsOf, streamResult } from '../results.ts'
 import { selectRecords } from '../scan.ts'
 import { cast, columnRef, type Node, nodesOf } from '../syntax/nodes.ts'
 import type { Assignments } from './assignments.ts'
-import { ChangeEncoder } from './changes.ts'
+import { ChangeEncoder, isJsonObject } from './changes.ts'
 import { type KeyChange, linkKeyChanges } from './key-changes.ts'
 import { otherSpellings } from './keys.ts'
 import { namesOf, type SetList, type Write } from './parse-write.ts'
@@ -70,6 +70,8 @@ export class WorkTable {
   private readonly isAtomic: boolean
   /** Whether rows that change before their commit are evaluated again. */
   private readonly isRetried: boolean
+  /** Whether it names fields of its target, which are null in a row that is no JSON object, and no stored column. */
+  private readonly selectsByField: boolean
   private hasSentColumns = false
   private changes: Change[] = []
   private length = 0
@@ -87,7 +89,14 @@ export class WorkTable {
     this.write = write
     this.relation = relation
     this.connection = connection
-    this.encoder = new ChangeEncoder(relation, updates, write.alias)
+    const names = namesIn(execution.text)
+    this.encoder = new ChangeEncoder(relation, updates, write.alias, names.has('_value'))
+    this.selectsByField =
+      !names.has('_value') &&
+      !names.has('_key') &&
+      relation.columns.some(
+        column => column.field && column !== relation.key && names.has(column.name.toLowerCase()),
+      )
     this.table = `${workSchema}.${quoteName(relation.name)}`
     const key = relation.key ?? relation.columns.find(({ name }) => name === '_key')
     this.key = key && quoteName(key.name)
@@ -101,11 +110,6 @@ export class WorkTable {
       const item = { ...cast(columnRef(key.name), 'VARCHAR'), alias: returnedKey }
       ;(write.tree['returning_list'] as Node[]).push(item)
     }
-  }
-
-  /** The number of new rows whose fields are all null. */
-  get emptyRows(): number {
-    return this.encoder.emptyRows
   }
 
   /**
@@ -336,10 +340,16 @@ export class WorkTable {
       for await (const rows of this.rowsOf(
         `select "${storedKey}" from ${before} anti join ${table} using (${vacated}) order by 1`,
       ))
-        for (const [text] of rows as Iterable<[string]>)
-          keyChanges.set(text, {
-            change: { key: text, value: null, revision: stored.get(text)?.revision },
-          })
+        for (const [text] of rows as Iterable<[string]>) {
+          const { value = null, revision } = stored.get(text) ?? {}
+          if (this.selectsByField && !isJsonObject(value))
+            throw sqlError(
+              'dataException',
+              `row ${JSON.stringify(text)} of ${relation.name} would be deleted, but its value is not a JSON object, so its fields only look like nulls`,
+              'delete it by its key alone, or leave it out by _key or _value',
+            )
+          keyChanges.set(text, { change: { key: text, value: null, revision } })
+        }
     const moves = [...linkKeyChanges(keyChanges)]
     const isMoved = ({ key, isLinked }: Change, i: number): boolean =>
       only?.has(key as string) === true && (isLinked === true || moves[i - 1]?.isLinked === true)

@@ -140,7 +140,6 @@ describe('nested fields', () => {
   it.each([
     ['select mix from t', /mix of "t" has numbers and strings/],
     ['select a.tt from t', /no record that was read has a value in field a.tt/],
-    ['select a.l[1] from declared', /start at 0/],
   ])('warns of %s', async (text, warning) => {
     expect((await sql.run(text)).warnings.join()).toMatch(warning)
   })
@@ -156,6 +155,7 @@ describe('nested fields', () => {
     ['select id from t full join (select 0 bal) using (bal)', /rounded/],
     ["select max(columns('^a$')) from t", /ordered as text/],
     ["select a['' || 'l'][1] from t", /start at 0/],
+    ['select a.l[1] from declared', /start at 0/],
     ["select len(a->'l') from t", /with its quotes/],
     ['select a.l[0] from t', /first item is \[1\]/],
     ['select id from t where bal = 0', /1e-30 \(too many digits/],
