@@ -103,7 +103,7 @@ it("gives each record the broker's time with LogAppendTime, and tells Kafka cons
   const response = await side.request(kafkaFetch, request, 12)
   const times: number[] = []
   for (
-    let rest = Buffer.from(response.topics[0]?.partitions[0]?.records as Uint8Array);
+    let rest = Buffer.concat([response.topics[0]?.partitions[0]?.records ?? []].flat());
     rest.length > 0;
   ) {
     const batch = rest.subarray(0, rest.readInt32BE(at.length) + 12)
