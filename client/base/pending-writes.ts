@@ -16,9 +16,25 @@ const undeliveredCodes = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED'] as 
 
 /** A write that has begun. */
 export interface PendingWrite {
-  /** Call this once, before the application learns the result. */
-  end(error?: unknown): void
+  /** Call this once, before the application learns the result. Pass `ticket` for a write without a promise. */
+  end(error?: unknown, ticket?: WriteTicket): void
 }
+
+/** If nobody observes its failure, that fails the handler which has begun the write, or its record would be lost. */
+export interface WriteTicket {
+  readonly isUnobserved: boolean
+  observe(): void
+}
+
+interface FailedWrite {
+  readonly id: number
+  readonly error: LogloomError
+  readonly ticket: WriteTicket
+}
+
+/** Whether another attempt of the handler may succeed. */
+export const isUndelivered = (error: unknown): error is LogloomError =>
+  hasCode(error, undeliveredCodes)
 
 /** Makes a producer send the records that linger. */
 type Flush = () => void
@@ -36,7 +52,7 @@ export class WriteTracker {
   openWindow(): WriteScope {
     const list = this.#handlerList()
     if (list !== undefined) return new WriteScope(this, list)
-    this.#shared ??= new WriteList()
+    this.#shared ??= new WriteList(false)
     return new WriteScope(this, this.#shared)
   }
 
@@ -54,7 +70,7 @@ export class WriteTracker {
   #handlerList(): WriteList | undefined {
     const scope = this.handlerScope
     if (scope === undefined) return undefined
-    scope.list ??= new WriteList()
+    scope.list ??= new WriteList(true)
     return scope.list
   }
 }
@@ -92,7 +108,7 @@ export class WriteScope {
 export class WriteWait {
   /** Called when all have ended. */
   onEnded: (() => void) | undefined
-  /** Set once one of them has timed out or was interrupted. */
+  /** Set once one of them has timed out, was interrupted, or has failed without being observed. */
   error: LogloomError | undefined
   #flushes: Set<Flush> | undefined
   #left = 0
@@ -124,6 +140,10 @@ export class WriteWait {
     for (const flush of counter.flushes) this.#flushes.add(flush)
   }
 
+  get isEmpty(): boolean {
+    return this.#left === 0
+  }
+
   onCounterEnded(): void {
     if (--this.#left > 0) return
     this.onEnded?.()
@@ -135,6 +155,25 @@ export class WriteWait {
 class WriteList {
   #last: WriteCounter | undefined
   #id = 0
+  /** A window also has the writes of unrelated code, whose failures must not fail its record. */
+  readonly #isHandler: boolean
+  /** The first and the latest of the failures that are unobserved so far. */
+  #failed: readonly FailedWrite[] = []
+
+  constructor(isHandler: boolean) {
+    this.#isHandler = isHandler
+  }
+
+  /** Passes the failure to the waits for its write, or else keeps it for a later wait. */
+  onFailed(failed: FailedWrite, waits: readonly WriteWait[]): void {
+    if (!this.#isHandler || !failed.ticket.isUnobserved) return
+    for (const wait of waits) failWait(wait, failed)
+    this.#failed = [this.#failureSince(0) ?? failed, failed]
+  }
+
+  #failureSince(id: number): FailedWrite | undefined {
+    return this.#failed.find(each => each.id >= id && each.ticket.isUnobserved)
+  }
 
   begin(flush: Flush | undefined): PendingWrite {
     if (this.#last?.id !== this.#id) this.#last = new WriteCounter(this, this.#id, this.#last)
@@ -150,11 +189,14 @@ class WriteList {
   }
 
   hasSince(id: number): boolean {
-    return this.#last !== undefined && this.#last.id >= id
+    if (this.#last !== undefined && this.#last.id >= id) return true
+    return this.#failed.length > 0 && this.#failureSince(id) !== undefined
   }
 
   addSince(id: number, wait: WriteWait): void {
     this.mark()
+    const failed = this.#failureSince(id)
+    if (failed !== undefined) failWait(wait, failed)
     for (let each = this.#last; each && each.id >= id; each = each.previous) wait.add(each)
   }
 
@@ -163,6 +205,11 @@ class WriteList {
     if (next === undefined) this.#last = previous
     else next.previous = previous
   }
+}
+
+function failWait(wait: WriteWait, { error, ticket }: FailedWrite): void {
+  wait.error ??= error
+  ticket.observe()
 }
 
 class WriteCounter implements PendingWrite {
@@ -183,9 +230,12 @@ class WriteCounter implements PendingWrite {
     if (previous !== undefined) previous.next = this
   }
 
-  end(error?: unknown): void {
-    if (error !== undefined && hasCode(error, undeliveredCodes))
-      for (const wait of [this.wait, ...(this.otherWaits ?? [])]) if (wait) wait.error ??= error
+  end(error?: unknown, ticket?: WriteTicket): void {
+    if (error !== undefined) {
+      const waits = this.wait ? [this.wait, ...(this.otherWaits ?? [])] : []
+      if (isUndelivered(error)) for (const wait of waits) wait.error ??= error
+      if (ticket) this.#list.onFailed({ id: this.id, error: error as LogloomError, ticket }, waits)
+    }
     if (--this.count > 0) return
     this.#list.remove(this)
     this.previous = this.next = undefined

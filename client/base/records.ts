@@ -4,7 +4,7 @@
 // result from an `Outcome`, of which there is one per batch.
 
 import type { Frame, HeadersInput, LogloomError } from '../../wire/index.ts'
-import type { PendingWrite } from './pending-writes.ts'
+import type { PendingWrite, WriteTicket } from './pending-writes.ts'
 import type { Lsn, Offset, TopicPartition } from './positions.ts'
 
 /**
@@ -70,6 +70,7 @@ export interface Ticket {
 
 /** The number of failed records that nobody has observed. */
 export interface FailureCount {
+  readonly count: number
   subtract(observed: number): void
 }
 
@@ -148,6 +149,11 @@ export class Outcome {
     this.#failures?.subtract(1)
   }
 
+  /** False once `flush` or `close` has reported the failures. */
+  get isUnreported(): boolean {
+    return this.#failures?.count !== 0
+  }
+
   #countFailures(): void {
     if (this.#unobserved === 0 || this.first) return
     const errors = this.#slots?.flatMap((_, index) => this.#errorOf(index) ?? [])
@@ -183,7 +189,7 @@ export class Outcome {
 }
 
 /** A ticket that is bound to an outcome once its record is batched. Keep it small: a million can exist at once. */
-export class PendingTicket implements Ticket {
+export class PendingTicket implements Ticket, WriteTicket {
   #outcome: Outcome | undefined
   #index = 0
   #promise: Promise<Ack> | undefined
@@ -208,9 +214,17 @@ export class PendingTicket implements Ticket {
   }
 
   get acked(): Promise<Ack> {
+    this.observe()
+    return this.result
+  }
+
+  get isUnobserved(): boolean {
+    return this.#counter !== undefined && this.#outcome?.isUnreported !== false
+  }
+
+  observe(): void {
     if (this.#counter) this.#outcome?.observe()
     this.#counter = undefined
-    return this.result
   }
 
   /** Like {@link acked}, for the SDK's own use, which is no receiver of a failure. */
@@ -242,7 +256,7 @@ export class PendingTicket implements Ticket {
   endWrite(error?: Error): void {
     const write = this.#write
     this.#write = undefined
-    write?.end(error)
+    write?.end(error, this)
   }
 
   /** Called by its outcome. */

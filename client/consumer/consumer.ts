@@ -134,6 +134,7 @@ export class Consumer<V = string, K = string> {
       reporter: this.#reporter,
       held: this.#held,
       seek: ({ topic, partition }, offset) => this.seek(topic, partition, offset),
+      stop: error => this.#fail(error),
     })
     const { onInvalid } = settings
     this.#deadLetterPolicy = new DeadLetterPolicy(

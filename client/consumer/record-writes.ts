@@ -1,10 +1,16 @@
 // Keeps a consumer's commits behind the writes that were begun for their records (pending-writes.ts).
 //
-// If such a write times out, the commits that wait for it fail, and the partition is read again from its record.
+// If such a write times out, the commits that wait for it fail, and the partition is read again from its record. If it
+// is rejected and nobody observes that, the consumer also stops, because the next attempt would fail again.
 
 import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { callHandler, hasAsyncContext, type LogloomError } from '../../wire/index.ts'
-import { type WriteScope, type WriteTracker, WriteWait } from '../base/pending-writes.ts'
+import {
+  isUndelivered,
+  type WriteScope,
+  type WriteTracker,
+  WriteWait,
+} from '../base/pending-writes.ts'
 import { type PartitionOffset, partitionKey } from '../base/positions.ts'
 import type { OffsetCommit } from './group-member.ts'
 import type { GroupReporter } from './group-reporter.ts'
@@ -16,6 +22,7 @@ export interface RecordWritesOptions {
   /** By `partitionKey`. */
   readonly held: ReadonlyMap<string, HeldPartition>
   readonly seek: (held: HeldPartition, offset: number) => void
+  readonly stop: (error: LogloomError) => void
 }
 
 /** The writes for the records from `offset` to `lastOffset`. One wait for each record would cost more than its send. */
@@ -69,7 +76,8 @@ export class RecordWrites {
     const entry = canJoin ? latest : this.#addWait(held, state, offset, seekEpoch)
     entry.offset = Math.min(entry.offset, offset)
     entry.lastOffset = Math.max(entry.lastOffset, offset)
-    scope.addTo(entry.wait)
+    // The write may have failed already.
+    if (scope.addTo(entry.wait).isEmpty) entry.wait.onEnded?.()
   }
 
   #addWait(
@@ -145,7 +153,7 @@ export class RecordWrites {
   }
 
   #readAgain(held: HeldPartition, failed: RecordWait, error: LogloomError): void {
-    const { reporter, seek } = this.#options
+    const { reporter, seek, stop } = this.#options
     const { committed = 0, processed = failed.offset, seekEpoch } = held
     // After a seek, earlier deliveries no longer count.
     if (failed.seekEpoch !== seekEpoch || failed.lastOffset < committed) return
@@ -156,11 +164,14 @@ export class RecordWrites {
       if (each.seekEpoch === seekEpoch) offset = Math.min(offset, each.offset)
     offset = Math.max(offset, committed)
     state.failure = { offset, error }
+    const isRetried = isUndelivered(error)
+    const result = isRetried ? 'will be delivered again' : 'has stopped the consumer'
     reporter.report(
-      'retried',
+      isRetried ? 'retried' : 'stopped',
       { topic: held.topic, partition: held.partition, offset },
-      `will be delivered again, because a write has failed: ${error.message}`,
+      `${result}, because a write has failed: ${error.message}`,
     )
+    if (!isRetried) stop(error)
     if (held.stateOf(seekEpoch) !== 'over') seek(held, offset)
   }
 

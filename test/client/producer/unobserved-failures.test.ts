@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { connect, connectWriter, type Producer, type Ticket } from '../../../client/index.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
+import { collectWarnings } from '../warnings.ts'
 
 const { broker, client } = useMemoryBroker()
 
@@ -84,4 +85,52 @@ it('reports the failures of producers that the client has released', async () =>
   const one = await client()
   for (let i = 0; i < 100; i++) failures['INVALID_REQUEST']?.(one.producer())
   await expect(one.close()).rejects.toMatchObject({ details: { count: 100 } })
+})
+
+describe.each(Object.entries(failures))("a handler's enqueue that fails with %s", (code, fail) => {
+  const input = { topics: 'input', autoOffsetReset: 'earliest' } as const
+
+  async function prepare() {
+    collectWarnings()
+    const one = await client()
+    for (const value of ['lost', 'later']) await one.producer().send('input', { value })
+    return { one, producer: one.producer() }
+  }
+
+  it('stops a consumer before that record', async () => {
+    const { one, producer } = await prepare()
+    const running = one
+      .consumer({ groupId: 'g', ...input })
+      .run(({ offset }) => offset === 0 && void fail(producer))
+    await expect(running).rejects.toMatchObject({ code })
+    expect((await one.admin().fetchOffsets('g')).offsets).toMatchObject([{ offset: 0 }])
+  })
+
+  it("fails a queue's attempt", async () => {
+    const { one, producer } = await prepare()
+    const { promise, resolve } = Promise.withResolvers<unknown>()
+    const queue = one.queue({
+      group: 'g',
+      ...input,
+      deliveryCountLimit: 1,
+      onError: (...all) => resolve(all),
+    })
+    void queue.run(({ offset }) => offset === 0 && void fail(producer))
+    expect(await promise).toMatchObject([{ code }, { offset: 0, outcome: 'deadLetter' }])
+  })
+
+  it.each(['ticket', 'flush'])(
+    'does not fail the record if the handler sees it by its %s',
+    async way => {
+      const { one, producer } = await prepare()
+      const consumer = one.consumer({ groupId: 'g', ...input })
+      await consumer.run(async ({ offset }) => {
+        const ticket = fail(producer)
+        await (way === 'ticket' ? ticket.acked : producer.flush()).catch(() => {})
+        if (offset === 1) void consumer.close()
+      })
+      await consumer.whenClosed()
+      expect((await one.admin().fetchOffsets('g')).offsets).toMatchObject([{ offset: 2 }])
+    },
+  )
 })

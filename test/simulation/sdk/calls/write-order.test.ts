@@ -23,7 +23,7 @@ const handlers = {
     client.queue(queue).run(async record => (await work(), record.ack())),
   'record.reject': (client, work) =>
     client
-      .queue({ ...queue, onError: () => {} })
+      .queue({ ...queue, deadLetter: false, onError: () => {} })
       .run(async record => (await work(), record.reject())),
   'a job': (client, work) => client.jobs('in').work(work),
   'a job with an id': (client, work) => client.jobs('in').work(work),
