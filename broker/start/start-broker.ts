@@ -10,6 +10,7 @@ import { declareMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { applications as registered } from '../applications/index.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { type OpenBackends, openBackends } from '../core/backends/open-backends.ts'
+import { checkRetentionUnit } from '../core/config/missing-unit.ts'
 import { invalidConfig } from '../core/config/setting-value.ts'
 import type { OptionalSettings, SettingName, Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
@@ -77,7 +78,13 @@ const silent: BrokerLogger = { info: () => {}, warn: () => {}, error: () => {} }
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST,
  *   SQL_UNAVAILABLE
  */
-export function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+export async function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+  for (const [name, value] of Object.entries(options)) checkRetentionUnit(name, value)
+  return startResolvedBroker(options)
+}
+
+/** Like {@link startBroker}, for settings whose units have been converted. */
+export function startResolvedBroker(options: StartBrokerOptions): Promise<RunningBroker> {
   return startBrokerWith(registered, options)
 }
 

@@ -166,7 +166,7 @@ describe('a stored JSON null', () => {
       [topic('t', z.null()), topic('copy', z.null())],
     ]) {
       const records = await Array.fromAsync(
-        one.read(from as string, { until: 'end', ...(from === 't' && { as: 'json' }) }),
+        one.read(from as string, { until: 'end', ...(from === 't' && { as: 'json' as never }) }),
       )
       expect(records.map(({ value }) => value)).toEqual([jsonNull, null])
       for (const { key, value } of records) await producer.send(to as string, { key, value })

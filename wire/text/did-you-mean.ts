@@ -34,6 +34,14 @@ export function nearestName(
   return candidates.find(([each]) => each.startsWith(input) || input.startsWith(each))?.[1]
 }
 
+/** Like {@link nearestName}, but only for a typing error: one edit in a short name, and two in a longer one. */
+export function misspelledName(name: string, known: Iterable<string>): string | undefined {
+  const input = normalize(name)
+  const nearest = nearestName(name, known)
+  const limit = input.length < 8 ? 2 : 3
+  return nearest && editDistance(input, normalize(nearest), limit) < limit ? nearest : undefined
+}
+
 /** Warns once about an unknown name in `call`. */
 export function warnOnce(call: string, name: string, message: () => string): void {
   const key = `${call} ${name}`

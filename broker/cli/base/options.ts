@@ -94,7 +94,10 @@ export function keyValue(
 ): Record<string, string> {
   const at = text.indexOf('=')
   if (at < 1) throw new InvalidArgumentError('It must have the form key=value.')
-  return { ...previous, [text.slice(0, at)]: text.slice(at + 1) }
+  const [key, value] = [text.slice(0, at), text.slice(at + 1)]
+  if (Object.hasOwn(previous, key) && previous[key] !== value)
+    throw new InvalidArgumentError(`${key} is already set to ${previous[key]}.`)
+  return { ...previous, [key]: value }
 }
 
 /** Formats the examples section of a help text. */

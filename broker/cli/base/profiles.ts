@@ -9,6 +9,7 @@
 import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
+import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import { UsageError } from './exit-codes.ts'
 
@@ -45,6 +46,8 @@ export function readProfiles(file = profilesFile()): Profiles {
   } catch (error) {
     throw unreadable(file, (error as Error).message)
   }
+  const repeated = findRepeatedKey(text)
+  if (repeated !== undefined) throw unreadable(file, `it has the key ${repeated} twice`)
   if (!isObject(parsed) || !isObject(parsed['profiles']))
     throw unreadable(file, '"profiles" is missing')
   const { inUse } = parsed

@@ -17,7 +17,7 @@ import { type Format, writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { type DevNode, startNode } from './dev-node.ts'
 import { probePorts } from './probe-ports.ts'
-import { unknownVariables } from './unknown-variables.ts'
+import { checkVariables } from './unknown-variables.ts'
 
 export interface DevOptions {
   readonly nodes: number
@@ -33,7 +33,10 @@ const peerPortOffset = 100
 /** Runs `logloom dev` until it is stopped. @throws UsageError, DATA_DIR_UNWRITABLE */
 export async function dev(flags: DevOptions, command: Command): Promise<void> {
   const { format } = globalsOf(command)
-  for (const { name, warning } of unknownVariables(process.env, command)) {
+  for (const [name, warning] of checkVariables(
+    { flags: { ...flags }, env: process.env },
+    command,
+  )) {
     warn(warning, format)
     // Otherwise every node would repeat the warning.
     delete process.env[name]

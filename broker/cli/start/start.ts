@@ -12,7 +12,8 @@ import { fileLimitHint, lowFileLimit } from '../../core/host/file-limit.ts'
 import { type BrokerLogger, createLogger } from '../../core/host/logger.ts'
 import { readSettingsFile } from '../../core/host/settings-file.ts'
 import { tuneHeapGrowth } from '../../core/load/heap-growth.ts'
-import { type RunningBroker, startBroker, startLogServer } from '../../index.ts'
+import { type RunningBroker, startLogServer } from '../../index.ts'
+import { startResolvedBroker } from '../../start/start-broker.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { formatFailure } from '../base/failure.ts'
 import { globalsOf } from '../base/options.ts'
@@ -20,7 +21,7 @@ import { type Format, printStderr, writeJson, writeText } from '../base/output.t
 import { onStopSignal } from '../base/stop-signal.ts'
 import type { Hangup } from './hangup.ts'
 import { reloadOnHangup } from './reload.ts'
-import { unknownVariables } from './unknown-variables.ts'
+import { checkVariables } from './unknown-variables.ts'
 
 /** Resolves after a graceful shutdown. @throws PORT_IN_USE, DATA_DIR_LOCKED, INVALID_CONFIG, … */
 export async function start(
@@ -40,7 +41,8 @@ export async function start(
   const options = { ...settings, ...(hasExplicitData ? { data } : {}) }
   const role = settings.node !== '' && !settings.roles.includes('broker') ? 'logserver' : 'broker'
   const logger = createLogger(settings.logLevel)
-  for (const { warning } of unknownVariables(process.env, command)) logger.warn({}, warning)
+  for (const warning of checkVariables({ flags, env: process.env, file }, command).values())
+    logger.warn({}, warning)
   if (flags['dryRun'] === true) {
     try {
       await printPlan(options, role, logger, format)
@@ -73,7 +75,7 @@ export async function start(
     await logger.flush()
     return
   }
-  const starting = startBroker({
+  const starting = startResolvedBroker({
     ...options,
     randomTopicIds: true,
     onCertificates: reloadCertificates => reloadWith({ reloadCertificates }),

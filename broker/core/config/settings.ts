@@ -3,6 +3,7 @@
 
 import { memoryLimitBytes, scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../../wire/text/striping-advice.ts'
+import { checkRetentionUnit } from './missing-unit.ts'
 import { type RetentionChoices, retentionSettings } from './retention-defaults.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import {
@@ -82,6 +83,8 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
           : file[name] !== undefined
             ? [`logloom.json: ${name}`, file[name]]
             : ['default', setting.default]
+    // A number among the flags has been resolved before, or `startBroker` has checked it.
+    if (typeof flags[name] !== 'number') checkRetentionUnit(name, found[1], found[0])
     resolved[name] = parseSettingValue(found[0], found[1], setting)
   }
   // A flag cannot be changed while the broker runs, so the file adds to these lists instead of being overridden.
@@ -153,7 +156,8 @@ function applyClusterDefaults(resolved: Record<string, unknown>, sources: Settin
   else resolved.loglet = isLarge ? largeClusterSpec : 'native'
 }
 
-function isExplicit(name: SettingName, { flags, env, file }: SettingSources): boolean {
+/** Whether any source sets it. */
+export function isExplicit(name: SettingName, { flags, env, file }: SettingSources): boolean {
   return (flags?.[name] ?? env?.[environmentName(name)] ?? file?.[name]) !== undefined
 }
 

@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { LogloomError } from '../../../wire/errors.ts'
 import { explainJsonError } from '../../../wire/text/json-error.ts'
+import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 
 const settingsFile = 'logloom.json'
@@ -46,6 +47,12 @@ export function parseSettings(bytes: Uint8Array): Record<string, unknown> {
       cause,
     )
   }
+  const repeated = findRepeatedKey(text)
+  if (repeated !== undefined)
+    throw invalid(
+      `./${settingsFile} has the key ${repeated.slice(0, 100)} twice`,
+      'remove one of them',
+    )
   if (typeof value === 'object' && value !== null && !Array.isArray(value))
     return value as Record<string, unknown>
   throw invalid(

@@ -9,6 +9,7 @@ import type {
 } from '../../../wire/responses/topics.ts'
 import { matchChoice } from '../../../wire/text/choice.ts'
 import { quantities } from '../../../wire/text/units.ts'
+import { checkRetentionUnit } from '../../core/config/missing-unit.ts'
 import type { Settings } from '../../core/config/settings.ts'
 import {
   describeTopicSettings,
@@ -68,6 +69,7 @@ export function topicConfigOf(
     const isAnyCase = source === 'native' || key.startsWith('logloom.')
     const given = isAnyCase ? chosenValue(textOf(key, value), definition) : textOf(key, value)
     // Kafka clients send plain numbers, and expect Kafka's error for anything else.
+    if (source === 'native') checkRetentionUnit(key, given)
     const text = source === 'native' ? parseUnit(key, given) : given
     const isVerbatim =
       (verbatimKeys.test(key) &&

@@ -278,7 +278,7 @@ it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered
           code: 0,
         })
       }
-      await client.admin().alterTopic('new', { 'retention.ms': '1' })
+      await client.admin().alterTopic('new', { 'retention.ms': '1ms' })
       await expect.poll(() => count(client, 'new')).toBe(0)
       expect(await kept(client)).toBe(records)
     })

@@ -164,7 +164,7 @@ describe('timestamp limits', () => {
     await expect
       .poll(
         async () => {
-          await client.admin().alterTopic(name, { 'retention.ms': '1' })
+          await client.admin().alterTopic(name, { 'retention.ms': '1ms' })
           return (await client.admin().describeTopic(name)).partitions[0]?.startOffset
         },
         { timeout: 30_000 },

@@ -172,7 +172,7 @@ export class SimDeadlines {
       const writes = [{ key: Buffer.from(name), value, ttlMs }]
       return this.send('commit', { tables: [{ table: 'rows', writes }] })
     }
-    await this.createTopic(name, { 'retention.ms': String(ttlMs) })
+    await this.createTopic(name, { 'retention.ms': `${ttlMs}ms` })
     return this.send('publish', { records: [{ topic: name, value }] })
   }
 

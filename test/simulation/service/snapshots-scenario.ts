@@ -20,7 +20,7 @@ import {
 const compaction = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
 const topics = [
   { topic: 'plain', partitions: 1 },
-  { topic: 'retained', partitions: 2, config: { 'retention.bytes': '300' } },
+  { topic: 'retained', partitions: 2, config: { 'retention.bytes': '300B' } },
   { topic: 'compacted', partitions: 1, config: compaction },
   { topic: 'table', partitions: 1, config: { ...compaction, 'logloom.table': 'true' } },
 ]

@@ -72,7 +72,7 @@ class Auditor implements Workload {
   constructor(cluster: ServiceCluster) {
     this.cluster = cluster
     this.client = new ServiceClient(cluster, { waitsForOutcome: true })
-    const config = { [verifiableConfigKey]: 'true', 'retention.bytes': '300' }
+    const config = { [verifiableConfigKey]: 'true', 'retention.bytes': '300B' }
     this.model = new RecordModel(cluster, [{ topic: 'audited', partitions: 2, config }])
   }
 

@@ -27,7 +27,7 @@ import { WindowOperator } from './window-operator.ts'
 const compaction = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
 const topics = [
   { topic: 'plain', partitions: 1 },
-  { topic: 'retained', partitions: 2, config: { 'retention.bytes': '300' } },
+  { topic: 'retained', partitions: 2, config: { 'retention.bytes': '300B' } },
   { topic: 'keyed', partitions: 1, config: compaction },
 ]
 const table = { topic: 'table', partitions: 1, config: { ...compaction, 'logloom.table': 'true' } }

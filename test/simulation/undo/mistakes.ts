@@ -61,7 +61,7 @@ export class Mistakes {
       if (rng.chance(0.4))
         await client.write('deleteRecords', { topic, partition: 0, before: 1 + rng.int(count) })
       if (rng.chance(0.3))
-        await client.command('alterTopic', { topic, config: { 'retention.ms': '7' } })
+        await client.command('alterTopic', { topic, config: { 'retention.ms': '7ms' } })
       await clock.latency(300)
       await client.command('deleteTopic', { topic })
     })

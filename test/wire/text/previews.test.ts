@@ -32,7 +32,7 @@ async function setUp(config: Config, settings: StartBrokerOptions = {}) {
 describe('the preview of a setting', () => {
   const small = { logRetentionBytes: 5000 }
   it.each<[string, Config, Config, string[], StartBrokerOptions, number]>([
-    ['a short retention', {}, { 'retention.ms': '1' }, [], {}, 20],
+    ['a short retention', {}, { 'retention.ms': '1ms' }, [], {}, 20],
     ['a size with a unit', {}, { 'retention.bytes': '10KiB' }, [], {}, 11],
     ["the broker's default", { 'retention.bytes': '-1' }, {}, ['retention.bytes'], small, 15],
     ['the end of compaction', { 'cleanup.policy': 'compact' }, {}, ['cleanup.policy'], small, 15],
@@ -48,8 +48,8 @@ describe('the preview of a setting', () => {
 
   it.each<[string, Config, Config]>([
     ['old timestamps', {}, { 'retention.ms': '1d' }],
-    ['unfinished jobs', { 'logloom.jobs': 'true' }, { 'retention.ms': '1' }],
-    ['a compacted topic', { 'cleanup.policy': 'compact' }, { 'retention.ms': '1' }],
+    ['unfinished jobs', { 'logloom.jobs': 'true' }, { 'retention.ms': '1ms' }],
+    ['a compacted topic', { 'cleanup.policy': 'compact' }, { 'retention.ms': '1ms' }],
     ['another setting', {}, { 'max.message.bytes': '2000' }],
   ])('raises no alarm for %s', async (_, before, config) => {
     const { connection } = await setUp(before)

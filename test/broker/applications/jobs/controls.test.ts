@@ -508,7 +508,7 @@ describe('clear', () => {
   it('lets retention free a full log, on which an unchanged repeat succeeds', async () => {
     const { jobs, running } = await start({
       memoryLogletBytesMax: 16 << 20,
-      logRetentionMs: 100,
+      logRetentionMs: '100ms' as never,
       reclaimBytesMin: 1 << 20,
       retentionCheckIntervalMs: 100,
     })
@@ -614,7 +614,7 @@ describe('a rewind', () => {
     const { client, jobs, store } = await start({ retentionCheckIntervalMs: 100 })
     await fill(jobs)
     expect(store.counters(1).skipped).toBeGreaterThan(0)
-    await client.admin().alterTopic('work', { 'retention.ms': '1' })
+    await client.admin().alterTopic('work', { 'retention.ms': '1ms' })
     await until(() => store.counters(1).skipped === 0)
     expect(store.scan(1, { from: Buffer.alloc(0) }, 1)).toEqual([])
   })

@@ -173,7 +173,7 @@ describe('retention and trims', () => {
         )
       }
     }
-    for (const topic of ['work', 'plain']) await admin.alterTopic(topic, { 'retention.ms': '1' })
+    for (const topic of ['work', 'plain']) await admin.alterTopic(topic, { 'retention.ms': '1ms' })
     await retain()
     expect(await startOf(client, 'work')).toBe(0)
     await expect(admin.deleteRecords('work', 0, 1)).rejects.toMatchObject({
@@ -199,7 +199,7 @@ describe('retention and trims', () => {
     }
     void jobs.work(handler, { ...quiet, attempts: 1 })
     await expectCounts(jobs, { failed: 3 })
-    await admin.alterTopic('work.failed', { 'retention.ms': '1' })
+    await admin.alterTopic('work.failed', { 'retention.ms': '1ms' })
     for (const i of [0, 1, 3]) await held[i]?.ack()
     const failed = await listed(jobs, 'failed')
     for (const i of [0, 2]) await jobs.discard(failed[i] ?? {})

@@ -89,7 +89,11 @@ describe('a stream', () => {
   })
 
   it('is exempt from retention, and is not read without a beginning that a forced trim has removed', async () => {
-    const options = { data: join(fixture.directory, 'data'), loglet: 'file', logRetentionMs: 1 }
+    const options = {
+      data: join(fixture.directory, 'data'),
+      loglet: 'file',
+      logRetentionMs: '1ms' as never,
+    }
     const { client, running } = await start(options)
     const stream = await created(client, 'kept')
     await client.producer().send('topic', { value: 'old' })
@@ -117,7 +121,7 @@ describe('a stream', () => {
       () => client.read('/hidden', { until: 'end' }).opened(),
       () => admin.createTopic('/new'),
       () => admin.deleteTopic('/hidden'),
-      () => admin.alterTopic('/hidden', { 'retention.ms': '1' }),
+      () => admin.alterTopic('/hidden', { 'retention.ms': '1ms' }),
     ])
       await expect(async () => attempt()).rejects.toMatchObject({ code: 'INVALID_TOPIC_NAME' })
     const kafka = new Kafka({ brokers: [new URL(running.url).host], logLevel: logLevel.NOTHING })

@@ -143,7 +143,7 @@ describe('topic administration', () => {
     await client.admin().createTopic('t', { config: { 'logloom.table': 'true' } })
     await client
       .admin()
-      .alterTopic('t', { ...tableConfig, 'retention.ms': '-1', 'delete.retention.ms': '5' })
+      .alterTopic('t', { ...tableConfig, 'retention.ms': '-1', 'delete.retention.ms': '5ms' })
     expect((await client.admin().describeTopic('t')).partitions).toHaveLength(1)
     expect(await client.table('t').put('k', 'v')).toEqual({ revision: 0 })
   })
@@ -155,13 +155,13 @@ describe('topic administration', () => {
     const { broker } = running
     const idOf = (name: string): number => broker.topicByName(name)?.id ?? 0
     const create = { topic: 'new', partitions: 1, config: tableConfig, ifNotExists: false }
-    const alter = { topic: 't', config: { 'delete.retention.ms': '1' } }
+    const alter = { topic: 't', config: { 'delete.retention.ms': '1ms' } }
     const cases: readonly (readonly [code: string, op: string, fields: Frame])[] = [
       ['INVALID_PARTITIONS', 'createTopic', { ...create, partitions: 2 }],
       [
         'INVALID_CONFIG',
         'createTopic',
-        { ...create, config: { ...tableConfig, 'retention.ms': '5' } },
+        { ...create, config: { ...tableConfig, 'retention.ms': '5ms' } },
       ],
       ['NOT_A_TABLE', 'createTopic', { ...create, topic: 'plain', ifNotExists: true }],
       [
@@ -169,7 +169,7 @@ describe('topic administration', () => {
         'alterTopic',
         { ...alter, config: { 'cleanup.policy': 'compact,delete' } },
       ],
-      ['INVALID_CONFIG', 'alterTopic', { ...alter, config: { 'retention.bytes': '5' } }],
+      ['INVALID_CONFIG', 'alterTopic', { ...alter, config: { 'retention.bytes': '5B' } }],
       ['INVALID_CONFIG', 'alterTopic', { ...alter, config: { 'logloom.table': 'false' } }],
       ['INVALID_CONFIG', 'alterTopic', { topic: 'plain', config: tableConfig }],
       ['INVALID_CONFIG', 'addPartitions', { topic: 'plain', config: tableConfig, partitions: 2 }],

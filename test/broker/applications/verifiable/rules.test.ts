@@ -165,7 +165,7 @@ describe('the internal topic', () => {
       ['publish', { records: [{ topic, value: 'v' }] }],
       ['commit', { tables: [{ table: topic, writes: [{ key: 'k', value: 'v' }] }] }],
       ['createTopic', { topic: 'audit/0.1' }],
-      ['alterTopic', { config: { 'retention.ms': '1' } }],
+      ['alterTopic', { config: { 'retention.ms': '1ms' } }],
       ['deleteRecords', { partition: 0, before: 1 }],
       ['deleteTopic', {}],
       ['describeTopic', {}],

@@ -92,7 +92,7 @@ const commands: readonly (readonly [words: string, effect: RegExp, undo: string,
       { partitions: [{ deleted: 7 }] },
     ],
     [
-      'topic alter orders --config retention.ms=1',
+      'topic alter orders --config retention.ms=1ms',
       /about 10 of the 10 records/,
       listed,
       { records: 10 },
@@ -171,7 +171,7 @@ describe.runIf(process.platform === 'linux')('on a terminal', () => {
     ])
     const file = join(temporaryDirectory(), 'token')
     writeFileSync(file, (await admin.createToken({ principal })).token, { mode: 0o600 })
-    const words = ['topic', 'alter', 'logs', '--config', 'retention.ms=7']
+    const words = ['topic', 'alter', 'logs', '--config', 'retention.ms=7ms']
     const terminal = openTerminal([...words, '--url', broker.url, '--token-file', file])
     expect(await terminal.type('', question)).toContain('There is no preview')
     await terminal.type('y\n', /altered logs/)

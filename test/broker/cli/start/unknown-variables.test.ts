@@ -1,9 +1,9 @@
-// Warnings about unknown LOGLOOM_* variables.
+// Errors and warnings for unknown LOGLOOM_* variables.
 
 import { expect, it } from 'vitest'
-import { settingsTable } from '../../../../broker/applications/settings.ts'
+import { settingsByCategory, settingsTable } from '../../../../broker/applications/settings.ts'
 import { buildProgram } from '../../../../broker/cli/program.ts'
-import { unknownVariables } from '../../../../broker/cli/start/unknown-variables.ts'
+import { checkVariables } from '../../../../broker/cli/start/unknown-variables.ts'
 import { environmentName } from '../../../../broker/core/config/settings.ts'
 
 const program = buildProgram('', 'table')
@@ -11,15 +11,42 @@ const start = program.commands.find(command => command.name() === 'start') ?? pr
 
 function warningsFor(...names: readonly string[]): readonly string[] {
   const env = Object.fromEntries(names.map(name => [name, 'x']))
-  return unknownVariables(env, start).map(({ warning }) => warning)
+  return [...checkVariables({ env }, start).values()]
 }
 
 it('suggests the nearest name for a misspelled variable', () => {
-  expect(warningsFor('LOGLOOM_NUM_PARTITION', 'LOGLOOM_DATA_DIR', 'LOGLOOM_QQQ', 'HOME')).toEqual([
+  expect(warningsFor('LOGLOOM_NUM_PARTITION', 'LOGLOOM_QQQ', 'HOME')).toEqual([
     'the environment variable LOGLOOM_NUM_PARTITION has no effect; did you mean LOGLOOM_NUM_PARTITIONS?',
-    'the environment variable LOGLOOM_DATA_DIR has no effect; did you mean LOGLOOM_DATA?',
     'the environment variable LOGLOOM_QQQ has no effect',
   ])
+})
+
+it.each([
+  ['LOGLOOM_AUTH', 'authentication'],
+  ['LOGLOOM_REQUIRE_AUTH', 'authentication'],
+  ['LOGLOOM_AUTHENTIFICATION', 'authentication'],
+  ['logloom_authentication', 'authentication'],
+  ['LOGLOM_AUTHENTICATION', 'authentication'],
+  ['LOGLOOM_TLS_CERT', 'tlsCertFile'],
+  ['LOGLOOM_DATA_DIR', 'data'],
+  ['LOGLOOM_RETENTION_MS', 'logRetentionMs'],
+  ['LOGLOOM_LOG_RETENTION_HOURS', 'logRetentionMs'],
+  ['LOGLOOM_STORGE', 'storage'],
+  ...Object.keys(settingsByCategory.Security).map(name => [`${environmentName(name)}X`, name]),
+])('rejects %s, unless %s is set', (variable, setting) => {
+  const env = { [variable]: 'x' }
+  const hint = `set ${environmentName(setting)} instead, or remove it`
+  expect(() => checkVariables({ env }, start)).toThrow(
+    expect.objectContaining({ code: 'INVALID_CONFIG', hint }),
+  )
+  expect(checkVariables({ env, flags: { [setting]: 'x' } }, start).size).toBe(1)
+})
+
+it("only warns about an application's variables", () => {
+  const names =
+    'VERSION HOME IMAGE TOPIC API_KEY AUTH_TOKEN JWT DATABASE_URL STORAGE_CLASS NODE_ENV TLS_VERSION'
+  const variables = names.split(' ').map(name => `LOGLOOM_${name}`)
+  expect(warningsFor(...variables)).toHaveLength(variables.length)
 })
 
 it('accepts the variables of settings and CLI options', () => {
@@ -42,5 +69,7 @@ it('ignores the variables that Kubernetes injects for a Service', () => {
     'PEERS_PORT_5740_TCP_ADDR',
   ]
   expect(warningsFor(...ofServices.map(name => `LOGLOOM_${name}`))).toEqual([])
-  expect(unknownVariables({ LOGLOOM_KAFKA_A_PORT: 'tcp://10.0.0.1:9092' }, start)).toEqual([])
+  expect(checkVariables({ env: { LOGLOOM_KAFKA_A_PORT: 'tcp://10.0.0.1:9092' } }, start).size).toBe(
+    0,
+  )
 })

@@ -81,7 +81,7 @@ describe.each(Object.entries(deployments))('on %s', (_, deploy) => {
       `${lines(5000)}\n`,
     )
 
-    await logloom(['topic', 'alter', 'orders', '--config', 'retention.ms=7'])
+    await logloom(['topic', 'alter', 'orders', '--config', 'retention.ms=7ms'])
     await until(async () => (await recordsOf('orders')) === 0)
     expect(await recordsOf(await undo())).toBe(5000)
     expect((await client.admin().describeTopic('orders')).config).toEqual({})

@@ -137,7 +137,7 @@ describe('an import', () => {
   it('is not listed, measured or expired while hidden, and expires once finished', async () => {
     const { running, connection } = await start({ loglet: 'memory', retentionCheckIntervalMs: 10 })
     await fill(connection, { 'retention.ms': '1' })
-    await connection.call('createTopic', { topic: 'visible', config: { 'retention.ms': '1' } })
+    await connection.call('createTopic', { topic: 'visible', config: { 'retention.ms': '1ms' } })
     await connection.call('publish', { records: [{ topic: 'visible', partition: 0, value: '0' }] })
     await expect.poll(() => visibleRecords(connection, 'visible', 0)).toMatchObject({ start: 1 })
     expect(await hiddenBatches(connection, topic, 0)).toMatchObject([{ offset: 4 }, { offset: 9 }])

@@ -28,7 +28,7 @@ const partitionOf = async (topic: string, partition = 0) => {
 describe('retention', () => {
   it('deletes records older than retention.ms, and none with unlimited retention', async () => {
     const admin = (await start()).admin()
-    await admin.createTopic('short', { config: { 'retention.ms': '300' } })
+    await admin.createTopic('short', { config: { 'retention.ms': '300ms' } })
     await admin.createTopic('for-ever', { config: { 'retention.ms': '-1' } })
     await produce('short', 5)
     await produce('for-ever', 5)

@@ -76,7 +76,7 @@ async function startTraffic(client: Client): Promise<() => Promise<void>> {
 /** Writes and deletes records until the cleaner has relocated the live ones, and trimmed the log past the position. */
 async function trimPast(client: Client, position: number): Promise<void> {
   const [admin, producer] = [client.admin(), client.producer({ compressionType: 'none' })]
-  await admin.createTopic('filler', { partitions: 1, config: { 'retention.ms': '1' } })
+  await admin.createTopic('filler', { partitions: 1, config: { 'retention.ms': '1ms' } })
   await until(async () => {
     await Promise.all([producer.send('filler', { value: new Uint8Array(500_000) }), sleep(200)])
     return (await admin.describeLog()).trim > position
@@ -110,7 +110,7 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
     logloom(at, 'sql', `select sum(n) * 111 as total from ${table}`)
 
   await logloom(url, 'topic', 'delete', 'orders')
-  await logloom(url, 'topic', 'alter', 'logs', '--config', 'retention.ms=7')
+  await logloom(url, 'topic', 'alter', 'logs', '--config', 'retention.ms=7ms')
   await logloom(url, 'sql', 'update users set n = 0')
   await logloom(url, 'job', 'clear', 'emails', '--yes')
   await until(async () => (await readAll(client, 'logs')).length === 0)
