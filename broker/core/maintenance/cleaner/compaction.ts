@@ -38,6 +38,7 @@ import {
   type TopicState,
 } from '../../state/topics/topics.ts'
 import { downtimeMs } from '../task-context.ts'
+import { lowestUnread } from '../unread-groups.ts'
 import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'
@@ -85,6 +86,8 @@ const partitionScanCost = 100
 
 export class Compaction {
   private readonly options: CompactionOptions
+  /** The offset from which the last sweep kept tombstones for a group. Another sweep is useless until it changes. */
+  private readonly keptFrom = new WeakMap<PartitionState, number>()
 
   constructor(options: CompactionOptions) {
     this.options = options
@@ -161,7 +164,9 @@ export class Compaction {
     const swept = this.canSweep(topic, partition)
     const to = await this.buildKeyMap(run)
     // Tombstones below this offset are removed.
-    let sweepBelow = swept ? partition.compaction.horizon : 0
+    const { horizon } = partition.compaction
+    const neededFrom = swept ? this.tombstonesNeededFrom(topic, partition) : 0
+    let sweepBelow = Math.min(horizon, neededFrom)
     const group = new MoveGroup<Move>()
     const flush = (): Promise<boolean> => flushMoves(this.options, group)
     let bytes = 0
@@ -218,6 +223,7 @@ export class Compaction {
       swept,
     })
     onPass(removed)
+    if (swept && neededFrom < horizon) this.keptFrom.set(partition, neededFrom)
     return decision.ok && decision.result?.installed === true
   }
 
@@ -397,7 +403,15 @@ export class Compaction {
   }
 
   private hasExpiredTombstones(topic: TopicState, partition: PartitionState): boolean {
-    return partition.compaction.tombstones > 0 && this.canSweep(topic, partition)
+    if (partition.compaction.tombstones === 0 || !this.canSweep(topic, partition)) return false
+    const keptFrom = this.keptFrom.get(partition)
+    return keptFrom === undefined || keptFrom !== this.tombstonesNeededFrom(topic, partition)
+  }
+
+  /** A group that missed a tombstone would keep its key forever. A time that someone has set for the topic wins. */
+  private tombstonesNeededFrom(topic: TopicState, partition: PartitionState): number {
+    const isChosen = 'delete.retention.ms' in topic.config || maxCompactionLagMs(topic) < Infinity
+    return isChosen ? Infinity : lowestUnread(this.options.machine, partition)
   }
 
   /** Whether the partition's oldest batches are in tiered storage. */

@@ -34,7 +34,9 @@ async function start(settings: StartBrokerOptions = {}) {
     await client.close()
     aheadMs += 30 * dayMs
     client = await connect(broker.url)
-    await until(async () => (await readAll(client, 'marker')).length === 0)
+    await until(
+      async () => (await client.admin().describeTopic('marker')).partitions[0]?.bytes === 0,
+    )
     await until(async () => !(await groupNames(client)).includes('marker'))
     return client
   }
@@ -192,4 +194,37 @@ it('jobs stay in a topic that existed, unless someone has set its retention', as
   expect((await later.jobs('emails').get('first'))?.state).toBe('waiting')
   await expect.poll(() => readAll(later, 'pings')).toEqual([])
   expect(await keptWork(later)).toEqual([expect.stringContaining('logloom topic alter emails')])
+})
+
+it('keeps the tombstones that a stopped group has not read, unless the topic sets their time', async () => {
+  const { client: first, passMonth } = await start({
+    logCleanerBackoffMs: 20,
+    logCleanerTailBytes: 0,
+  })
+  const config = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
+  const topics = ['kept', 'timed']
+  await first.admin().createTopic('kept', { config })
+  await first.admin().createTopic('timed', { config: { ...config, 'delete.retention.ms': '1d' } })
+  const send = (key: string, value: string | null) =>
+    Promise.all(topics.map(topic => first.producer().send(topic, { key, value })))
+  await send('ann', 'here')
+  const consumer = first.consumer({ groupId: 'cache', topics, ...earliest })
+  let handled = 0
+  const running = consumer.run(() => handled++)
+  await until(() => handled === 2)
+  await consumer.close()
+  await running
+  await send('ann', null)
+  await send('bob', 'last')
+  let client = first
+  const valuesOf = async (topic: string) => (await readAll(client, topic)).map(({ value }) => value)
+  // The first sweep of a partition only moves its horizon.
+  const passUntilSwept = async (topic: string): Promise<void> => {
+    while ((await valuesOf(topic)).length > 1) client = await passMonth()
+  }
+  await passUntilSwept('timed')
+  client = await passMonth()
+  expect(await valuesOf('kept')).toEqual([null, 'last'])
+  await client.admin().deleteGroup('cache')
+  await passUntilSwept('kept')
 })
