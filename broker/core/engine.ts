@@ -6,6 +6,7 @@ import { acceptedLossEndOf, holesMax, isPromotionGap } from '../../loglets/chain
 import type { Lsn } from '../../loglets/contract.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { inheritRetention } from './config/retention-defaults.ts'
 import { Applier } from './engine/applier.ts'
 import {
   type BrokerOptions,
@@ -107,7 +108,10 @@ export class Engine {
   private divergence: LogloomError | undefined
 
   constructor(options: EngineOptions, machine: StateMachine) {
-    const settings = { ...defaultBrokerSettings, ...options.settings }
+    const settings = inheritRetention(
+      { ...defaultBrokerSettings, ...options.settings },
+      () => machine.topics.longRetention,
+    )
     const { log, clock, clockSource, defer, readOnly } = options
     const onFatal = (error: Error): void => this.fail(error)
     this.options = options

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import type { OpenBackends } from '../core/backends/open-backends.ts'
+import { inheritRetention } from '../core/config/retention-defaults.ts'
 import type { Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
@@ -48,7 +49,7 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
   const gateway: Gateway = new Gateway({
     broker,
     applications,
-    settings,
+    settings: inheritRetention(settings, () => broker.settings),
     version: packageVersion(),
     serverId: `${nodeId}-${randomBytes(4).toString('hex')}`,
     logger,

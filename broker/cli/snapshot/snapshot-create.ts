@@ -209,6 +209,9 @@ function headOf(opened: Frame): ArchiveHead {
     takenAt: Date.now(),
     clusterId: str(opened, 'clusterId'),
     ...(opened['logId'] !== undefined && { logId: uint(opened, 'logId') }),
+    ...(typeof opened['logRetentionMs'] === 'number' && {
+      logRetentionMs: opened['logRetentionMs'],
+    }),
     version: str(opened, 'version'),
     nextProducerId: uint(opened, 'nextProducerId'),
   }

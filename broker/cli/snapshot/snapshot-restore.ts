@@ -11,7 +11,8 @@ import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { formatList } from '../../../wire/text/list.ts'
-import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
+import { isLongerThanDefault } from '../../core/config/retention-defaults.ts'
 import { ArchiveReader, type Chunk } from '../../core/snapshot/archive-reader.ts'
 import {
   type ApplicationTotals,
@@ -22,7 +23,13 @@ import {
 } from '../../core/snapshot/check-archive.ts'
 import { type ChunkType, chunkBytesMax, corrupt } from '../../core/snapshot/format.ts'
 import { parseItems } from '../../core/snapshot/items.ts'
-import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../core/snapshot/rows.ts'
+import {
+  packPage,
+  parseTopicStatePage,
+  type TopicRow,
+  topicRow,
+  unpackNumbers,
+} from '../../core/snapshot/rows.ts'
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { lostOffsets } from '../../core/state/topics/topics.ts'
 import { RequestWindow } from '../base/request-window.ts'
@@ -305,6 +312,7 @@ class SnapshotRestorer {
   skippedBytes = 0
   /** Known after {@link describe}. */
   isOwnSnapshot = false
+  private hasDefaultRetention = false
   private readonly connection: Connection
   private readonly path: string
   private readonly archive: CheckedArchive
@@ -338,6 +346,7 @@ class SnapshotRestorer {
         from = index + 1
       }
       more = bool(response, 'more')
+      this.hasDefaultRetention = optBool(response, 'hasDefaultRetention') ?? false
       this.isOwnSnapshot = optBool(response, 'isOwnSnapshot') ?? false
     }
     return restored
@@ -458,7 +467,18 @@ class SnapshotRestorer {
 
   private pageOf(index: number, topic: string): Uint8Array {
     const row = this.archive.topics[index] as CheckedArchive['topics'][number]
-    return packPage([topicRow({ ...row, topic })])
+    return packPage([
+      topicRow({ ...row, topic, config: { ...this.inheritedRetention(row), ...row.config } }),
+    ])
+  }
+
+  /** A topic keeps a long retention that it had from its broker, unless this broker has set one. */
+  private inheritedRetention({ topic, config }: TopicRow): TopicRow['config'] {
+    const { logRetentionMs: ms = 0 } = this.archive.head
+    const isOrdinary =
+      !isInternalTopicName(topic) && !isManagedTopicName(topic) && !(tableConfigKey in config)
+    const isNeeded = isOrdinary && config['cleanup.policy'] !== 'compact' && isLongerThanDefault(ms)
+    return isNeeded && this.hasDefaultRetention ? { 'retention.ms': String(ms) } : {}
   }
 
   /** Reads the file again, and checks that it has not changed. */

@@ -67,8 +67,7 @@ export class Maintenance {
     this.deps = deps
     this.retention = new Retention({
       ...common,
-      defaults: { ms: settings.logRetentionMs, bytes: settings.logRetentionBytes },
-      sparesUnfinished: !isChosen(settings, 'logRetentionMs'),
+      settings,
       growthBytes: Math.max(1, settings.reclaimBytesMin),
       reporter: tasks.reporterOf('retention'),
     })
@@ -150,8 +149,12 @@ export class Maintenance {
         log: options.log,
         clock: options.clock,
         intervalMs: settings.groupSweepIntervalMs,
-        retentionMs: settings.offsetsRetentionMs,
-        sparesUnread: !isChosen(settings, 'offsetsRetentionMs'),
+        get retentionMs() {
+          return settings.offsetsRetentionMs
+        },
+        get sparesUnread() {
+          return !isChosen(settings, 'offsetsRetentionMs')
+        },
         startedAt: deps.now(),
       }),
       ...(tiering === undefined ? [] : [tiering.run(signal)]),

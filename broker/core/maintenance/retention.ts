@@ -4,6 +4,12 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { isReplayTopicName } from '../../../wire/topic-name.ts'
+import {
+  isChosen,
+  isLongerThanDefault,
+  type RetentionSetting,
+} from '../config/retention-defaults.ts'
+import type { BrokerSettings } from '../engine/broker-options.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
 import type { RetainedPartition } from '../state/commands.ts'
 import { integrityLevel, longRunLevel, safeDefaultsLevel } from '../state/feature-level.ts'
@@ -13,9 +19,10 @@ import type { TaskContext } from './task-context.ts'
 
 export interface RetentionOptions extends TaskContext {
   readonly clock: Clock
-  readonly defaults: RetentionDefaults
-  /** Whether `defaults.ms` is the default, which spares unfinished work. */
-  readonly sparesUnfinished: boolean
+  readonly settings: Pick<
+    BrokerSettings,
+    RetentionSetting | 'logRetentionBytes' | 'chosenRetention'
+  >
   readonly intervalMs: number
   /** Writing this many bytes triggers a check before the interval ends. */
   readonly growthBytes: number
@@ -38,6 +45,7 @@ export class Retention {
   private readonly options: RetentionOptions
   private wake = new AbortController()
   private hasFailed = false
+  private hasStoredChoices = false
 
   constructor(options: RetentionOptions) {
     this.options = options
@@ -51,11 +59,13 @@ export class Retention {
   /** Runs until the signal is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { isLeader, reporter } = this.options
+    const storing = this.storeChoices().catch((error: Error) => reporter.failed(error))
     while (!signal.aborted) {
       await this.untilDue(signal, this.wake.signal)
       // A request during the pass triggers another one.
       this.wake = new AbortController()
       try {
+        if (!signal.aborted && !this.hasStoredChoices) await this.storeChoices()
         if (!signal.aborted && isLeader()) await this.retainAll(signal)
         this.hasFailed = false
         reporter.succeeded()
@@ -64,6 +74,22 @@ export class Retention {
         reporter.failed(error as Error)
       }
     }
+    await storing
+  }
+
+  /** Stores the times that this broker has set, once, so that brokers with different ones do not take turns. */
+  private async storeChoices(): Promise<void> {
+    const { machine, propose, settings } = this.options
+    if (machine.level < safeDefaultsLevel) return
+    const changed = (settings.chosenRetention ?? []).filter(
+      name =>
+        machine.topics.longRetention[name] !==
+        (isLongerThanDefault(settings[name]) ? settings[name] : undefined),
+    )
+    const chosen = Object.fromEntries(changed.map(name => [name, settings[name]]))
+    if (changed.length > 0)
+      await propose({ type: 'retain', partitions: [], ms: -1, bytes: -1, chosen })
+    this.hasStoredChoices = true
   }
 
   /** Resolves when the interval ends, `growthBytes` have been written, or `scheduleCheck` is called. */
@@ -128,15 +154,16 @@ export class Retention {
   }
 
   private unfinishedFrom(topic: TopicState, partition: number): number {
-    const { machine, sparesUnfinished } = this.options
-    const isSpared = sparesUnfinished && machine.level >= safeDefaultsLevel
+    const { machine, settings } = this.options
+    const isSpared = !isChosen(settings, 'logRetentionMs') && machine.level >= safeDefaultsLevel
     return isSpared ? machine.applications.unfinishedFrom(topic, partition) : Infinity
   }
 
   private get defaults(): RetentionDefaults {
     const downtime = this.options.downtime?.()
     return {
-      ...this.options.defaults,
+      ms: this.options.settings.logRetentionMs,
+      bytes: this.options.settings.logRetentionBytes,
       ...(downtime && { downtime: { after: downtime.after, ms: downtime.ms } }),
     }
   }

@@ -38,6 +38,8 @@ export interface ArchiveHead {
   readonly clusterId: string
   /** Absent if the log had no timelines. */
   readonly logId?: number
+  /** The broker's setting; -1 for forever. Absent up to release 0.24.0. */
+  readonly logRetentionMs?: number
   /** Broker version. */
   readonly version: string
   readonly nextProducerId: number
@@ -440,6 +442,9 @@ function headOf(path: string, chunk: Chunk): ArchiveHead {
     takenAt: number('takenAt'),
     clusterId: text('clusterId'),
     ...(frame['logId'] !== undefined && { logId: number('logId') }),
+    ...(frame['logRetentionMs'] !== undefined && {
+      logRetentionMs: frame['logRetentionMs'] === -1 ? -1 : number('logRetentionMs'),
+    }),
     version: text('version'),
     nextProducerId: number('nextProducerId'),
   }

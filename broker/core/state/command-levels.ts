@@ -81,6 +81,7 @@ const levels: LevelTable = {
     max(
       ifSet(c.batchesMax, integrityLevel),
       ifSet(c.downtime, longRunLevel),
+      ifSet(c.chosen, safeDefaultsLevel),
       highest(c.partitions, ([, , unfinished]) => ifSet(unfinished, safeDefaultsLevel)),
     ),
   relocate: c => max(cleaningLevel, highest(c.moves, batchLevel)),

@@ -5,6 +5,7 @@
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
 import type { ErrorCode } from '../../../wire/errors.ts'
+import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
 import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
 import type { HeapGrowth } from './heap-size.ts'
@@ -208,6 +209,8 @@ type CommandFields<B extends SummarizedBatch> =
       readonly batchesMax?: number
       /** Requires feature level 24. */
       readonly downtime?: Downtime
+      /** The times that the proposer's settings have, for brokers that lack them. Requires `safeDefaultsLevel`. */
+      readonly chosen?: RetentionTimes
     }
   | BeginTimeline
   | ReportClock

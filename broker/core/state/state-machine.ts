@@ -8,6 +8,7 @@ import { lostSpan } from '../../../loglets/chain.ts'
 import { runUnsliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
+import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { StateApplication, TopicRules } from './application.ts'
 import { Applications } from './applications.ts'
 import type { Command, Decision, LocatedCommand, ParsedEntry } from './commands.ts'
@@ -219,6 +220,7 @@ export class StateMachine {
     this.sessions.term = (row.term as number | undefined) ?? 0
     this.topics.nextTopicId = row.nextTopicId as number
     this.topics.firstOffset = (row.firstOffset as number | undefined) ?? 0
+    this.topics.longRetention = (row.longRetention as RetentionTimes | undefined) ?? {}
     this.meter.trimPoint = (row.trimPoint as number | undefined) ?? 0
     this.meter.deletedAt = (row.deletedAt as number | undefined) ?? this.appliedLsn
     this.producers.nextProducerId = row.nextProducerId as number
@@ -347,7 +349,10 @@ export class StateMachine {
         nextAclId: this.security.registry.nextAclId,
         logBytes: this.meter.total,
         ...(this.meter.trimPoint > 0 && { trimPoint: this.meter.trimPoint }),
-        ...(this.finalized >= safeDefaultsLevel && { deletedAt: this.meter.deletedAt }),
+        ...(this.finalized >= safeDefaultsLevel && {
+          deletedAt: this.meter.deletedAt,
+          longRetention: this.topics.longRetention,
+        }),
         ...(this.topics.firstOffset > 0 && { firstOffset: this.topics.firstOffset }),
         holds: this.restores.holds.rows(),
         ...(this.finalized >= integrityLevel

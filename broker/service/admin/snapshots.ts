@@ -10,6 +10,7 @@ import {
   isManagedTopicName,
   isReplayTopicName,
 } from '../../../wire/topic-name.ts'
+import { isChosen } from '../../core/config/retention-defaults.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { chunkTypes } from '../../core/snapshot/format.ts'
 import type { SnapshotImage } from '../../core/snapshot/image.ts'
@@ -109,6 +110,7 @@ export function describeImage(
     pages: pages.length,
     holdMs: Math.min(holdMs, settings.snapshotHoldMsMax),
     clusterId: settings.clusterId,
+    logRetentionMs: settings.logRetentionMs,
     ...(broker.history.hasBegun && { logId: broker.history.logId }),
     version,
   }
@@ -391,6 +393,7 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
   return {
     topics,
     ...(source?.logId === history.logId && source.position <= applied && { isOwnSnapshot: true }),
+    ...(!isChosen(context.settings, 'logRetentionMs') && { hasDefaultRetention: true }),
     more: restoredTopics.length > topics.length,
     ...(page !== undefined && { offsetsRetentionMs: context.settings.offsetsRetentionMs }),
     ...checkOffsetJump(context, offsetJump),

@@ -4,6 +4,7 @@
 
 import { isProtected, protectionMessage } from '../../../../wire/deletion-protection.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
+import { isLongerThanDefault } from '../../config/retention-defaults.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
@@ -228,6 +229,13 @@ export class TopicMachine {
   }
 
   private retain(command: Of<'retain'>, context: ApplyContext): Decision {
+    if (command.chosen !== undefined) {
+      const times = Object.entries({ ...this.topics.longRetention, ...command.chosen })
+      this.topics.longRetention = Object.fromEntries(
+        times.filter(([, ms]) => isLongerThanDefault(ms)),
+      )
+      this.hash.fields(this.topics.longRetention)
+    }
     let budget = command.batchesMax
     for (const [topicId, number, unfinishedFrom] of command.partitions) {
       const topic = this.topics.byId.get(topicId)

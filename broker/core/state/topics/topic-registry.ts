@@ -2,6 +2,7 @@
 // index is mostly in the store (batch-index.ts).
 
 import { isInternalTopicName, isManagedTopicName } from '../../../../wire/topic-name.ts'
+import type { RetentionTimes } from '../../config/retention-defaults.ts'
 import { keyIndexSetting } from '../../config/topic-settings.ts'
 import { configBytes, heapWeights, sizeOf } from '../heap-size.ts'
 import { BatchIndex, dropRecent } from '../index/batch-index.ts'
@@ -61,6 +62,8 @@ export class TopicRegistry {
   nextTopicId = 1
   /** The first offset of a new partition. It is 0 unless offsets have jumped. */
   firstOffset = 0
+  /** The retention times that a broker has set last, as far as they are longer than the default. */
+  longRetention: RetentionTimes = {}
   /** Counts the changes that have deleted records, since this process started. */
   deletions = 0
   partitionCount = 0

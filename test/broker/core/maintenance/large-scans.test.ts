@@ -60,8 +60,7 @@ describe('maintenance', () => {
     const stopping = new AbortController()
     const retention = new Retention({
       ...options,
-      defaults: { ms: 1, bytes: 1 },
-      sparesUnfinished: true,
+      settings: { logRetentionMs: 1, logRetentionBytes: 1, offsetsRetentionMs: 1 },
       growthBytes: 1,
       reporter: { succeeded: () => {}, failed: error => expect.unreachable(error.message) },
       // Stop after one check.
