@@ -43,12 +43,9 @@ export function openRow(context: ViewContext, table: RawTable, row: RawRow): Pro
   value.value = text
   // False for binary values, and for line endings that a textarea would change.
   const isEditable = compareKeys(utf8(value.value), row.value) === 0
-  const ttl = ttlInput(row.expiresAt === undefined ? 'never' : 'unchanged')
+  const ttl = ttlInput(row.expiresAt === undefined && row.leased !== true ? 'never' : 'unchanged')
   const run = async (): Promise<string> => {
-    const remaining = row.expiresAt !== undefined && {
-      ttlMs: Math.max(1, row.expiresAt - Date.now()),
-    }
-    const options = { ifRevision: row.revision, ...remaining, ...ttlOf(ttl) }
+    const options = { ifRevision: row.revision, ...ttlOf(ttl) }
     const { revision } = await table.put(row.key, utf8(value.value), options)
     return `Saved ${titleOf(row)} at revision ${revision}.`
   }
@@ -58,7 +55,8 @@ export function openRow(context: ViewContext, table: RawTable, row: RawRow): Pro
       'details',
       {},
       h('summary', {}, 'Edit'),
-      row.leased === true && h('p', { class: 'warn' }, 'Saving detaches the row from its lease.'),
+      row.leased === true &&
+        h('p', { class: 'warn' }, 'A new expiry time detaches the row from its lease.'),
       actionForm(context, { submit: 'Save', body, run }, () => end(undefined)),
     )
     return [

@@ -373,17 +373,19 @@ describe.skipIf(isSkipped)(
       await page.routeWebSocket(new RegExp(`:${own.port}`), socket => {
         const server = socket.connectToServer()
         socket.onMessage(message => {
+          if (message.includes('createTopic')) held ??= []
           if (held === undefined) server.send(message)
           else held.push(() => server.send(message))
         })
       })
       await ui.open(own.url, 'topics')
       await page.getByText('No topics yet.').waitFor()
-      held = []
       await ui.act('New topic…', { topic: 'once' }, 'Waiting for the broker…')
+      await expect.poll(() => held).toBeDefined()
       await ui.submit({ topic: 'twice' })
       await ui.button('Cancel').click()
-      for (const release of held) release()
+      await page.getByText('cannot be withdrawn').waitFor()
+      for (const release of held ?? []) release()
       held = undefined
       await page.getByText('Created once.').waitFor()
       await rows('Topics').toEqual([like(/^once/)])

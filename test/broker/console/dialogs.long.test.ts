@@ -74,8 +74,23 @@ describe.skipIf(!hasChromium && process.env['CI'] !== 'true')("the console's dia
     await ui.act(/^New topic/, { topic: 'brief', retention: '30' }, '30 needs a unit')
     await shows('30 needs a unit', 'unit')
     expect(await topics()).not.toContain('brief')
+    await send('settled')
+    await open('topics/settled/settings')
+    await ui.act('Edit retention.ms', { value: '30', typed: 'settled' }, /^INVALID_CONFIG: .*unit/)
     await open('security/keys')
     await ui.act(/^New API key/, { principal: 'User:a', ttl: '30' }, '30 needs a unit')
+  })
+
+  it('shows why a row does not fit the columns of its table', async () => {
+    await client.admin().createTable('stock', { config: { 'logloom.sql.columns': 'n INTEGER' } })
+    await client.table('stock').put('a', '{"n":1}')
+    await open('tables/stock')
+    await ui.button('a').click()
+    await ui.dialog.getByText('Edit').click()
+    await ui.submit({ value: '{"n":"x"}' })
+    await ui.dialog.getByRole('alert').getByText('INTEGER').waitFor()
+    await shows('INTEGER', 'row')
+    expect(await client.table('stock').get('a')).toMatchObject({ value: '{"n":1}' })
   })
 
   it('produces one record for a double click, with headers in both notations', async () => {
