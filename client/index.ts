@@ -114,6 +114,7 @@ export type {
   RevokeSubjectOptions,
 } from './admin/security-admin.ts'
 export type { NewTopic, TopicSettings } from './admin/topic-admin.ts'
+export type { DryRunOption } from './base/check-options.ts'
 export type { ClientClock } from './base/clock.ts'
 export { jsonNull } from './base/json-null.ts'
 export {

@@ -67,7 +67,13 @@ import { KafkaListener, type ProtocolAdapter } from './kafka-listener.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
 import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
-import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
+import {
+  checkRequest,
+  checkUpgrade,
+  type Rejection,
+  rejectMalformed,
+  toOriginForm,
+} from './request-checks.ts'
 import { respondError, StatusRoutes } from './status-routes.ts'
 
 export interface GatewayOptions
@@ -426,6 +432,7 @@ export class Gateway {
 
   private verify(request: IncomingMessage): UpgradeVerdict {
     this.load.connectionLimiter.onRequest(request.socket)
+    toOriginForm(request)
     const rejection =
       checkRequest(request, this.rules) ??
       this.checkCapacity() ??
@@ -517,6 +524,7 @@ export class Gateway {
       if (!request.complete) request.destroy()
     })
     this.load.connectionLimiter.onRequest(request.socket)
+    toOriginForm(request)
     const rejection = checkRequest(request, this.rules)
     if (rejection === undefined) {
       if (!this.httpApi.tryHandle(request, response)) await this.status.handle(request, response)

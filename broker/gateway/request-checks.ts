@@ -18,6 +18,14 @@ export interface Rejection {
   readonly reason?: string
 }
 
+/** Replaces an absolute request target with its path. Its authority replaces the Host header (RFC 9112, 3.2.2). */
+export function toOriginForm(request: IncomingMessage): void {
+  const [, host, rest] = /^(?:http|ws)s?:\/\/([^/?#]*)\/?(.*)/i.exec(request.url ?? '') ?? []
+  if (host === undefined) return
+  request.headers.host = host
+  request.url = `/${rest}`
+}
+
 export function checkRequest(request: IncomingMessage, rules: HostRules): Rejection | undefined {
   const { host, origin } = request.headers
   if (!hostAllowed(host, rules))

@@ -2,7 +2,12 @@
 
 import type { Frame } from '../../wire/index.ts'
 import type { Responses } from '../../wire/responses/responses.ts'
-import { checkOptions, type KnownOptions, trueOrFalse } from '../base/check-options.ts'
+import {
+  checkOptions,
+  type DryRunOption,
+  type KnownOptions,
+  trueOrFalse,
+} from '../base/check-options.ts'
 import { clampedOption } from '../base/validate-number.ts'
 
 /** Options accepted by every admin call. */
@@ -12,12 +17,16 @@ export interface AdminOptions {
   readonly timeoutMs?: number | undefined
 }
 
+/** Options of the admin calls that delete something. */
+export interface DestructiveOptions extends AdminOptions, DryRunOption {}
+
 /** How {@link Admin} sends requests. `query` is retried freely, and `mutate` takes effect at most once. */
 export interface AdminCalls {
   query<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
   mutate<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
 }
 
+const dryRun = { dryRun: trueOrFalse }
 const creation = { config: true, ifNotExists: trueOrFalse } as const
 
 /** The admin methods that have more options than the common ones. */
@@ -27,7 +36,7 @@ export const adminOptions = {
     aliases: { numpartitions: 'partitions', configentries: 'config' },
   },
   createTable: { names: creation },
-  alterTopic: { names: { unset: true } },
+  alterTopic: { names: { unset: true, ...dryRun } },
   createPartitions: { names: { config: true } },
   listOffsets: { names: { partition: true, asOf: true }, selectors: ['partition'] },
   listGroups: { names: { topic: true }, selectors: ['topic'] },
@@ -48,9 +57,19 @@ export const adminOptions = {
   describeLoad: { names: { since: true } },
   mirrorLog: { names: { acks: true } },
   drainLogDir: { names: { node: true } },
-  trimLog: { names: { force: trueOrFalse } },
+  trimLog: { names: { force: trueOrFalse, ...dryRun } },
   removeNode: { names: { force: trueOrFalse } },
-  deleteAcls: { names: { dryRun: trueOrFalse } },
+  deleteAcls: { names: dryRun },
+  deleteTopic: { names: dryRun },
+  deleteRecords: { names: dryRun },
+  deleteGroup: { names: dryRun },
+  revokeToken: { names: dryRun },
+  deleteScramCredential: { names: dryRun },
+  setQuota: { names: dryRun },
+  setClientQuota: { names: dryRun },
+  removeMirror: { names: dryRun },
+  closeConnection: { names: dryRun },
+  abortTransaction: { names: dryRun },
   listAcls: { names: { filter: true }, selectors: ['filter'] },
   listConnections: { names: { limit: true } },
   listTransactions: { names: { limit: true } },

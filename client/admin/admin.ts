@@ -6,6 +6,14 @@
 
 import type { LogAdvice } from '../../wire/bottleneck.ts'
 import type { DeadLetter } from '../../wire/dead-letters.ts'
+import {
+  dryAlterTopic,
+  dryDeleteGroup,
+  dryDeleteRecords,
+  dryDeleteTopic,
+  dryTrimLog,
+  type Query,
+} from '../../wire/dry-runs.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
@@ -85,6 +93,7 @@ import {
   type AdminOptions,
   checkAdminOptions,
   commonOptions,
+  type DestructiveOptions,
 } from './admin-calls.ts'
 import {
   type DeadLetterOptions,
@@ -238,11 +247,13 @@ export class Admin {
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
-  deleteTopic(
+  async deleteTopic(
     topic: TopicOrName,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<{ readonly topic: string; readonly topicId: number }> {
-    return this.#mutate('deleteTopic', { topic: unwrapTopic(topic) }, options)
+    const common = commonOptions('deleteTopic', options)
+    if (options.dryRun) return dryDeleteTopic(this.#reads(common), unwrapTopic(topic))
+    return this.#mutate('deleteTopic', { topic: unwrapTopic(topic) }, common)
   }
 
   /**
@@ -253,13 +264,15 @@ export class Admin {
   async alterTopic(
     topic: TopicOrName,
     config: Readonly<Record<string, string>>,
-    options: AdminOptions & { readonly unset?: readonly string[] } = {},
+    options: DestructiveOptions & { readonly unset?: readonly string[] } = {},
   ): Promise<AlteredTopic> {
+    const common = commonOptions('alterTopic', options)
     const { unset } = options
+    if (options.dryRun) return dryAlterTopic(this.#reads(common), unwrapTopic(topic), config, unset)
     return this.#mutate(
       'alterTopic',
       { topic: unwrapTopic(topic), config, ...(unset && { unset }) },
-      commonOptions('alterTopic', options),
+      common,
     )
   }
 
@@ -336,7 +349,7 @@ export class Admin {
    */
   async replayDeadLetters(
     topic: TopicOrName,
-    options: DeadLetterOptions = {},
+    options: DeadLetterOptions & Pick<DestructiveOptions, 'dryRun'> = {},
   ): Promise<ReplayResult> {
     return replayDeadLetters(this.#calls, unwrapTopic(topic), options)
   }
@@ -445,8 +458,9 @@ export class Admin {
   }
 
   /** Removes the mirror, if there is one. Its objects stay in the bucket. */
-  async removeMirror(options: AdminOptions = {}): Promise<void> {
-    await this.#query('changeMirror', { action: 'remove' }, options)
+  async removeMirror(options: DestructiveOptions = {}): Promise<void> {
+    const common = commonOptions('removeMirror', options)
+    if (!options.dryRun) await this.#query('changeMirror', { action: 'remove' }, common)
   }
 
   /**
@@ -480,9 +494,12 @@ export class Admin {
     topic: TopicOrName,
     partition: number,
     before: number,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<{ readonly partition: number; readonly startOffset: number }> {
-    return this.#query('deleteRecords', { topic: unwrapTopic(topic), partition, before }, options)
+    const common = commonOptions('deleteRecords', options)
+    if (options.dryRun)
+      return dryDeleteRecords(this.#reads(common), unwrapTopic(topic), partition, before)
+    return this.#query('deleteRecords', { topic: unwrapTopic(topic), partition, before }, common)
   }
 
   /**
@@ -570,8 +587,11 @@ export class Admin {
   }
 
   /** Deletes a group that has no members, including its offsets. @throws GROUP_NOT_EMPTY, UNKNOWN_GROUP */
-  async deleteGroup(group: string, options: AdminOptions = {}): Promise<void> {
-    await this.#sendOnce('deleteGroup', { group }, options)
+  async deleteGroup(group: string, options: DestructiveOptions = {}): Promise<void> {
+    const common = commonOptions('deleteGroup', options)
+    await (options.dryRun
+      ? dryDeleteGroup(this.#reads(common), group)
+      : this.#sendOnce('deleteGroup', { group }, common))
   }
 
   /**
@@ -602,13 +622,12 @@ export class Admin {
    */
   async trimLog(
     lsn: number,
-    options: AdminOptions & { force?: boolean | undefined } = {},
+    options: DestructiveOptions & { force?: boolean | undefined } = {},
   ): Promise<{ readonly trim: Lsn }> {
-    return this.#query(
-      'trimLog',
-      options.force ? { lsn, force: true } : { lsn },
-      commonOptions('trimLog', options),
-    )
+    const common = commonOptions('trimLog', options)
+    if (options.dryRun)
+      return dryTrimLog(this.#reads(common), lsn) as Promise<{ readonly trim: Lsn }>
+    return this.#query('trimLog', options.force ? { lsn, force: true } : { lsn }, common)
   }
 
   /** Reads the whole log and checks it for corruption. The default timeout is 10 minutes. */
@@ -693,11 +712,15 @@ export class Admin {
   }
 
   /** Revokes an API key and closes the connections that use it. @throws UNKNOWN_TOKEN */
-  revokeToken(
+  async revokeToken(
     tokenId: string,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<{ readonly tokenId: string; readonly principal: string }> {
-    return this.#mutate('revokeToken', { tokenId }, options)
+    const common = commonOptions('revokeToken', options)
+    if (!options.dryRun) return this.#mutate('revokeToken', { tokenId }, common)
+    const found = (await this.listTokens(common)).find(each => each.tokenId === tokenId)
+    if (found !== undefined) return { tokenId, principal: found.principal }
+    throw new LogloomError('UNKNOWN_TOKEN', `there is no API key ${tokenId}`, { tokenId })
   }
 
   /**
@@ -753,7 +776,7 @@ export class Admin {
   /** Deletes and returns the bindings that match the filter. With `dryRun`, it only returns them. */
   async deleteAcls(
     filter: WithTypedTopic<AclFilter, 'name'>,
-    options: AdminOptions & { readonly dryRun?: boolean | undefined } = {},
+    options: DestructiveOptions = {},
   ): Promise<readonly AclBinding[]> {
     const common = commonOptions('deleteAcls', options)
     checkOptions(aclFilterFields, filter)
@@ -777,12 +800,15 @@ export class Admin {
    * without their own.
    * @throws LIMIT_EXCEEDED
    */
-  setQuota(
+  async setQuota(
     principal: string,
     quota: Quota | null,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<{ readonly principal: string; readonly quota: Quota | null }> {
-    return this.#mutate('setQuota', { principal, quota }, options)
+    const common = commonOptions('setQuota', options)
+    return options.dryRun
+      ? { principal, quota }
+      : this.#mutate('setQuota', { principal, quota }, common)
   }
 
   /** Lists the quotas set with {@link setQuota}. */
@@ -796,9 +822,10 @@ export class Admin {
   async setClientQuota(
     entity: QuotaEntity,
     quota: ClientQuota | null,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<void> {
-    await this.#mutate('setClientQuota', { entity, quota }, options)
+    const common = commonOptions('setClientQuota', options)
+    if (!options.dryRun) await this.#mutate('setClientQuota', { entity, quota }, common)
   }
 
   /** Lists the quotas set with {@link setClientQuota} or Kafka's tools. */
@@ -814,9 +841,20 @@ export class Admin {
   /** Deletes a SCRAM user's password for one mechanism, and closes its connections. @throws UNKNOWN_TOKEN */
   async deleteScramCredential(
     { principal, mechanism }: Pick<ScramCredential, 'principal' | 'mechanism'>,
-    options: AdminOptions = {},
+    options: DestructiveOptions = {},
   ): Promise<void> {
-    await this.#mutate('setScramCredential', { principal, mechanism, password: null }, options)
+    const common = commonOptions('deleteScramCredential', options)
+    if (!options.dryRun)
+      return void (await this.#mutate(
+        'setScramCredential',
+        { principal, mechanism, password: null },
+        common,
+      ))
+    const all = await this.listScramCredentials(common)
+    if (!all.some(each => each.principal === principal && each.mechanism === mechanism))
+      throw new LogloomError('UNKNOWN_TOKEN', `${principal} has no password for ${mechanism}`, {
+        principal,
+      })
   }
 
   /** Returns the connected broker's health status and any problems that it has found. */
@@ -849,9 +887,13 @@ export class Admin {
    * @returns whether the connection existed
    * @throws OUTCOME_UNKNOWN
    */
-  async closeConnection(id: number, options: AdminOptions = {}): Promise<boolean> {
-    const fields = { connection: id }
-    return (await this.#sendOnce('closeConnection', fields, options)).closed
+  async closeConnection(id: number, options: DestructiveOptions = {}): Promise<boolean> {
+    const common = commonOptions('closeConnection', options)
+    if (options.dryRun) {
+      const { connections } = await this.listConnections(common)
+      return connections.some(each => each.id === id)
+    }
+    return (await this.#sendOnce('closeConnection', { connection: id }, common)).closed
   }
 
   /**
@@ -876,9 +918,13 @@ export class Admin {
    * @returns whether it was open
    * @throws OUTCOME_UNKNOWN
    */
-  async abortTransaction(transaction: number, options: AdminOptions = {}): Promise<boolean> {
-    const fields = { transaction }
-    return (await this.#sendOnce('abortTransaction', fields, options)).aborted
+  async abortTransaction(transaction: number, options: DestructiveOptions = {}): Promise<boolean> {
+    const common = commonOptions('abortTransaction', options)
+    if (options.dryRun) {
+      const { transactions } = await this.listTransactions(common)
+      return transactions.some(each => each.transaction === transaction)
+    }
+    return (await this.#sendOnce('abortTransaction', { transaction }, common)).aborted
   }
 
   /**
@@ -916,6 +962,10 @@ export class Admin {
         this.#connection.call(op, fields, { ...options, failFast: true }),
       ),
     ) as Responses[Op]
+  }
+
+  #reads(options: AdminOptions): Query {
+    return (op, fields) => this.#query(op, fields, options)
   }
 
   /** One field of a query's response. */

@@ -4,7 +4,12 @@ import type { DeadLetter } from '../../wire/dead-letters.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import {
+  checkOptions,
+  type DryRunOption,
+  type KnownOptions,
+  trueOrFalse,
+} from '../base/check-options.ts'
 import { type TopicOrName, unwrapTopic } from '../base/topic.ts'
 import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 
@@ -65,14 +70,24 @@ export async function* listDeadLetters(
 export async function replayDeadLetters(
   calls: AdminCalls,
   topic: string,
-  options: DeadLetterOptions,
+  given: DeadLetterOptions & DryRunOption,
 ): Promise<ReplayResult> {
+  checkOptions(
+    { call: 'replayDeadLetters', names: { ...names, dryRun: trueOrFalse }, selectors },
+    given,
+  )
+  const { dryRun, ...options } = given
   // An empty selector would replay more than was meant, which cannot be undone.
   for (const [name, value] of Object.entries(options)) {
     if (value === '' && name !== 'key')
       throw invalidRequest(`replayDeadLetters: ${name} is empty`, { field: name })
   }
   let [replayed, skipped] = [0, 0]
+  if (dryRun) {
+    for await (const page of pages(calls, 'listDeadLetters', topic, options))
+      replayed += page.letters.length
+    return { replayed, skipped, warnings: [] }
+  }
   let firstError: LogloomError | undefined
   const warnings = new Set<string>()
   for await (const page of pages(calls, 'replayDeadLetters', topic, options)) {

@@ -5,7 +5,7 @@
 
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import { type Aliases, nearestName } from '../../wire/text/did-you-mean.ts'
-import { formatValue, typeName } from './values.ts'
+import { classTag, formatValue, typeName } from './values.ts'
 
 /** The options that a call accepts. */
 export interface KnownOptions<T = Record<string, unknown>> {
@@ -41,6 +41,23 @@ export const trueOrFalse = [true, false]
 
 /** The table of a call whose only option is `signal`. */
 export const signalOnly = (call: string): KnownOptions => ({ call, names: { signal: true } })
+
+/** The option of each call that deletes something. */
+export interface DryRunOption {
+  /** Changes nothing, and returns what the call would return now. It needs the permission to describe or read. */
+  readonly dryRun?: boolean | undefined
+}
+
+/** Checks the options of a call whose only one is `dryRun`, and returns that. @throws INVALID_REQUEST */
+export function isDryRun(call: string, options: DryRunOption): boolean {
+  checkOptions({ call, names: { dryRun: trueOrFalse } }, options)
+  return options.dryRun === true
+}
+
+/** For a call without options, which must not ignore one such as `dryRun`. @throws INVALID_REQUEST */
+export function rejectOptions(call: string, extra: unknown): void {
+  if (classTag(extra) === 'Object') checkOptions({ call, names: {} }, extra)
+}
 
 /** The `retry` option of `run`, for queues. */
 interface RetryOptions {

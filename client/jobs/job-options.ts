@@ -192,6 +192,7 @@ export function finishedFields(jobs: FinishedJobs): Frame {
       classTag(jobs) === 'Object' ? `{ ${Object.keys(jobs).join(', ')} }` : formatValue(jobs)
     throw invalidRequest(`select finished jobs with { id }, { olderThanMs } or 'all', not ${given}`)
   }
+  checkOptions({ call: 'a selection of jobs', names: { id: true, olderThanMs: true } }, jobs)
   if (id !== undefined) return { jobId: checkJobId(id) }
   return { olderThanMs: numberOption('olderThanMs', olderThanMs, 0, 0, jobLimits.jobDelayMsMax) }
 }
@@ -233,6 +234,9 @@ export function selectionFields(topic: string, jobs: FailedJobs): Frame {
     throw invalidRequest(
       `select failed jobs with { id }, with an entry of list('failed') of ${topic}, or with 'all'`,
     )
+  // An entry of `list` has more fields. No other object has, or `{ id, dryRun }` would discard.
+  if (given.time === undefined)
+    checkOptions({ call: 'a selection of jobs', names: { id: true, offset: true } }, jobs)
   if (id !== undefined) return withoutUndefined({ jobId: checkJobId(id), from: offset })
   return { from: offset, to: (offset as number) + 1 }
 }

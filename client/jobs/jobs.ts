@@ -13,13 +13,21 @@ import {
   pausedConfigKey,
 } from '../../wire/jobs.ts'
 import { parseJson } from '../../wire/text/parse-json.ts'
-import { checkRun } from '../base/check-options.ts'
-import type { CloseOptions } from '../base/close-deadline.ts'
+import {
+  checkOptions,
+  checkRun,
+  checkSelector,
+  type DryRunOption,
+  isDryRun,
+  rejectOptions,
+  signalOnly,
+} from '../base/check-options.ts'
+import { type CloseOptions, closeOptions } from '../base/close-deadline.ts'
 import { ifMissing } from '../base/failures.ts'
 import { endWith } from '../base/pending-writes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
-import { formatValue } from '../base/values.ts'
+import { classTag, formatValue } from '../base/values.ts'
 import { recordInput } from '../producer/record-input.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { JobAction, JobClient } from './job-client.ts'
@@ -112,7 +120,9 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * same id replaces the value and the times, so it is safe to call at each start. The default time zone is UTC.
    * @throws INVALID_REQUEST; CONFLICT if an unfinished job from {@link add} has this id
    */
-  async repeat(id: string, value: Input, when: JobRepeat): Promise<void> {
+  repeat(id: string, value: Input, when: JobRepeat): Promise<void>
+  async repeat(id: string, value: Input, when: JobRepeat, extra?: unknown): Promise<void> {
+    rejectOptions('jobs.repeat', extra)
     this.#client.options.committer.assertOpen()
     const fields = { ...repeatFields(when), id: checkJobId(id), value: this.#encode(value) }
     if (await this.#write(() => this.#commit(fields.type, fields))) return
@@ -129,8 +139,10 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * @returns false if there is no such job, or if it is running or has finished. A repeating job always ends, but with
    * `overlap: false` the result is false if a worker has its last run, which may still start.
    */
-  cancel(id: string): Promise<boolean> {
-    return this.#change('cancel', id)
+  async cancel(id: string, options: DryRunOption = {}): Promise<boolean> {
+    if (!isDryRun('jobs.cancel', options)) return this.#change('cancel', id)
+    const { state } = (await this.get(id)) ?? {}
+    return state === 'scheduled' || state === 'waiting'
   }
 
   /**
@@ -138,7 +150,9 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * @returns false if no job with this id is scheduled or repeating, or with `overlap: false` if a run is unfinished;
    * nothing has changed then
    */
-  runNow(id: string): Promise<boolean> {
+  runNow(id: string): Promise<boolean>
+  async runNow(id: string, extra?: unknown): Promise<boolean> {
+    rejectOptions('jobs.runNow', extra)
     return this.#change('runNow', id)
   }
 
@@ -175,6 +189,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     id: string,
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<R> {
+    checkOptions(signalOnly('jobs.result'), options)
     const waiting = this.#client.results.wait(this.name, checkJobId(id), options.signal)
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
@@ -211,16 +226,31 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   }
 
   /** Iterates over the jobs in one state, the oldest or next one first. Jobs that change meanwhile may be missed. */
-  async *list(state: ListedState): AsyncGenerator<ListedJob<V>, void, void> {
+  list(state: ListedState): AsyncGenerator<ListedJob<V>, void, void>
+  async *list(state: ListedState, extra?: unknown): AsyncGenerator<ListedJob<V>, void, void> {
+    rejectOptions('jobs.list', extra)
+    for await (const { value: bytes, ...entry } of this.#entries({ state }))
+      yield { ...entry, topic: this.name, value: this.#tryDecode(bytes), bytes }
+  }
+
+  async *#entries(selection: object): AsyncGenerator<JobEntry, void, void> {
     let fields = {}
     for (;;) {
-      const request = { topic: this.name, state, ...fields }
+      const request = { topic: this.name, ...selection, ...fields }
       const page = await this.#client.call('listJobs', request).catch(ifMissing(undefined))
-      for (const { value: bytes, ...entry } of (page?.['jobs'] ?? []) as readonly JobEntry[])
-        yield { ...entry, topic: this.name, value: this.#tryDecode(bytes), bytes }
+      yield* (page?.['jobs'] ?? []) as readonly JobEntry[]
       if (page?.['cursor'] === undefined) return
       fields = { cursor: page['cursor'] }
     }
+  }
+
+  async #countFailed(jobs: FailedJobs): Promise<number> {
+    selectionFields(this.name, jobs)
+    if (jobs === 'all') return (await this.counts()).failed
+    if (jobs.id !== undefined) return Number((await this.get(jobs.id))?.state === 'failed')
+    for await (const { offset } of this.#entries({ state: 'failed', offset: jobs.offset }))
+      return Number(offset === jobs.offset)
+    return 0
   }
 
   /**
@@ -228,12 +258,14 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * while another run is unfinished.
    * @returns how many
    */
-  retry(jobs: FailedJobs): Promise<number> {
+  async retry(jobs: FailedJobs, options: DryRunOption = {}): Promise<number> {
+    if (isDryRun('jobs.retry', options)) return this.#countFailed(jobs)
     return this.#track(this.#resolve('retryJobs', jobs))
   }
 
   /** Removes failed jobs from the list. @returns how many */
-  discard(jobs: FailedJobs): Promise<number> {
+  async discard(jobs: FailedJobs, options: DryRunOption = {}): Promise<number> {
+    if (isDryRun('jobs.discard', options)) return this.#countFailed(jobs)
     return this.#track(this.#resolve('discardJobs', jobs))
   }
 
@@ -241,28 +273,51 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * Removes the waiting and scheduled jobs, and frees their ids. Running, repeating and failed jobs stay.
    * @returns how many
    */
-  clear(): Promise<number>
-  async clear(selection?: unknown): Promise<number> {
+  async clear(options: DryRunOption = {}): Promise<number> {
     // `clear('failed')` would otherwise remove the other jobs.
-    if (selection !== undefined) {
-      throw invalidRequest(`jobs.clear takes no argument, not ${formatValue(selection)}`, {
+    if (classTag(options) !== 'Object') {
+      throw invalidRequest(`jobs.clear takes no selection, not ${formatValue(options)}`, {
         hint: "it removes waiting and scheduled jobs; for others, use discard('all') or removeFinished()",
       })
     }
-    return this.#track(this.#remove('clearJobs', {}))
+    if (!isDryRun('jobs.clear', options)) return this.#track(this.#remove('clearJobs', {}))
+    const { waiting, scheduled } = await this.counts()
+    let repeating = 0
+    for await (const { repeat } of this.#entries({ state: 'scheduled', repeats: true }))
+      if (repeat) repeating++
+    return waiting + scheduled - repeating
   }
 
-  /** Removes the ids and results of finished jobs. Discard failed jobs first. @returns how many */
-  async removeFinished(jobs: FinishedJobs = 'all'): Promise<number> {
-    return this.#track(this.#remove('removeFinishedJobs', finishedFields(jobs)))
+  /** Removes the ids and results of finished jobs, by default of all. Discard failed jobs first. @returns how many */
+  async removeFinished(...args: [jobs?: FinishedJobs, options?: DryRunOption]): Promise<number> {
+    if (args.length > 0) checkSelector('jobs.removeFinished', 'jobs', args[0])
+    const [jobs = 'all', options = {}] = args
+    const selection = finishedFields(jobs)
+    if (!isDryRun('jobs.removeFinished', options))
+      return this.#track(this.#remove('removeFinishedJobs', selection))
+    // No broker removes anything for a request without a cursor.
+    const fields = { topic: this.name, ...selection, dryRun: true }
+    const { count = 0, cursor } =
+      (await this.#client.call('removeFinishedJobs', fields).catch(ifMissing(undefined))) ?? {}
+    if (cursor === undefined) return Number(count)
+    throw new LogloomError(
+      'UNSUPPORTED_VERSION',
+      'this broker cannot count finished jobs',
+      {},
+      { hint: 'upgrade the broker' },
+    )
   }
 
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
-  async pause(): Promise<void> {
+  pause(): Promise<void>
+  async pause(extra?: unknown): Promise<void> {
+    rejectOptions('jobs.pause', extra)
     await this.#write(() => this.#alter({ config: { [pausedConfigKey]: 'true' } }))
   }
 
-  async resume(): Promise<void> {
+  resume(): Promise<void>
+  async resume(extra?: unknown): Promise<void> {
+    rejectOptions('jobs.resume', extra)
     const change = { config: {}, unset: [pausedConfigKey] }
     await this.#track(this.#client.inOrder(this.name, () => this.#alter(change))).catch(
       ifMissing(undefined),
@@ -280,6 +335,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
 
   /** Closes the workers of this object gracefully, like {@link Queue.close}. Its other methods stay usable. */
   async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions(closeOptions, options)
     await Promise.all([...this.#workers].map(queue => queue.close(options)))
   }
 

@@ -15,7 +15,7 @@ import {
   type RecordInput,
   readBatchHeader,
 } from '../../wire/index.ts'
-import { checkOptions, signalOnly } from '../base/check-options.ts'
+import { checkOptions, rejectOptions, signalOnly } from '../base/check-options.ts'
 import { closeOptions } from '../base/close-deadline.ts'
 import {
   asLogloomError,
@@ -520,7 +520,9 @@ export class Producer {
    * failed, including those still waiting for buffer space.
    * @throws RECORDS_REJECTED if enqueued records have failed, and neither their tickets nor `onRejected` reported it
    */
-  async flush(): Promise<void> {
+  flush(): Promise<void>
+  async flush(extra?: unknown): Promise<void> {
+    rejectOptions('flush', extra)
     await this.#flush()
     this.#unobserved.report()
   }

@@ -4,7 +4,13 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
 import { type StreamDescription, streamLimits } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import {
+  checkOptions,
+  type DryRunOption,
+  type KnownOptions,
+  rejectOptions,
+  trueOrFalse,
+} from '../base/check-options.ts'
 import { isMissingTopic } from '../base/failures.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
@@ -56,6 +62,11 @@ const appendOptions = { call: 'stream.append', names: { key: true } } as const
 const pipeOptions: KnownOptions<PipeOptions> = {
   call: 'stream.pipeFrom',
   names: { reason: true, signal: true },
+}
+
+const deleteOptions: KnownOptions<StreamCallOptions & DryRunOption> = {
+  call: 'stream.delete',
+  names: { signal: true, dryRun: trueOrFalse },
 }
 
 const ttlMsDefault = 86_400_000
@@ -156,12 +167,16 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
    * effect on a closed stream.
    * @throws UNKNOWN_TOPIC
    */
-  async close(): Promise<void> {
+  close(): Promise<void>
+  async close(extra?: unknown): Promise<void> {
+    rejectOptions('stream.close', extra)
     await this.#writeInOrder(() => ({ close: { close: 'ended' } }))
   }
 
   /** Like {@link close}, but readers get STREAM_FAILED with the first 256 characters of `reason`. */
-  async fail(reason: string): Promise<void> {
+  fail(reason: string): Promise<void>
+  async fail(reason: string, extra?: unknown): Promise<void> {
+    rejectOptions('stream.fail', extra)
     const close = { close: 'failed', reason: truncateReason(reason) } as const
     await new Promise((succeed, fail) =>
       this.#writes.push({ target: this.#target, close, succeed, fail }),
@@ -169,7 +184,10 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   }
 
   /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
-  async delete({ signal }: StreamCallOptions = {}): Promise<void> {
+  async delete(options: StreamCallOptions & DryRunOption = {}): Promise<void> {
+    checkOptions(deleteOptions, options)
+    const { signal } = options
+    if (options.dryRun) return void (await this.describe({ signal }))
     await endWith(this.#writes.connection.writes?.begin(), this.#delete(signal))
   }
 

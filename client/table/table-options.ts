@@ -1,7 +1,7 @@
 // The options of a table handle and of its methods.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import type { KnownOptions } from '../base/check-options.ts'
+import { type DryRunOption, type KnownOptions, trueOrFalse } from '../base/check-options.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import type { ExpiryOptions } from '../commit/commit-request.ts'
 import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
@@ -41,9 +41,9 @@ const writeHints = {
   aliases: { revision: 'ifRevision', ifmatch: 'ifRevision', ttl: 'ttlMs' },
 }
 
-export const deleteOptions: KnownOptions<DeleteOptions> = {
+export const deleteOptions: KnownOptions<DeleteOptions & DryRunOption> = {
   call: 'table.delete',
-  names: { ifRevision: true, signal: true },
+  names: { ifRevision: true, dryRun: trueOrFalse, signal: true },
   ...writeHints,
 }
 

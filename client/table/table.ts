@@ -1,8 +1,8 @@
 // A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/develop/tables.md).
 
-import { invalidRequest } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
-import { checkOptions } from '../base/check-options.ts'
+import { checkOptions, type DryRunOption } from '../base/check-options.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
@@ -124,12 +124,25 @@ export class Table<V = string, K = string, in Input = V> {
 
   /**
    * Deletes a row. It is not an error if there is none.
-   * @returns the revision of the tombstone
+   * @returns the revision of the tombstone, or -1 in a dry run
    * @throws CONFLICT if `ifRevision` does not match
    */
-  async delete(key: K, options: DeleteOptions = {}): Promise<{ readonly revision: number }> {
+  async delete(
+    key: K,
+    options: DeleteOptions & DryRunOption = {},
+  ): Promise<{ readonly revision: number }> {
     checkOptions(deleteOptions, options)
-    return this.#write(key, { key: encodeKey(key) }, options)
+    const bytes = encodeKey(key)
+    if (!options.dryRun) return this.#write(key, { key: bytes }, options)
+    const required = requirementOf(this.#context, bytes, options)
+    const actual = (await this.#lookup({ key: bytes }, options.signal)).rows[0]?.revision ?? null
+    if (required === undefined || required.revision === actual) return { revision: -1 }
+    const details = { table: this.name, expected: required.revision, actual }
+    throw new LogloomError(
+      'CONFLICT',
+      `the row has revision ${actual}, not ${required.revision}`,
+      details,
+    )
   }
 
   /**

@@ -54,6 +54,8 @@ interface ClearRequest {
 interface RemoveFinishedRequest extends ClearRequest {
   readonly jobId: string | undefined
   readonly olderThanMs: number | undefined
+  /** Only in a first request, which an older broker that ignores it answers without removing anything. */
+  readonly dryRun: boolean | undefined
 }
 
 /** A request starts no further command after this time. */
@@ -106,27 +108,44 @@ export const removeFinishedOperation: ApplicationOperation<RemoveFinishedRequest
     )
     if (given.length !== 1)
       throw invalidField('jobId', 'use exactly one of jobId, olderThanMs and all')
-    return { topic: str(frame, 'topic'), jobId, olderThanMs, cursor: parseCursor(frame) }
+    const dryRun = optBool(frame, 'dryRun')
+    return {
+      topic: str(frame, 'topic'),
+      jobId,
+      olderThanMs,
+      dryRun,
+      cursor: dryRun ? undefined : parseCursor(frame),
+    }
   },
   rule: topicRule('delete'),
-  async handle(context, { topic: name, jobId: id, olderThanMs = 0, cursor }) {
+  async handle(context, { topic: name, jobId: id, olderThanMs = 0, dryRun, cursor }) {
     const topic = await findQueue(context, name, 'removing finished jobs')
+    const filterOf = (finishedBy: number): RemovalFilter => ({
+      finishedBy,
+      isAnyAge: olderThanMs === 0,
+      ...(id !== undefined && { id }),
+    })
     if (cursor !== undefined) {
-      const filter = {
-        finishedBy: cursor.bound,
-        isAnyAge: olderThanMs === 0,
-        ...(id !== undefined && { id }),
-      }
       const from = id === undefined ? cursor.from : idKey(id)
-      return remove(context, topic, { ...cursor, from, ends: [] }, filter)
+      return remove(context, topic, { ...cursor, from, ends: [] }, filterOf(cursor.bound))
     }
     // Log time stands still while nothing is written.
     const { now, clockGuard } = context.broker
     const time = Math.max(now, Math.min(clockGuard.time, clockGuard.expiryTime))
     const bound = Math.max(0, Math.floor(time - olderThanMs))
-    return respond({ topicId: topic.id, bound, ends: [], from: sectionKey(sections.ids), count: 0 })
+    const from = sectionKey(sections.ids)
+    if (dryRun)
+      return {
+        count: await countRows(
+          context,
+          topic.id,
+          id === undefined ? from : idKey(id),
+          filterOf(bound),
+        ),
+      }
+    return respond({ topicId: topic.id, bound, ends: [], from, count: 0 })
   },
-  auditedFields: ['topic', 'jobId', 'olderThanMs'],
+  auditedFields: ['topic', 'jobId', 'olderThanMs', 'dryRun'],
 }
 
 /**
@@ -234,6 +253,24 @@ async function skipRecords(
     if (more) return
   }
   ends.pop()
+}
+
+async function countRows(
+  { broker }: ApplicationContext,
+  topicId: number,
+  start: Uint8Array,
+  filter: RemovalFilter,
+): Promise<number> {
+  const slicer = new TimeSlicer(broker.clock)
+  for (let [count, from] = [0, start]; ; ) {
+    const { rows, next } = broker
+      .machineOf(jobState)
+      .removal.find(topicId, from, filter, broker.now)
+    count += rows.length
+    if (next === undefined) return count
+    from = latin1Bytes(next)
+    if (slicer.isOver) await slicer.next()
+  }
 }
 
 /** A page without a match needs no command. @returns whether there is another page */

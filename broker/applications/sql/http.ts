@@ -5,7 +5,7 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import type { SqlColumn, SqlSummary } from '../../../wire/sql.ts'
+import { mayWrite, type SqlColumn, type SqlSummary } from '../../../wire/sql.ts'
 import { csvLineOf, jsonLineOf, type RowFormatter } from '../../../wire/sql-formats.ts'
 import { rawCsvField } from '../../../wire/text/csv.ts'
 import { elementsOf, memberSource } from '../../../wire/text/json-text.ts'
@@ -116,7 +116,12 @@ async function run(http: HttpRequest, service: SqlService): Promise<void> {
   }
   const operation = { api: 'fetch', rule: anyPrincipal, handle } as const
   try {
-    await http.run({ op: 'sql', operation, parse: () => parseBody(body), bytes: body.length })
+    await http.run({
+      op: 'sql',
+      operation,
+      parse: () => parseBody(body, message.headers['idempotency-key'] !== undefined),
+      bytes: body.length,
+    })
   } catch (error) {
     if (!response.headersSent) throw error
     message.socket.setTimeout(context.settings.slowConsumerMs)
@@ -133,13 +138,17 @@ function checkOrigin({ context, message }: HttpRequest): void {
   throw new LogloomError('FORBIDDEN_ORIGIN', `origin ${origin} may not post SQL`)
 }
 
-function parseBody(body: Uint8Array): Query {
+function parseBody(body: Uint8Array, hasIdempotencyKey: boolean): Query {
   const text = decodeText(body, 'the body')
   if (!text.trimStart().startsWith('{'))
     throw invalidRequest('the body is not a JSON object', { hint: 'send {"sql": "select …"}' })
   const { sql, values, asOf, bulk, ...others } = parseJsonObject(text)
   rejectUnknownFields(others)
   const query = parseQuery({ op: 'sql', sql, values, asOf, bulk }, 'sql')
+  if (hasIdempotencyKey && query.asOf === undefined && mayWrite(query.text))
+    throw invalidRequest('Idempotency-Key does not apply to SQL, so a retry would write again', {
+      hint: 'leave it out, and check whether a statement took effect before you repeat it',
+    })
   if (query.values === undefined) return query
   // `JSON.parse` has rounded the integers beyond 2^53. DuckDB's have up to 39 digits.
   const sources = [...elementsOf(memberSource(text, 'values') ?? '[]')]

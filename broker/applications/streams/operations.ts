@@ -200,13 +200,14 @@ const describeOperation: ApplicationOperation<StreamRequest> = {
   }),
 }
 
-export const deleteOperation: ApplicationOperation<StreamRequest> = {
+export const deleteOperation: ApplicationOperation<StreamRequest & { readonly dryRun?: true }> = {
   api: 'admin',
-  auditedFields: ['topic'],
+  auditedFields: ['topic', 'dryRun'],
   rule: topicRule('delete'),
-  parse: parseStream,
-  handle: async (context, { topic, topicId }, caller) => {
-    await deleteStream(context, await currentStream(context, topic, topicId), caller)
+  parse: frame => ({ ...parseStream(frame), ...(optBool(frame, 'dryRun') && { dryRun: true }) }),
+  handle: async (context, { topic, topicId, dryRun }, caller) => {
+    const stream = await currentStream(context, topic, topicId)
+    if (!dryRun) await deleteStream(context, stream, caller)
     return {}
   },
 }

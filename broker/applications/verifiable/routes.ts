@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto'
 import type { ApplicationRequest, ApplicationRoute } from '../../gateway/application.ts'
 import { invalid as badRequest } from '../../gateway/http/http-error.ts'
+import { checkIfMatch } from '../../gateway/http/preconditions.ts'
 import { respond } from '../../gateway/http/request.ts'
 import { parseQuery, parseUintParam, percentDecode } from '../../gateway/query.ts'
 import type { VerifiableOperations } from './operations.ts'
@@ -33,7 +34,7 @@ export function verifiableRoutes({
       method: 'GET',
       path: `${prefix}/tile/{tile+}`,
       summary: 'A tile (L/N[.p/W]) or an entry bundle (entries/N[.p/W]) of a verifiable topic',
-      headers: { 'If-None-Match': 'the entity tag of a cached copy' },
+      headers: { 'If-Match': 'entity tags', 'If-None-Match': 'the entity tag of a cached copy' },
       responseSchema: 'Bytes',
       statuses: { 304: 'The cached copy is valid' },
       run: async (http, names) => {
@@ -50,6 +51,7 @@ export function verifiableRoutes({
           etag: `"${hash('sha256', data, 'base64url')}"`,
           'cache-control': 'private, no-cache',
         }
+        checkIfMatch(http.message.headers, headers.etag)
         if (http.message.headers['if-none-match']?.includes(headers.etag) === true)
           http.response.writeHead(304, headers).end()
         else respond(http.response, 200, 'application/octet-stream', data, headers)

@@ -6,8 +6,9 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../base/options.ts'
-import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
+import { printStderr, writeJson, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
+import { dryRunFlag, type GuardOptions, writeOutcome } from '../preview/guard.ts'
 
 export function addConnectionCommand(program: Command): void {
   const connection = program.command('connection').description('list and close client connections')
@@ -22,7 +23,8 @@ export function addConnectionCommand(program: Command): void {
     .action((o: { readonly limit?: number }, command: Command) => list(o, globalsOf(command)))
   add('close', 'close a connection; SDK clients reconnect without losing data', 'close 42')
     .argument('<id>', 'id from `logloom connection list` on the same broker', integer(1))
-    .action((id: number, _, command: Command) => close(id, globalsOf(command)))
+    .option(...dryRunFlag)
+    .action((id: number, _, command: Command) => close(id, command.optsWithGlobals()))
 }
 
 function list(options: { readonly limit?: number }, { url, format }: GlobalOptions): Promise<void> {
@@ -49,9 +51,9 @@ function list(options: { readonly limit?: number }, { url, format }: GlobalOptio
 }
 
 /** @throws INVALID_REQUEST if there is no such connection */
-function close(id: number, { url, format }: GlobalOptions): Promise<void> {
-  return withBroker(url, async client => {
-    const closed = await client.admin().closeConnection(id)
+function close(id: number, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    const closed = await client.admin().closeConnection(id, { dryRun: o.dryRun })
     if (!closed)
       throw new LogloomError(
         'INVALID_REQUEST',
@@ -59,6 +61,6 @@ function close(id: number, { url, format }: GlobalOptions): Promise<void> {
         { connection: id },
         { hint: 'run `logloom connection list` to see the open connections' },
       )
-    return writeResult(format, { connection: id, closed }, `closed connection ${id}\n`)
+    return writeOutcome(o, { connection: id, closed }, `closed connection ${id}\n`)
   })
 }

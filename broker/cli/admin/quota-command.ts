@@ -9,6 +9,7 @@ import { UsageError } from '../base/exit-codes.ts'
 import { examples, type GlobalOptions, globalsOf, size } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
+import { dryRunFlag, type GuardOptions, writeOutcome } from '../preview/guard.ts'
 
 type Kind = keyof Quota
 /** `none` removes the limit. */
@@ -70,11 +71,12 @@ export function addQuotaCommand(program: Command): void {
       '--client-id <id>',
       "remove the quota of this Kafka client.id instead; '*' is the default client quota",
     )
+    .option(...dryRunFlag)
     .addHelpText('after', examples('logloom quota delete User:alice'))
     .action((principal: string | undefined, o: EntityOptions, command: Command) =>
       principal !== undefined && o.clientId === undefined
-        ? remove(principal, globalsOf(command))
-        : removeClient(entityOf(principal, o), globalsOf(command)),
+        ? remove(principal, command.optsWithGlobals())
+        : removeClient(entityOf(principal, o), command.optsWithGlobals()),
     )
 }
 
@@ -112,10 +114,10 @@ function list({ url, format }: GlobalOptions): Promise<void> {
   })
 }
 
-function remove(principal: string, { url, format }: GlobalOptions): Promise<void> {
-  return withBroker(url, async client => {
-    const removed = await client.admin().setQuota(principal, null)
-    return writeResult(format, removed, `removed the quota of ${principal}\n`)
+function remove(principal: string, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    const removed = await client.admin().setQuota(principal, null, { dryRun: o.dryRun })
+    return writeOutcome(o, removed, `removed the quota of ${principal}\n`)
   })
 }
 
@@ -153,10 +155,10 @@ function changeClient(
   })
 }
 
-function removeClient(entity: QuotaEntity, { url, format }: GlobalOptions): Promise<void> {
-  return withBroker(url, async client => {
-    await client.admin().setClientQuota(entity, null)
-    return writeResult(format, { entity, quota: null }, 'removed the client quota\n')
+function removeClient(entity: QuotaEntity, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    await client.admin().setClientQuota(entity, null, { dryRun: o.dryRun })
+    return writeOutcome(o, { entity, quota: null }, 'removed the client quota\n')
   })
 }
 

@@ -6,6 +6,7 @@ import { withBroker } from '../base/broker-client.ts'
 import { type GlobalOptions, globalsOf, subcommandFactory } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
+import { dryRunFlag, type GuardOptions, writeOutcome } from '../preview/guard.ts'
 
 export function addScramCommand(program: Command): void {
   const scram = program
@@ -17,7 +18,10 @@ export function addScramCommand(program: Command): void {
   )
   add('delete', "delete a SCRAM user's passwords, and close its connections", 'delete User:alice')
     .argument('<principal>', 'User:NAME')
-    .action((principal: string, _, command: Command) => remove(principal, globalsOf(command)))
+    .option(...dryRunFlag)
+    .action((principal: string, _, command: Command) =>
+      remove(principal, command.optsWithGlobals()),
+    )
 }
 
 function list({ url, format }: GlobalOptions): Promise<void> {
@@ -34,8 +38,8 @@ function list({ url, format }: GlobalOptions): Promise<void> {
   })
 }
 
-function remove(principal: string, { url, format }: GlobalOptions): Promise<void> {
-  return withBroker(url, async client => {
+function remove(principal: string, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async client => {
     const all = await client.admin().listScramCredentials()
     const deleted = all.filter(each => each.principal === principal)
     if (deleted.length === 0)
@@ -45,7 +49,8 @@ function remove(principal: string, { url, format }: GlobalOptions): Promise<void
         { principal },
         { hint: 'see `logloom scram list`' },
       )
-    for (const credential of deleted) await client.admin().deleteScramCredential(credential)
-    return writeResult(format, { deleted }, `deleted ${principal}\n`)
+    for (const credential of deleted)
+      await client.admin().deleteScramCredential(credential, { dryRun: o.dryRun })
+    return writeOutcome(o, { deleted }, `deleted ${principal}\n`)
   })
 }

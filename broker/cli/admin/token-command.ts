@@ -15,6 +15,7 @@ import {
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatTable } from '../base/table.ts'
+import { dryRunFlag, type GuardOptions, writeOutcome } from '../preview/guard.ts'
 
 interface CreateOptions {
   readonly principal: string
@@ -64,7 +65,8 @@ export function addTokenCommand(program: Command): void {
     'revoke k3j9x0q2m5v8t1aa',
   )
     .argument('<id>', 'id from `logloom token list`')
-    .action((id: string, _, command: Command) => revoke(id, globalsOf(command)))
+    .option(...dryRunFlag)
+    .action((id: string, _, command: Command) => revoke(id, command.optsWithGlobals()))
   add(
     'revoke-subject',
     "invalidate an end user's existing tokens, and close their connections",
@@ -135,10 +137,10 @@ function list(o: GlobalOptions): Promise<void> {
   })
 }
 
-function revoke(id: string, o: GlobalOptions): Promise<void> {
+function revoke(id: string, o: GuardOptions): Promise<void> {
   return withBroker(o.url, async client => {
-    const revoked = await client.admin().revokeToken(id)
-    return writeResult(o.format, revoked, `revoked ${revoked.tokenId} of ${revoked.principal}\n`)
+    const revoked = await client.admin().revokeToken(id, { dryRun: o.dryRun })
+    return writeOutcome(o, revoked, `revoked ${revoked.tokenId} of ${revoked.principal}\n`)
   })
 }
 

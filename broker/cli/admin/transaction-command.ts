@@ -4,8 +4,9 @@ import type { Command } from 'commander'
 import { LogloomError } from '../../../wire/errors.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../base/options.ts'
-import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
+import { printStderr, writeJson, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
+import { dryRunFlag, type GuardOptions, writeOutcome } from '../preview/guard.ts'
 
 export function addTransactionCommand(program: Command): void {
   const transaction = program
@@ -22,7 +23,8 @@ export function addTransactionCommand(program: Command): void {
     .action((o: { readonly limit?: number }, command: Command) => list(o, globalsOf(command)))
   add('abort', 'abort an open transaction; its producer must start a new one', 'abort 17')
     .argument('<id>', 'id from `logloom transaction list`', integer(1))
-    .action((id: number, _, command: Command) => abort(id, globalsOf(command)))
+    .option(...dryRunFlag)
+    .action((id: number, _, command: Command) => abort(id, command.optsWithGlobals()))
 }
 
 function list(options: { readonly limit?: number }, { url, format }: GlobalOptions): Promise<void> {
@@ -57,9 +59,9 @@ function list(options: { readonly limit?: number }, { url, format }: GlobalOptio
 }
 
 /** @throws INVALID_TXN_STATE if the transaction has already ended */
-function abort(id: number, { url, format }: GlobalOptions): Promise<void> {
-  return withBroker(url, async client => {
-    const aborted = await client.admin().abortTransaction(id)
+function abort(id: number, o: GuardOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    const aborted = await client.admin().abortTransaction(id, { dryRun: o.dryRun })
     if (!aborted)
       throw new LogloomError(
         'INVALID_TXN_STATE',
@@ -67,6 +69,6 @@ function abort(id: number, { url, format }: GlobalOptions): Promise<void> {
         { transaction: id },
         { hint: 'run `logloom transaction list` to see the open transactions' },
       )
-    return writeResult(format, { transaction: id, aborted }, `aborted transaction ${id}\n`)
+    return writeOutcome(o, { transaction: id, aborted }, `aborted transaction ${id}\n`)
   })
 }

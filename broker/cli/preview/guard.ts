@@ -14,7 +14,7 @@ import {
 import { canPrompt, confirm } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'
-import { printStderr, writeJson, writeText } from '../base/output.ts'
+import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 
 export interface GuardOptions extends GlobalOptions {
@@ -41,6 +41,23 @@ const unavailable: Preview = {
 /** Adds `--dry-run` and `--yes`. */
 export function withGuardFlags(command: Command, dryRun = 'show what would be deleted'): Command {
   return command.option('--dry-run', dryRun).option('--yes', 'do not ask for confirmation')
+}
+
+/** The flag and help text of `--dry-run`, for a command that does not ask. */
+export const dryRunFlag = ['--dry-run', 'check the command, and change nothing'] as const
+
+/** Writes the result of a command with {@link dryRunFlag}. `text` says what the real run has done. */
+export function writeOutcome(
+  { format, dryRun }: GuardOptions,
+  result: object,
+  text: string,
+): Promise<void> {
+  if (dryRun !== true) return writeResult(format, result, text)
+  return writeResult(
+    format,
+    { ...result, dryRun },
+    `would have ${text}dry run: nothing was changed\n`,
+  )
 }
 
 /**

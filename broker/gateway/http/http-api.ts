@@ -18,6 +18,7 @@ import { lostHeader } from './read-records.ts'
 import { bearerOf, forwardedPrefixOf, HttpRequest } from './request.ts'
 import { type Route, type RouteContext, routes } from './routes.ts'
 import { sessionTokenOf } from './session.ts'
+import { rejectUnsupportedInput } from './unsupported-input.ts'
 
 const allowedHeaders = [
   'authorization',
@@ -150,6 +151,8 @@ export class HttpApi {
       const caller = new HttpCaller(context, principal, message, response, requests, memory)
       const http = new HttpRequest(context, message, response, caller, account, connection)
       try {
+        const checking = rejectUnsupportedInput(http, route)
+        if (checking !== undefined) await checking
         await route.run(http, namesOf(match), this.routeContext)
       } finally {
         http.end()

@@ -43,8 +43,8 @@ const statuses: Readonly<Record<string, number>> = {
   STORAGE_FULL: 507,
 }
 
-function statusOf({ code }: LogloomError): number {
-  return statuses[code] ?? 400
+function statusOf({ code, details }: LogloomError): number {
+  return 'contentEncoding' in details ? 415 : (statuses[code] ?? 400)
 }
 
 export function errorBody(error: LogloomError): string {
@@ -83,6 +83,7 @@ export async function sendError(
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
     ...(status === 401 ? { 'www-authenticate': 'Bearer' } : {}),
+    ...(status === 415 ? { 'accept-encoding': 'identity' } : {}),
     ...(isTemporary ? { 'retry-after': String(Math.max(1, seconds)) } : {}),
     ...(message.complete ? {} : { connection: 'close' }),
   })

@@ -6,7 +6,6 @@ import { type Input, InputMemory } from '../../core/load/input-memory.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { HttpConnection } from './http-connection.ts'
-import { invalid } from './http-error.ts'
 
 /** Less than on a WebSocket, because a client's concurrent requests share its link. */
 const progressBytes = 32 << 10
@@ -55,10 +54,12 @@ export class RequestBody implements Input {
   async readChunk(waitMs: number): Promise<Buffer | undefined> {
     const { message } = this
     const encoding = message.headers['content-encoding'] ?? 'identity'
-    if (encoding !== 'identity')
-      throw invalid(
-        `content-encoding ${encoding.slice(0, 40)} is not supported: send the body uncompressed`,
-      )
+    if (!/^(identity)?$/i.test(encoding)) {
+      const contentEncoding = encoding.slice(0, 40)
+      const hint = 'send the body uncompressed'
+      const problem = `content-encoding ${contentEncoding} is not supported`
+      throw new LogloomError('INVALID_REQUEST', problem, { contentEncoding }, { hint })
+    }
     if (message.readableLength === 0 && !message.complete && !message.destroyed)
       await new Promise<void>(resolve => {
         const wake = (): void => {

@@ -13,6 +13,7 @@ import {
   RequestPipeline,
 } from '../../service/request-pipeline.ts'
 import type { Requests } from '../../service/requests.ts'
+import { parseBoolParam } from '../query.ts'
 import type { HttpCaller } from './http-caller.ts'
 import type { HttpConnection } from './http-connection.ts'
 import { type BodyLimit, RequestBody } from './request-body.ts'
@@ -56,6 +57,13 @@ export class HttpRequest {
     this.account = account
     this.query = /\?(.*)/.exec(message.url ?? '')?.[1] ?? ''
     this.pipeline = new RequestPipeline(context, caller, account, () => {})
+  }
+
+  /** For a route with the parameter `dryRun`. @throws INVALID_REQUEST */
+  get isDryRun(): boolean {
+    return (
+      parseBoolParam('dryRun', new URLSearchParams(this.query).get('dryRun') ?? undefined) === true
+    )
   }
 
   /** Runs a service operation with authorization, quotas and metrics, optionally with another handler. */

@@ -1,13 +1,16 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
+import { dryDeleteGroup, dryDeleteTopic, type Query } from '../../../wire/dry-runs.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { measureJson } from '../../../wire/text/json-text.ts'
+import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import type { GeneralOperation } from '../../service/operations.ts'
 import type { Requests } from '../../service/requests.ts'
 import { parsers } from '../parse/parsers.ts'
 import { parseQuery, parseUintParam } from '../query.ts'
 import { invalid } from './http-error.ts'
+import { checkCreated, createHeaders } from './preconditions.ts'
 import { readRecords } from './read-records.ts'
 import type { HttpRequest } from './request.ts'
 import { openSession } from './session.ts'
@@ -45,6 +48,8 @@ export interface Route<Request = HttpRequest> {
 
 /** Array elements and members in a JSON body. Records are not parsed, so they do not count. */
 export const bodyElementsMax = 200_000
+
+export const dryRunParameters = { dryRun: 'true: only check the request, and delete nothing' }
 
 const from = 'beginning, end, an offset, -N for the last N, or @TIME in ISO 8601'
 const as = 'json: embed JSON values instead of quoting them, and decode records that have a schema'
@@ -86,27 +91,30 @@ export const routes: readonly Route[] = [
     method: 'PUT',
     path: '/topics/{topic}',
     summary: 'Create a topic; an existing one is left unchanged',
+    headers: createHeaders,
     body: 'NewTopic',
     responseSchema: 'Object',
     run: async (http, [topic]) => {
       const { partitions, config, ...others } = await readJsonObject(http)
       rejectUnknownFields(others)
       const fields = { op: 'createTopic', topic, partitions, config, ifNotExists: true }
-      await reply(http, 'createTopic', parsers.createTopic(fields))
+      const response = await http.call('createTopic', parsers.createTopic(fields))
+      checkCreated(http.message.headers, response['created'])
+      http.json(200, JSON.stringify(response))
     },
   },
-  objectRoute('DELETE', '/topics/{topic}', 'Delete a topic and its records', (http, [topic = '']) =>
-    reply(http, 'deleteTopic', { topic }),
+  deleteRoute('/topics/{topic}', 'Delete a topic and its records', dryDeleteTopic, (http, topic) =>
+    http.call('deleteTopic', { topic }),
   ),
   objectRoute('GET', '/groups', 'List consumer groups', http => reply(http, 'listGroups', {})),
   objectRoute('GET', '/groups/{group}', 'Describe a consumer group', (http, [group = '']) =>
     reply(http, 'describeGroup', { group }),
   ),
-  objectRoute(
-    'DELETE',
+  deleteRoute(
     '/groups/{group}',
     'Delete a consumer group without members',
-    (http, [group = '']) => reply(http, 'deleteGroup', { group }),
+    dryDeleteGroup,
+    (http, group) => http.call('deleteGroup', { group }),
   ),
   {
     method: 'GET',
@@ -136,11 +144,11 @@ export const routes: readonly Route[] = [
     run: async (http, [group]) => {
       const { offsets, ...others } = await readJsonObject(http)
       rejectUnknownFields(others)
-      await reply(
-        http,
-        'commitOffsets',
-        parsers.commitOffsets({ op: 'commitOffsets', group, offsets }),
-      )
+      const request = parsers.commitOffsets({ op: 'commitOffsets', group, offsets })
+      // `committedAt` is in the response of GET.
+      const known = ['topic', 'partition', 'offset', 'metadata', 'generation', 'committedAt']
+      for (const row of offsets as readonly object[]) rejectUnknownFields(row, known)
+      await reply(http, 'commitOffsets', request)
     },
   },
   objectRoute(
@@ -161,6 +169,22 @@ function objectRoute(
   return { method, path, summary, responseSchema: 'Object', run }
 }
 
+function deleteRoute(
+  path: string,
+  summary: string,
+  dryRun: (query: Query, name: string) => Promise<object>,
+  remove: (http: HttpRequest, name: string) => Promise<object>,
+): Route {
+  const run: Route['run'] = async (http, [name = '']) => {
+    const query = ((op, fields) => http.call(op as GeneralOperation, fields as never)) as Query
+    const result = http.isDryRun
+      ? { ...(await dryRun(query, name)), dryRun: true }
+      : await remove(http, name)
+    http.json(200, JSON.stringify(result))
+  }
+  return { ...objectRoute('DELETE', path, summary, run), parameters: dryRunParameters }
+}
+
 async function reply<Op extends GeneralOperation>(
   http: HttpRequest,
   op: Op,
@@ -179,14 +203,17 @@ export function parseJsonObject(body: string): Record<string, unknown> {
   const text = body.trim()
   if (text === '') return {}
   checkShape(text)
+  let value: unknown
   try {
-    const value: unknown = JSON.parse(text)
-    if (typeof value === 'object' && value !== null && !Array.isArray(value))
-      return value as Record<string, unknown>
+    value = JSON.parse(text)
   } catch (error) {
     throw invalid(`the body is not JSON: ${(error as Error).message.slice(0, 200)}`)
   }
-  throw invalid('the body is not a JSON object')
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw invalid('the body is not a JSON object')
+  const repeated = findRepeatedKey(text)
+  if (repeated !== undefined) throw invalid(`the body has the field ${repeated.slice(0, 60)} twice`)
+  return value as Record<string, unknown>
 }
 
 /** Runs before `JSON.parse`, which would allocate all values in one step. @throws INVALID_REQUEST */
@@ -206,7 +233,7 @@ function checkShape(text: string): void {
 }
 
 /** @throws INVALID_REQUEST */
-export function rejectUnknownFields(others: object): void {
-  const [name] = Object.keys(others)
+export function rejectUnknownFields(fields: object, known: readonly string[] = []): void {
+  const name = Object.keys(fields).find(each => !known.includes(each))
   if (name !== undefined) throw invalid(`unknown field ${name.slice(0, 60)}`)
 }

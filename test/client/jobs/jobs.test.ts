@@ -209,7 +209,7 @@ describe('adding and working', () => {
 
 it.each([
   ['add', ['welcome', { id: 'u7' }, { delay: 60_000 }], /two arguments, not three/],
-  ['clear', ['failed'], /takes no argument, not "failed"/],
+  ['clear', ['failed'], /takes no selection, not "failed"/],
   ['removeFinished', [{ olderThan: 5 }], /not \{ olderThan \}/],
   ['removeFinished', [{ olderThanMs: -1 }], /olderThanMs must be a number from 0 to \d+, not -1/],
 ] as const)(

@@ -113,7 +113,8 @@ function statusOf(
       return expected === 0 && Number(actual) < producerInFlightMax ? [409, gap] : undefined
     case 'OFFSET_CONFLICT':
     case 'CONFLICT':
-      return [409]
+      // A failed precondition keeps its 412.
+      return 'header' in details ? undefined : [409]
     case 'OFFSET_TRIMMED':
       return [410]
     case 'OFFSET_OUT_OF_RANGE':

@@ -5,6 +5,7 @@ import { beginningOf } from '../../../core/state/topics/managed-topics.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 import type { ApplicationOperation, ApplicationRequest } from '../../../gateway/application.ts'
 import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { checkIfMatch } from '../../../gateway/http/preconditions.ts'
 import { respond } from '../../../gateway/http/request.ts'
 import { topic as topicRule } from '../../../service/permissions.ts'
 import { contentTypeOf, isText } from '../content.ts'
@@ -101,6 +102,7 @@ async function read(
   if (live !== undefined && page.values.length === 0) return sendStatus(http, 204, headers)
   if (offset !== 'now') {
     const etag = etagOf(stream, from, last, findTimelineSuffix(http, stream.id, last.next))
+    checkIfMatch(http.message.headers, etag)
     Object.assign(headers, { etag, 'cache-control': cacheControl })
     const known = headerOf(http, 'if-none-match')?.split(',') ?? []
     if (known.some(each => each.trim().replace(/^W\//, '') === etag))

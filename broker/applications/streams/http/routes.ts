@@ -2,6 +2,8 @@
 // names a stream, so no other topic can be reached.
 
 import type { ApplicationRequest, ApplicationRoute } from '../../../gateway/application.ts'
+import { createHeaders } from '../../../gateway/http/preconditions.ts'
+import { dryRunParameters } from '../../../gateway/http/routes.ts'
 import { pathPrefix, securityHeaders, sendProtocolError, topicOfPath } from './protocol.ts'
 import { get, head } from './read.ts'
 import { type Producers, post, put, remove } from './write.ts'
@@ -45,6 +47,7 @@ export const streamRoutes = (producers: Producers): readonly ApplicationRoute[] 
     headers: {
       'Stream-TTL': 'seconds without a read or write after which it expires',
       'Stream-Expires-At': 'the time at which it expires, in RFC 3339',
+      ...createHeaders,
       ...closed,
     },
     body: 'Bytes',
@@ -69,8 +72,15 @@ export const streamRoutes = (producers: Producers): readonly ApplicationRoute[] 
       live: 'long-poll or sse: wait for more',
       cursor: 'the Stream-Cursor of the previous live response',
     },
-    headers: { 'Last-Event-ID': 'with live=sse: replaces offset' },
+    headers: {
+      'If-Match': 'entity tags of this range',
+      'Last-Event-ID': 'with live=sse: replaces offset',
+    },
     statuses: { 204: 'Nothing new', 304: 'Not modified', 410: 'The offset is gone' },
   }),
-  route('DELETE', remove, { summary: 'Delete a stream', statuses: { 204: 'Deleted' } }),
+  route('DELETE', remove, {
+    summary: 'Delete a stream',
+    parameters: dryRunParameters,
+    statuses: { 204: 'Deleted' },
+  }),
 ]

@@ -7,6 +7,7 @@ import { parseIsoTime } from '../../../../wire/text/iso-time.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 import type { ApplicationOperation, ApplicationRequest } from '../../../gateway/application.ts'
 import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { checkCreated } from '../../../gateway/http/preconditions.ts'
 import { forwardedPrefixOf } from '../../../gateway/http/request.ts'
 import { buildBatches, contentTypeOf, defaultContentType, mediaTypeOf } from '../content.ts'
 import { currentStream, partitionOfStream, streamClosed } from '../directory.ts'
@@ -67,6 +68,7 @@ export async function put(http: ApplicationRequest, topic: string): Promise<void
   const parse = (): NewStream => ({ ...options, initial })
   await http.run({ op: 'createStream', operation, parse, bytes: body.length })
   const { topic: stream, created } = outcome as NonNullable<typeof outcome>
+  checkCreated(http.message.headers, created)
   const isClosed = isClosedStream(stream)
   if (!created && !(hasOptions(stream, options) && isClosed === (close !== undefined)))
     throw streamExists(topic, 'it has another content type, TTL, expiry time or state: see HEAD')
@@ -84,6 +86,11 @@ export async function post(
   producers: Producers,
 ): Promise<void> {
   const [close, writer] = [parseClose(http), parseWriter(http)]
+  if (writer === undefined && headerOf(http, 'idempotency-key') !== undefined)
+    throw badRequest(
+      'Idempotency-Key does not apply to streams',
+      'use Producer-Id, Producer-Epoch and Producer-Seq',
+    )
   const headers = {
     topic,
     close,
@@ -107,7 +114,10 @@ export async function post(
 }
 
 export async function remove(http: ApplicationRequest, topic: string): Promise<void> {
-  await http.send('deleteStream', deleteOperation, { stream: streamNameOf(topic) })
+  await http.send('deleteStream', deleteOperation, {
+    stream: streamNameOf(topic),
+    dryRun: http.isDryRun,
+  })
   sendStatus(http, 204, {})
 }
 

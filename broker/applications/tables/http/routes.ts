@@ -1,7 +1,13 @@
 // The HTTP routes of tables (docs/develop/http.md).
 
 import { tableLimits } from '../../../../wire/tables.ts'
-import { type Route, readJsonObject, rejectUnknownFields } from '../../../gateway/http/routes.ts'
+import { checkCreated, createHeaders } from '../../../gateway/http/preconditions.ts'
+import {
+  dryRunParameters,
+  type Route,
+  readJsonObject,
+  rejectUnknownFields,
+} from '../../../gateway/http/routes.ts'
 import { percentDecode } from '../../../gateway/query.ts'
 import { createTableOperation, listTablesOperation } from '../admin.ts'
 import { listRows } from './list-rows.ts'
@@ -53,13 +59,16 @@ export const tableRoutes = (streamRows: typeof listRows): readonly Route[] => [
     method: 'PUT',
     path: '/tables/{table}',
     summary: 'Create a table; an existing one is left unchanged',
+    headers: createHeaders,
     body: 'NewTable',
     responseSchema: 'Object',
     run: async (http, [table]) => {
       const { config, ...others } = await readJsonObject(http)
       rejectUnknownFields(others)
       const fields = { table, config, ifNotExists: true }
-      http.json(200, JSON.stringify(await http.send('createTable', createTableOperation, fields)))
+      const reply = await http.send('createTable', createTableOperation, fields)
+      checkCreated(http.message.headers, reply['created'])
+      http.json(200, JSON.stringify(reply))
     },
   },
   {
@@ -107,6 +116,7 @@ export const tableRoutes = (streamRows: typeof listRows): readonly Route[] => [
     ...row,
     method: 'DELETE',
     summary: 'Delete a row, if there is one',
+    parameters: dryRunParameters,
     responseSchema: 'RowWritten',
     statuses: failed,
     run: (http, [table = '', key = '']) => deleteRow(http, table, percentDecode(key)),

@@ -6,6 +6,11 @@ import type { Frame } from '../../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../../wire/tables.ts'
 import { durationExamples, parseDuration } from '../../../../wire/text/units.ts'
 import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import {
+  failedPrecondition,
+  type Preconditions,
+  parsePreconditions,
+} from '../../../gateway/http/preconditions.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { respond } from '../../../gateway/http/request.ts'
 import type { BodyLimit } from '../../../gateway/http/request-body.ts'
@@ -14,12 +19,6 @@ import type { Handler } from '../../../service/context.ts'
 import { commitOperation } from '../commit.ts'
 import { type LookupResponse, lookup, lookupOperation } from '../lookup.ts'
 import type { TableCommitRequest, Write } from '../requests.ts'
-import {
-  entityTag,
-  failedPrecondition,
-  type Preconditions,
-  parsePreconditions,
-} from './preconditions.ts'
 
 const valueLimit: BodyLimit = {
   name: 'rowValueBytesMax',
@@ -75,9 +74,17 @@ export async function putRow(http: HttpRequest, table: string, key: Uint8Array):
 }
 
 export async function deleteRow(http: HttpRequest, table: string, key: Uint8Array): Promise<void> {
-  parseQuery(http.query, [])
   const preconditions = parsePreconditions(http.message.headers)
-  http.json(200, JSON.stringify(await commitRow(http, table, { key }, preconditions)))
+  if (!http.isDryRun)
+    return http.json(200, JSON.stringify(await commitRow(http, table, { key }, preconditions)))
+  const { topicId, rows } = (await http.send('lookup', lookupOperation, {
+    table,
+    key,
+  })) as LookupResponse
+  const etag = rows[0] && entityTag(topicId, rows[0].revision)
+  const failed = preconditions && failedPrecondition(preconditions, etag)
+  if (failed !== undefined) throw conflict(table, failed, etag)
+  http.json(200, JSON.stringify({ topicId, revision: -1, dryRun: true }))
 }
 
 async function commitRow(
@@ -125,6 +132,11 @@ function commitIf(
     }
     throw new LogloomError('THROTTLED', `too many concurrent writes to this row of table ${table}`)
   }
+}
+
+/** It includes the topic's id, because revisions start again when a table is recreated. */
+function entityTag(topicId: number, revision: number): string {
+  return `"${topicId}-${revision}"`
 }
 
 function conflict(table: string, header: string, current: string | undefined): LogloomError {

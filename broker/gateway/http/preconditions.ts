@@ -1,7 +1,8 @@
 // Entity tags, If-Match and If-None-Match (RFC 9110, 8.8.3 and 13).
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { invalid as badRequest } from './http-error.ts'
 
 /** `*`, or entity tags with their quotes and any `W/`. */
 type Tags = readonly string[]
@@ -13,11 +14,6 @@ export interface Preconditions {
 
 const tagPattern = /(?:W\/)?"[!#-~\x80-\xff]*"/g
 
-/** It includes the topic's id, because revisions start again when a table is recreated. */
-export function entityTag(topicId: number, revision: number): string {
-  return `"${topicId}-${revision}"`
-}
-
 /** Undefined for an unconditional request. @throws INVALID_REQUEST */
 export function parsePreconditions(headers: IncomingHttpHeaders): Preconditions | undefined {
   const ifMatch = parseTags('If-Match', headers['if-match'])
@@ -25,7 +21,7 @@ export function parsePreconditions(headers: IncomingHttpHeaders): Preconditions 
   return (ifMatch ?? ifNoneMatch) && { ifMatch, ifNoneMatch }
 }
 
-/** The first precondition that is false for a row with the tag `current`, which is undefined if there is no row. */
+/** The first precondition that is false for a resource with the tag `current`, which is undefined if there is none. */
 export function failedPrecondition(
   { ifMatch, ifNoneMatch }: Preconditions,
   current: string | undefined,
@@ -35,6 +31,28 @@ export function failedPrecondition(
   // Only this header uses the weak comparison.
   if (ifNoneMatch?.some(tag => matching.includes(tag.replace(/^W\//, '')))) return 'If-None-Match'
   return undefined
+}
+
+/** The error with status 412. */
+export function preconditionFailed(header: string, reason: string): LogloomError {
+  const hint = 'nothing was changed: check the condition'
+  return new LogloomError('CONFLICT', `${header} failed: ${reason}`, { header }, { hint })
+}
+
+/** The `headers` of a PUT that leaves an existing resource unchanged, and then calls {@link checkCreated}. */
+export const createHeaders = { 'If-None-Match': '* if it must not exist' }
+
+/** @throws CONFLICT if the resource existed although it must not */
+export function checkCreated(headers: IncomingHttpHeaders, created: unknown): void {
+  if (created !== true && headers['if-none-match'] === '*')
+    throw preconditionFailed('If-None-Match', 'it exists')
+}
+
+/** For a read whose route lists If-Match. @throws CONFLICT */
+export function checkIfMatch(headers: IncomingHttpHeaders, current: string): void {
+  const ifMatch = parseTags('If-Match', headers['if-match'])
+  if (failedPrecondition({ ifMatch, ifNoneMatch: undefined }, current))
+    throw preconditionFailed('If-Match', `the ETag is ${current}`)
 }
 
 function parseTags(name: string, text: string | undefined): Tags | undefined {
