@@ -15,10 +15,16 @@ import {
   packNumbers,
   packPage,
   pageBytesMax,
+  shareGroupRow,
   topicRow,
   unpackNumbers,
 } from '../../core/snapshot/rows.ts'
-import type { RestoredBatch, RestoredGroup } from '../../core/state/restore/commands.ts'
+import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
+import type {
+  RestoredBatch,
+  RestoredGroup,
+  RestoredSharePartition,
+} from '../../core/state/restore/commands.ts'
 import { partitionsMax } from '../../core/state/topics/topics.ts'
 import { type Leader, nameOf } from './kafka-source.ts'
 import type { SourceBatch } from './source-batches.ts'
@@ -161,6 +167,18 @@ export class HiddenTopic {
     for (let at = 0; at < rows.length; at += size) {
       const row: RestoredGroup = { group, assignor: 'sticky', offsets: rows.slice(at, at + size) }
       await this.call('restoreState', { kind: 'groups', page: packPage([groupRow(row)]) })
+    }
+  }
+
+  /** The share group delivers the records from these offsets on, which MUST NOT pass the ends that were written. */
+  async startShareGroup(group: string, offsets: readonly GroupOffset[]): Promise<void> {
+    const rules = { deliveryCountLimit: deliveryCountLimitDefault, keepsDead: false }
+    for (let at = 0; at < offsets.length; at += itemsPerRowMax) {
+      const partitions = offsets
+        .slice(at, at + itemsPerRowMax)
+        .map((each): RestoredSharePartition => [0, each.partition, each.offset, [0, 0, 0, 0], []])
+      const row = shareGroupRow({ group, ...rules, topics: [0], partitions })
+      await this.call('restoreState', { kind: 'shares', page: packPage([row]) })
     }
   }
 

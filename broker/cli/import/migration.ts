@@ -248,13 +248,13 @@ export class Migration {
     const time = importer.cluster.clock.wall()
     await importer.forEachCopy(async copy => {
       await copy.update(true)
-      for (const { group, offsets } of groups) {
-        const own = offsets.filter(({ topic }) => topic === copy.target.name)
-        await copy.target.commit(
-          group,
-          own.map(each => this.withinEnd(group, each, copy)),
-          time,
-        )
+      for (const { group, isShare, offsets } of groups) {
+        const own = offsets
+          .filter(({ topic }) => topic === copy.target.name)
+          .map(each => this.withinEnd(group, each, copy))
+        await (isShare
+          ? copy.target.startShareGroup(group, own)
+          : copy.target.commit(group, own, time))
       }
     })
     await importer.forEachCopy(({ target }) => target.finish())

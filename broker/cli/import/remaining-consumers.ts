@@ -16,8 +16,9 @@ export async function findRemainingConsumers(
   warn: (message: string) => void,
 ): Promise<readonly string[]> {
   const found: string[] = []
-  for (const { group, offsets, hasMembers } of groups) {
-    const local = await readLocalOffsets(connection, group, warn)
+  for (const { group, isShare, offsets, hasMembers } of groups) {
+    // Only its members advance a share group.
+    const local = isShare ? undefined : await readLocalOffsets(connection, group, warn)
     const ahead = offsets.find(({ topic, partition, offset }) => {
       const { start = 0, end = 0 } = finished.get(topic)?.state.partitions[partition] ?? {}
       // The cutover has lowered an offset beyond the end of the copy.

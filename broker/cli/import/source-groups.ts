@@ -1,10 +1,11 @@
-// Reads the consumer groups of the imported topics: their committed offsets, and whether they have members.
+// Reads the groups of the imported topics: their offsets, and whether they have members.
 
 import { checked, codeOf } from '../../../loglets/kafka/errors.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { consumerGroupDescribe } from '../../../wire/kafka/messages/consumer-groups.ts'
 import { describeGroups } from '../../../wire/kafka/messages/groups.ts'
 import { offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
+import { describeShareGroupOffsets } from '../../../wire/kafka/messages/share-admin.ts'
 import { readSubscription } from '../../core/state/groups/consumer-protocol.ts'
 import { listTopics, type SourceCluster } from './kafka-source.ts'
 import type { ListedGroup } from './listed-groups.ts'
@@ -19,6 +20,8 @@ export interface GroupOffset {
 
 export interface SourceGroup {
   readonly group: string
+  /** Its offsets are start offsets: the records below them are finished. */
+  readonly isShare: boolean
   /** Only in the imported topics. */
   readonly offsets: readonly GroupOffset[]
   readonly hasMembers: boolean
@@ -42,14 +45,16 @@ export async function readGroups(
 ): Promise<readonly SourceGroup[]> {
   if (topics.size === 0) return []
   const found = new Map<ListedGroup, SourceGroup>()
-  const candidates = listed.filter(({ type }) => type !== 'share')
   // A service that does not list a group may not know its partitions either, but still has its offsets.
-  const named = candidates.every(({ isListed }) => isListed)
+  const named = listed.every(({ isListed }) => isListed)
     ? null
     : await listPartitions(cluster, topics)
-  await forEachConcurrentDrained(candidates, requestsInFlightMax, async each => {
+  await forEachConcurrentDrained(listed, requestsInFlightMax, async each => {
     const partitions = each.isListed ? null : named
-    const stable = await readOffsets(each, topics, partitions, true)
+    const isShare = each.type === 'share'
+    const stable = await (isShare
+      ? readStartOffsets(each, topics)
+      : readOffsets(each, topics, partitions, true))
     const offsets = stable ?? (await readOffsets(each, topics, partitions, false)) ?? []
     const hasPendingOffsets = stable === undefined
     const hasOffsets = offsets.length > 0 || hasPendingOffsets
@@ -57,7 +62,7 @@ export async function readGroups(
     const subscriptions = isKnown ? [] : await readSubscriptions(each)
     const hasMembers = each.hasMembers ?? subscriptions.length > 0
     if (hasOffsets || subscriptions.flat().some(topic => topics.has(topic)))
-      found.set(each, { group: each.group, offsets, hasMembers, hasPendingOffsets })
+      found.set(each, { group: each.group, isShare, offsets, hasMembers, hasPendingOffsets })
   })
   return listed.flatMap(each => found.get(each) ?? [])
 }
@@ -99,8 +104,29 @@ async function readOffsets(
       offset,
       metadata: metadata ?? '',
     }))
-    .sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition)
+    .sort(byPartition)
 }
+
+async function readStartOffsets(
+  { group, coordinator }: ListedGroup,
+  topics: ReadonlySet<string>,
+): Promise<readonly GroupOffset[]> {
+  const subject = `the offsets of the share group ${group}`
+  const { groups } = await coordinator().send(describeShareGroupOffsets, {
+    groups: [{ groupId: group, topics: null }],
+  })
+  return checked(subject, groups[0])
+    .topics.filter(({ name }) => topics.has(name))
+    .flatMap(({ name, partitions }) =>
+      partitions
+        .filter(row => checked(subject, row).startOffset >= 0)
+        .map(row => ({ topic: name, partition: row.index, offset: row.startOffset, metadata: '' })),
+    )
+    .sort(byPartition)
+}
+
+const byPartition = (a: GroupOffset, b: GroupOffset): number =>
+  a.topic.localeCompare(b.topic) || a.partition - b.partition
 
 /** The topics of each member. Empty if the source does not describe groups. */
 async function readSubscriptions(listed: ListedGroup): Promise<readonly (readonly string[])[]> {

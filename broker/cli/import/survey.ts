@@ -14,7 +14,6 @@ import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import type { SourceCluster, SourceTopic } from './kafka-source.ts'
-import { listAllGroups } from './listed-groups.ts'
 import type { Migration } from './migration.ts'
 import { isUnsupported } from './optional-request.ts'
 import { readOffsetsRetentionMs } from './source-settings.ts'
@@ -117,16 +116,10 @@ export async function listOmissions(
   cluster: SourceCluster,
   copies: readonly TopicCopy[],
 ): Promise<readonly string[]> {
-  const shareGroups = (await listAllGroups(cluster)).groups
-    .filter(({ type }) => type === 'share')
-    .map(each => each.group)
   return [
     ...(await describeAll('ACL', '`logloom acl`', () => listAcls(cluster))),
     ...(await describeAll('SCRAM user', '`logloom scram`', () => listUsers(cluster))),
     ...(await describeAll('client quota', '`logloom quota`', () => listQuotas(cluster))),
-    ...(shareGroups.length > 0
-      ? [`the positions of the share groups ${formatList(shareGroups)}`]
-      : []),
     ...copies.flatMap(omissionsOf),
   ]
 }
