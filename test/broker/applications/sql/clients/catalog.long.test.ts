@@ -154,7 +154,7 @@ describe('the catalog', () => {
     expect((await server.executions()) - before).toBe(6)
     const series = `select floor(extract(epoch from _timestamp) / 1e10) * 1e10 as "time", count(id) from "Shop.orders"
       where _timestamp between '2020-01-01T00:00:00.1Z' and '2200-01-01T00:00:00Z' group by 1 order by 1`
-    expect(await cells(series)).toEqual([0, '250'])
+    expect(await cells(series)).toEqual(['0', '250'])
   })
 
   it("leaves users' queries alone, also if their names are PostgreSQL's", async () => {

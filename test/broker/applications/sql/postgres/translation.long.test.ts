@@ -82,14 +82,14 @@ it.each([
   expect(await parameterTypesOf(text)).toEqual(oids)
 })
 
-it("keeps the names of columns, and DuckDB's meaning on other protocols", async () => {
+it("gives columns PostgreSQL's names, and keeps DuckDB's meaning on other protocols", async () => {
   const text = String.raw`select *, 0.1::float, s like 'a\_' from (select 'a_' as s, E'\u00e9')`
   const { fields, rows } = await db.query({ text, rowMode: 'array' })
   const { columns = [], rows: [other = {}] = [] } = await overHttp(broker, text)
-  expect(fields.map(({ name }) => name)).toEqual(columns.map(({ name }) => name))
+  expect(fields.map(({ name }) => name)).toEqual(['s', '?column?', 'float8', '?column?'])
   expect(rows).toEqual([['a_', 'é', 0.1, true]])
   expect([columns[2]?.type, Object.values(other).at(-1)]).toEqual(['FLOAT', false])
-  expect(await cells('select 7 / 2, [1, 2][-1], 0.1::real::double > 0.1')).toEqual([3.5, 2, true])
+  expect(await cells('select 7 / 2, [1, 2][-1], 0.1::real::double > 0.1')).toEqual([3, null, true])
 })
 
 it('gives a string the type of the other operand, also without a table', async () => {
@@ -117,7 +117,7 @@ it('does not round a string that is subtracted from a timestamp of lower precisi
   expect(await cells(text, [time])).toEqual(['00:00:00.2496', '00:00:00.7504'])
 })
 
-it('translates a definition, or warns', async () => {
+it('translates a definition, or rejects it', async () => {
   await cells(String.raw`create table d ("é" float, b float(24), c bytea default '\x6869',
     l float[] default '{1.5}', s text default E'\u00e9' check (s not like 'a\_'))`)
   expect(notices).toEqual([])
@@ -125,9 +125,14 @@ it('translates a definition, or warns', async () => {
   expect(await cells(insert)).toEqual([1234567.89, 1234567.9, hi, [1.5], 'é'])
   await db.query("insert into d (s) values ('ab')")
   await expect(db.query("insert into d (s) values ('a_')")).rejects.toMatchObject({ code: '23514' })
-  await cells('create table e (a struct(b float))')
-  expect(notices).toEqual([expect.stringContaining('float has 4 bytes')])
-  const deep = `create table f (a float check (a > 1${'+1'.repeat(8000)}))`
+  for (const columns of [
+    'a struct(b float)',
+    'a struct(b numeric)',
+    "s text check (s similar to 'a%')",
+    't time check (extract(second from t) < 30)',
+  ])
+    await expect(db.query(`create table e (${columns})`)).rejects.toMatchObject({ code: '0A000' })
+  const deep = `create table f (a double check (a > 1${'+1'.repeat(8000)}))`
   await expect(db.query(deep)).rejects.toMatchObject({ code: expect.stringMatching(/^42/) })
 })
 
