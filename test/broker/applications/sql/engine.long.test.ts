@@ -199,7 +199,8 @@ describe('fields', () => {
     expect(await rows(`insert into ${table} values ($1); from ${table}`, fitting)).toEqual([
       [fitting],
     ])
-    await client.table(table).put(other, '{}')
+    await expect(client.table(table).put(other, '{}')).rejects.toThrow(`"${other}"`)
+    await client.producer().send(table, { key: other, value: '{}' })
     expect((await errorOf(`from ${table}`)).message).toContain(`"${other}"`)
   })
 
