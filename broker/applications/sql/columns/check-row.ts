@@ -4,7 +4,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { sqlColumnsKey } from '../../../../wire/sql.ts'
 import { entriesOf } from '../../../../wire/text/json-text.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
-import { keyCheckOf, memberOf } from './conversions.ts'
+import { keyCheckOf, memberOf } from '../session/conversions.ts'
 import { type DeclaredColumn, declaredColumnsOf } from './declared-columns.ts'
 
 type Table = Pick<TopicState, 'name' | 'config'>
@@ -29,7 +29,8 @@ export function checkRow(table: Table, key: Uint8Array, value: Uint8Array): void
     if (fits) continue
     throw new LogloomError(
       'INVALID_RECORD',
-      `column ${name} of ${table.name} is ${type}, but row ${JSON.stringify(keyText)} has the value ${json.slice(0, 100)}`,
+      `column ${name} of ${table.name} is ${type}, ` +
+        `but row ${JSON.stringify(keyText)} has the value ${json.slice(0, 100)}`,
       { topic: table.name, column: name },
       { hint: `correct the value, or change the table's columns in its setting ${sqlColumnsKey}` },
     )

@@ -1,7 +1,6 @@
 // Reads the names and types in a column list without DuckDB, which a broker need not have. A type that it does not
 // know accepts any value, and is checked only when a statement reads it.
 
-import { nameOf, type Token, tokenize } from '../session/lexer.ts'
 import {
   type Conversion,
   decimalConversion,
@@ -9,7 +8,8 @@ import {
   listConversion,
   scalarConversion,
   structConversion,
-} from './conversions.ts'
+} from '../session/conversions.ts'
+import { nameOf, type Token, tokenize } from '../session/lexer.ts'
 
 export interface DeclaredColumn {
   readonly name: string

@@ -1,4 +1,4 @@
-// The conversions of ../columns/conversions.ts for DuckDB's types.
+// The conversions of ../session/conversions.ts for DuckDB's types.
 
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellKindOf } from '../../../../wire/sql.ts'
@@ -12,7 +12,7 @@ import {
   scalarConversion,
   stringConversion,
   structConversion,
-} from '../columns/conversions.ts'
+} from '../session/conversions.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 import { forms, skipDigits } from './json-fields.ts'
 import { replaceInType, typeName } from './results.ts'

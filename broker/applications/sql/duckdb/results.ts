@@ -15,7 +15,7 @@ import type {
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../wire/sql.ts'
 import { strictJson } from '../../../../wire/text/json-text.ts'
-import { floatText } from '../columns/conversions.ts'
+import { floatText } from '../session/conversions.ts'
 import { quoteName } from '../session/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { surrogates } from './lone-surrogates.ts'

@@ -6,7 +6,7 @@ import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
 import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
 import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { jsonHeaders } from '../../../core/batches/json-record.ts'
-import { keyCheckOf, withZone } from '../columns/conversions.ts'
+import { keyCheckOf, withZone } from '../session/conversions.ts'
 import { sqlError } from '../session/errors.ts'
 import { quoteName, quoteString } from '../session/lexer.ts'
 import type { ScanFilter } from '../session/messages.ts'
@@ -166,7 +166,8 @@ export class Scan {
       if (this.problem !== undefined && this.policy.copiesAll && !this.isPreloaded)
         throw sqlError(
           'dataException',
-          `the record of ${quoteName(this.relation.name)} at ${this.location()} would be copied as nulls: ${this.problem}`,
+          `the record of ${quoteName(this.relation.name)} at ${this.location()} ` +
+            `would be copied as nulls: ${this.problem}`,
           'copy _value instead of its fields, or choose the records with WHERE',
         )
       if (this.problem !== undefined && this.unreadable++ === 0)

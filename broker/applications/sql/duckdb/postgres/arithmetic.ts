@@ -54,8 +54,13 @@ export function arithmeticOf(node: Node): Operation | undefined {
     translate: (typed, context) => translate(node, typed, context),
   })
   if (node.class === 'CAST') {
-    const isUnconstrained = castTypeOf(node) === 'decimal' && modifiersOf(node).length === 0
-    return isUnconstrained ? operation(toNumeric, [node['child'] as Node]) : undefined
+    if (castTypeOf(node) !== 'decimal') return undefined
+    const isUnconstrained = modifiersOf(node).length === 0
+    return operation(
+      isUnconstrained ? toNumeric : toDecimal,
+      [node['child'] as Node],
+      isUnconstrained,
+    )
   }
   const [name, operands] = [nameOf(node), argumentsOf(node)]
   const signature = `${name}/${operands.length}`
@@ -186,23 +191,6 @@ async function rejectOverflow(node: Node): Promise<void> {
   checks.set(operation, { operation, inputs })
 }
 
-/** DuckDB counts the calendar days of the session's zone, and PostgreSQL days of 24 hours. */
-export function timeDifferenceOf(node: Node): Operation | undefined {
-  const operands = argumentsOf(node)
-  if (nameOf(node) !== '-' || operands.length !== 2) return undefined
-  const translate = async (all: readonly Operand[]): Promise<boolean> => {
-    const isZoned = ({ type }: Operand): boolean => type === 'TIMESTAMP WITH TIME ZONE'
-    if (all.some(isZoned) && all.every(({ type }) => /^(TIMESTAMP|DATE|$)/.test(type)))
-      await substitute(
-        node,
-        "timezone('UTC', $1::timestamptz) - timezone('UTC', $2::timestamptz)",
-        ...operands,
-      )
-    return false
-  }
-  return { node, operands, translate }
-}
-
 /** That of 64-bit integers is a `numeric` in both. */
 const sum: Translate = async (node, [operand]) => {
   const isShort = categoryOf(operand?.type ?? '') === 'integer' && operand?.type !== 'BIGINT'
@@ -241,6 +229,16 @@ const rounding: Translate = async (node, [operand]) => {
   else if (name === 'sign' && category === 'numeric') type = 'DECIMAL(1,0)'
   if (type !== undefined) replace(node, copy => cast(copy, type))
   return type !== undefined
+}
+
+/** DuckDB would round the binary value of a float, which for 1.005 is below the half. */
+const toDecimal: Translate = async (node, [operand]) => {
+  const scale = integerOf(modifiersOf(node)[1] ?? {}) ?? 0
+  if (operand !== undefined && isFloat(operand) && node['try_cast'] !== true)
+    replace(operand.node, copy =>
+      numericCall([{ ...operand, node: copy }], { scale, mayRound: true }),
+    )
+  return false
 }
 
 const toNumeric: Translate = async (node, [operand], { mayRound }) => {

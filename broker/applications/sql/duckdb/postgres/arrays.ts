@@ -29,7 +29,7 @@ const templates: ReadonlyMap<string, string> = new Map([
   // No array contains a null.
   ['@>', '$1 @> $2 and ($1 is null or list_count($2) = len($2))'],
   ['<@', '$1 <@ $2 and ($2 is null or list_count($1) = len($1))'],
-  ['cardinality', 'len($1)'],
+  ['cardinality', 'len($1)::int'],
 ])
 
 export async function translateArrayCall(node: Node, translation: Translation): Promise<void> {

@@ -157,6 +157,9 @@ async function translateCall(node: Node, translation: Translation): Promise<void
     if (isSeconds || isMilliseconds)
       await substitute(node, `date_part('microsecond', $1) / 1e${scale}`, second)
     replace(node, copy => cast(copy, isExtract ? `DECIMAL(${20 + scale},${scale})` : 'DOUBLE'))
+  } else if (/^((char|character|octet|bit)_)?length$|^(position|strpos)$/.test(name)) {
+    // A sum of DuckDB's 64-bit results would be a `numeric`.
+    replace(node, copy => cast(copy, 'INTEGER'))
   } else if (/^substr(ing)?$/.test(name) && first !== undefined) {
     await translateSubstring(node)
   } else if (!translatePattern(node, translation)) await translateArrayCall(node, translation)

@@ -23,7 +23,7 @@ import {
 /** `$1` and `$2` are the first arguments. `name/2` applies only to two of them. */
 const templates: ReadonlyMap<string, string> = new Map(
   Object.entries({
-    'array_length/2': 'nullif(array_length($1, $2), 0)',
+    'array_length/2': 'nullif(array_length($1, $2), 0)::int',
     array_lower: 'if(len($1) > 0 and $2 = 1, 1, null)',
     'array_to_string/2':
       "if($1 is not null and $2 is not null, coalesce(array_to_string($1, $2), ''), null)",

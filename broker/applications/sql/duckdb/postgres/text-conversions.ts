@@ -1,8 +1,8 @@
 // Conversions to and from text, in PostgreSQL's notation: casts, `||` and `concat`.
 
-import { intervalToText } from '../../postgres/types/temporal.ts'
 import { sqlError } from '../../session/errors.ts'
 import { quoteElement } from '../../session/postgres-input.ts'
+import { intervalToText } from '../../session/postgres-interval.ts'
 import {
   hasVaryingScale,
   unconstrainedType,

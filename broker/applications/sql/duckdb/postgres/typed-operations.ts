@@ -8,17 +8,18 @@ import type { Execution } from '../../session/messages.ts'
 import { withPrepared } from '../duckdb.ts'
 import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { render, rewrite } from '../syntax/tree.ts'
-import { arithmeticOf, roundedNodesOf, timeDifferenceOf } from './arithmetic.ts'
+import { arithmeticOf, roundedNodesOf } from './arithmetic.ts'
 import { subscriptOf } from './arrays.ts'
 import { OperandProbe } from './operand-types.ts'
 import { type Operand, type Operation, operandOf } from './operation.ts'
+import { retypingOf } from './result-types.ts'
 import { textConversionOf } from './text-conversions.ts'
 
 const roundsMax = 32
 
 /** Does nothing for other clients. @returns whether it has changed the tree @throws SQL_ERROR */
 export async function translateTypedOperations(execution: Execution, tree: Node): Promise<boolean> {
-  const operations = execution.postgres === undefined ? [] : operationsOf(tree, execution)
+  const operations = execution.postgres === undefined ? [] : operationsOf(tree)
   if (operations.length === 0) return false
   const operands = operations.flatMap(each => each.operands)
   const known = operands.map(node => operandOf(node, execution.values))
@@ -31,7 +32,7 @@ export async function translateTypedOperations(execution: Execution, tree: Node)
     const rounded = roundedNodesOf(root)
     let isRetyped = false
     let nextId = 0
-    for (const operation of root === tree ? operations : operationsOf(root, execution)) {
+    for (const operation of root === tree ? operations : operationsOf(root)) {
       const typed = operation.operands.map((node): Operand => {
         const id = nextId++
         if (known[id] === undefined) probe?.add(id, node)
@@ -76,24 +77,19 @@ export async function translateTypedOperations(execution: Execution, tree: Node)
 export function markWrittenOperations(tree: Node): void {
   for (const node of nodesOf(tree)) {
     const isCast = (node['type_expr'] as Node | undefined)?.query_location !== undefined
-    if (isCast || node['is_operator'] === true || node.type?.startsWith('ARRAY_'))
+    if (isCast || node['is_operator'] === true || /^(ARRAY_|TABLE_FUNCTION)/.test(node.type ?? ''))
       node.query_location ??= 0
   }
 }
 
 /** Those that the client has written, operands first. Our own expressions have no location. */
-function operationsOf(tree: Node, { postgres }: Execution): Operation[] {
-  const isZoned = postgres?.settings.get('TimeZone') !== 'UTC'
+function operationsOf(tree: Node): Operation[] {
   return [...new Set(nodesOf(tree))]
     .reverse()
     .filter(node => node.query_location !== undefined)
     .flatMap(
       node =>
-        arithmeticOf(node) ??
-        textConversionOf(node) ??
-        subscriptOf(node) ??
-        (isZoned ? timeDifferenceOf(node) : undefined) ??
-        [],
+        arithmeticOf(node) ?? textConversionOf(node) ?? subscriptOf(node) ?? retypingOf(node) ?? [],
     )
 }
 

@@ -2,7 +2,7 @@
 // These give equal values the same text.
 
 import { elementsOf, entriesOf, isJsonContainer } from '../../../../../wire/text/json-text.ts'
-import { plainDecimal } from '../../columns/conversions.ts'
+import { plainDecimal } from '../../session/conversions.ts'
 import { defineTextFunction } from './text-function.ts'
 
 const depthMax = 64

@@ -8,7 +8,7 @@
 //   n + '1'            finds no single operator    n + 1
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
-import { plainDecimal } from '../../columns/conversions.ts'
+import { plainDecimal } from '../../session/conversions.ts'
 import { sqlError } from '../../session/errors.ts'
 import {
   argumentsOf,

@@ -2,7 +2,7 @@
 // stay as they are stored.
 
 import { elementsOf, entriesOf } from '../../../../../wire/text/json-text.ts'
-import { plainDecimal } from '../../columns/conversions.ts'
+import { plainDecimal } from '../../session/conversions.ts'
 import {
   argumentsOf,
   constant,

@@ -1,7 +1,7 @@
 // What DuckDB's cast of a number or a time to a type would lose. The cast itself reports text that it cannot read.
 
 import type { DuckDBType } from '@duckdb/node-api'
-import { floatText } from '../../columns/conversions.ts'
+import { floatText } from '../../session/conversions.ts'
 import { DuckDBTypeId } from '../duckdb-api.ts'
 
 export interface Loss {

@@ -345,7 +345,8 @@ export class WorkTable {
           if (this.selectsByField && !isJsonObject(value))
             throw sqlError(
               'dataException',
-              `row ${JSON.stringify(text)} of ${relation.name} would be deleted, but its value is not a JSON object, so its fields only look like nulls`,
+              `row ${JSON.stringify(text)} of ${relation.name} would be deleted, ` +
+                'but its value is not a JSON object, so its fields only look like nulls',
               'delete it by its key alone, or leave it out by _key or _value',
             )
           keyChanges.set(text, { change: { key: text, value: null, revision } })

@@ -48,14 +48,6 @@ export function timestampFromBinary(bytes: Buffer, zone = ''): string {
 export const timeToBinary = (cell: string): Buffer => int64(microsecondsOf(cell))
 export const timeFromBinary = (bytes: Buffer): string => timeText(bytes.readBigInt64BE())
 
-/** PostgreSQL has a singular only for 1, and writes the sign of a field that follows a negative one. */
-export function intervalToText(cell: string): string {
-  return cell
-    .replace('month', 'mon')
-    .replace(/-1 (year|mon|day)\b/g, '$&s')
-    .replace(/(?<=-\d+ [a-z]+ )\d/g, '+$&')
-}
-
 /** microseconds (i64) · days (i32) · months (i32), from `1 year 2 months -3 days 04:05:06.7` */
 export function intervalToBinary(cell: string): Buffer {
   const count = (unit: string): number =>

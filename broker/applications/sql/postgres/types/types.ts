@@ -4,6 +4,7 @@ import { uuidText } from '../../../../../wire/bytes/uuid-text.ts'
 import { cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
 import { parseBytea } from '../../session/postgres-input.ts'
+import { intervalToText } from '../../session/postgres-interval.ts'
 import { hasVaryingScale } from '../../session/postgres-numeric.ts'
 import { float32, float64, int16, int32, int64, utf8Of } from '../messages.ts'
 import { numericFromBinary, numericToBinary } from './numeric.ts'
@@ -73,7 +74,7 @@ const codecs: Readonly<Record<string, Codec>> = {
   timestamp: timestamp(''),
   timestamptz: timestamp('+00'),
   interval: {
-    toText: temporal.intervalToText,
+    toText: intervalToText,
     toBinary: temporal.intervalToBinary,
     fromBinary: temporal.intervalFromBinary,
   },

@@ -122,7 +122,9 @@ export class BulkWriter {
     const keys = skipped.slice(0, sqlBulkSkippedMax)
     const named = skipped.slice(0, this.isComplete ? sqlBulkSkippedMax : namedKeysMax)
     const list = named.map(quoteString).join(', ') + (named.length < skipped.length ? ', …' : '')
-    const message = `skipped ${pluralize(skipped.length, 'row')} of ${relation?.name} that other clients kept changing: ${list}`
+    const message =
+      `skipped ${pluralize(skipped.length, 'row')} of ${relation?.name} ` +
+      `that other clients kept changing: ${list}`
     const hint = 'pause the clients that write these rows'
     return new LogloomError('CONFLICT', message, { table: relation?.name, keys }, { hint })
   }

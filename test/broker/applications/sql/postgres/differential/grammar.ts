@@ -98,7 +98,8 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     {numeric} % 2 · {numeric} * 1.5 · {:0.12345|'1.234567'|{numeric}|{int}|{bigint}|{int}::text|1e-3|25e2}::numeric
     round({:{numeric}|{int}|{float}::numeric|1.0049::float8::numeric}, {:2|5}) · sign({numeric})
     {:{numeric}|{int}|{bigint}::numeric} / {:{numeric}|3.0|1e3|{int}::numeric} · {numeric} / {numeric?}
-    round({numeric} * {numeric} / 7, 3) · floor(0.3 / 0.1) · (select {:avg(u.n)|avg(u.price)|sum(u.big) / 7} from t u)
+    round({numeric} * {numeric} / 7, 3) · floor(0.3 / 0.1) · 1.005::float8::numeric(9,2)
+    (select {:avg(u.n)|avg(u.price)|sum(u.big) / 7} from t u)
     extract({:year|second|epoch} from {timestamp}) / 10 · (select q.v * 2 from (select {int} / 4.0 as v) q)`),
   float:
     lines(`{float} {:+|-|*} {float?} · {float} / 4 · {float} + {int} · {numeric}::float · {int}::float / 3
@@ -173,6 +174,9 @@ export const queries = lines(`
   select id, lag({any}) over (partition by flag order by id) from t order by id
   select n / 2, sum(n) / 2, avg(n), avg(distinct price), avg(big) filter (where n > 0) from t group by t.n / 2 order by 1
   select id, avg(n) over (order by id), sum(n) over () / 3 from t order by id
+  select sum(g) / 4, sum(length({text})) / 4, sum(cardinality({ints})) / 4 from generate_series(1, 9) g
+  select sum({date} - {date}) / 4 from t
+  select percentile_cont(0.5) within group (order by {numeric}), max(date_trunc('month', {date})) from t
   select distinct {key} from t order by 1 {:|desc}
   select distinct on (flag) flag, id from t order by flag, {key} desc, id
   select {int} from t {:union|union all|except|intersect} select {int} from t order by 1 desc
