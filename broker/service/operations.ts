@@ -11,6 +11,7 @@ import {
   listConnections,
 } from './admin/describe-broker.ts'
 import { drainLogDir } from './admin/drain-log-dir.ts'
+import { createTopicAsRequested } from './admin/existing-topic.ts'
 import * as imports from './admin/imports.ts'
 import * as logAdmin from './admin/log-admin.ts'
 import { revokeSubject } from './admin/revoke-subject.ts'
@@ -133,7 +134,7 @@ export const operations: Operations = {
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin(
     (access, request) => access.requireCreate(request.topic),
-    topicAdmin.createTopic,
+    createTopicAsRequested,
   ),
   deleteTopic: admin(topic('delete'), topicAdmin.deleteTopic),
   alterTopic: admin(mayAlterTopic, topicAdmin.alterTopic),
