@@ -5,12 +5,16 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { tableLimits } from '../../wire/tables.ts'
+import { parseJson } from '../../wire/text/parse-json.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { hasSchema, type Topic, topicName, writeBackChecks } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { checkLimit, quoteKey } from '../commit/commit-request.ts'
 import { type DecodeOptions, type Decoder, decodingError, rowDecoderOf } from '../reader/decoder.ts'
+import { findDifferences } from '../schema/differences.ts'
+import { withHiddenFields } from '../schema/hidden-fields.ts'
+import { stringifyJson } from '../schema/json-values.ts'
 import { roundedNumber } from './lossy-numbers.ts'
 
 /** A row of a table. */
@@ -29,6 +33,7 @@ export interface Row<V, K = string> {
 export type RawRow = Row<Uint8Array, Uint8Array>
 
 const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 const loneSurrogate = /\p{Surrogate}/u
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
@@ -92,6 +97,25 @@ export class RowCodec<V, K> {
     const bytes = toBytes('value', serialized)
     checkLimit('rowValueBytesMax', bytes.length, 'bytes in value')
     return bytes
+  }
+
+  /** Like {@link encodeValue} for the new value of `stored`. It keeps the fields that the schema does not know. */
+  encodeUpdate(value: unknown, stored: RawRow | undefined): Uint8Array {
+    const bytes = this.encodeValue(value)
+    if (!this.#hasSchema || stored === undefined) return bytes
+    const decode = this.#decoder.value
+    const written = parseJson(decoder.decode(bytes), bytes)
+    const merged = withHiddenFields(
+      parseJson(decoder.decode(stored.value), stored.value),
+      decode(stored.value),
+      written,
+    )
+    if (merged === written) return bytes
+    const complete = encoder.encode(stringifyJson(merged))
+    // A schema that renames a field does know it, and the update may have removed it.
+    if (findDifferences(decode(bytes), decode(complete)).length > 0) return bytes
+    checkLimit('rowValueBytesMax', complete.length, 'bytes in value')
+    return complete
   }
 
   /** Call it for a row that was read before `written` was encoded. @throws INVALID_REQUEST if a number was rounded */

@@ -187,7 +187,7 @@ export class Table<V = string, K = string, in Input = V> {
         // `change` may have modified the value in place, so decode it again.
         if (value === undefined)
           return { row: await attempt.get(this.#context, key), written: undefined }
-        const bytes = codec.encodeValue(value)
+        const bytes = codec.encodeUpdate(value, attempt.view(this.name).seen(key) ?? undefined)
         attempt.write(this.#context, putOf(key, bytes, options), value)
         return { row, written: { value: codec.writtenValue(value, bytes) } }
       },

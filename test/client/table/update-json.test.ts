@@ -3,6 +3,7 @@
 // Areas: broker/applications/tables
 
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { topic } from '../../../client/index.ts'
 import { errorWith } from '../../support/client/table/setup.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
@@ -60,4 +61,23 @@ it('returns the stored value if the function changes it in place and returns not
   const { json } = await rowWith('1')
   const updated = await json.update('k', row => void Object.assign(row ?? {}, { n: 2 }))
   expect(updated?.value).toEqual({ id: 1, n: 1 })
+})
+
+it('keeps the fields that a schema does not know, but not those that the update removes', async () => {
+  const { one, text } = await rowWith('1')
+  const item = z.object({ n: z.number() })
+  const known = z.object({
+    n: z.number(),
+    note: z.string().optional(),
+    inner: item,
+    list: z.array(item),
+  })
+  const hidden = '{"n":1,"id":1234567890123456789}'
+  await text.put('k', `{"n":1,"note":"a","inner":${hidden},"list":[${hidden}],"phone":"5"}`)
+  await one
+    .table(topic('t', known))
+    .update('k', row => ({ n: 2, inner: { n: 1 }, list: [...(row?.list ?? []), { n: 3 }] }))
+  expect((await text.get('k'))?.value).toBe(
+    `{"n":2,"inner":${hidden},"list":[${hidden},{"n":3}],"phone":"5"}`,
+  )
 })
