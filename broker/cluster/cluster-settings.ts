@@ -308,7 +308,7 @@ function secretOf({ clusterSecret, clusterSecretFile }: Settings): Secret {
     throw invalid(
       'clusterSecretFile',
       `a cluster needs a secret of at least ${secretBytesMin} bytes that all nodes share`,
-      'set --cluster-secret-file FILE; create one with `head -c 32 /dev/urandom | base64 > FILE` ' +
+      'set --cluster-secret-file FILE; create one with `(umask 077; head -c 32 /dev/urandom | base64 > FILE)` ' +
         'and copy it to all nodes',
     )
   const bytes = Buffer.byteLength(clusterSecret)
@@ -332,7 +332,7 @@ function otherSecretOf({ otherClusterSecretFile: file }: Settings): Secret | und
 
 function readSecretFile(setting: string, file: string): Secret {
   const remedy =
-    `create one with \`head -c 32 /dev/urandom | base64 > ${file}\`, readable by this user only, ` +
+    `create one with \`(umask 077; head -c 32 /dev/urandom | base64 > ${file})\`, ` +
     `and copy the same file to all nodes`
   let read: ReturnType<typeof readOwnedFile>
   try {

@@ -8,7 +8,17 @@ import { isLoopback } from './origin.ts'
 /** Prevents exposing the broker to the network by accident. @throws INSECURE_PUBLIC_BIND */
 export function checkBind(settings: Settings): void {
   const { host, insecurePublic, authentication, tlsCertFile, tlsTerminatedUpstream } = settings
-  if (isLoopback(host) || insecurePublic) return
+  if (insecurePublic) return
+  if (tlsTerminatedUpstream && authentication !== 'required')
+    throw new LogloomError(
+      'INSECURE_PUBLIC_BIND',
+      'tlsTerminatedUpstream means that a proxy forwards other machines, and authentication is off',
+      { host },
+      {
+        hint: 'pass --authentication required, or --insecure-public if the proxy authenticates clients',
+      },
+    )
+  if (isLoopback(host)) return
   if (authentication !== 'required')
     throw new LogloomError(
       'INSECURE_PUBLIC_BIND',

@@ -307,6 +307,11 @@ describe('startup', () => {
       { tlsCertFile: certFile, tlsKeyFile: keyFile, tlsTerminatedUpstream: true },
       'INVALID_CONFIG',
     ],
+    [
+      'behind a proxy without authentication',
+      { tlsTerminatedUpstream: true },
+      'INSECURE_PUBLIC_BIND',
+    ],
     ['with another kind of authentication', { authentication: 'maybe' }, 'INVALID_CONFIG'],
     ['in memory without an admin token file', { authentication: 'required' }, 'INVALID_CONFIG'],
     [
