@@ -1,7 +1,9 @@
 // `logloom token …`: manages API keys and the short-lived tokens minted from them.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import type { ScopeGrant } from '../../../client/index.ts'
+import type { Admin, ScopeGrant } from '../../../client/index.ts'
+import { formatList } from '../../../wire/text/list.ts'
+import { ifAvailable } from '../../../wire/text/previews/preview.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -75,7 +77,10 @@ export function addTokenCommand(program: Command): void {
     'revoke-subject ann --minter jwt --jwt-lifetime 12h',
   )
     .argument('<subject>', 'subject of the minted tokens, or the user name in the JWTs')
-    .option('--minter <name>', 'principal that minted the tokens, or jwt (default: you)')
+    .option(
+      '--minter <name>',
+      'principal that minted the tokens, or jwt; an administrator must name it',
+    )
     .option(
       '--jwt-lifetime <time>',
       'longest lifetime of the JWTs, after which the revocation is dropped (default: never)',
@@ -147,6 +152,7 @@ function revoke(id: string, o: GuardOptions): Promise<void> {
 function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const { minter, jwtLifetime } = o
+    if (minter === undefined) await requireMinter(client.admin())
     const revoked = await client
       .admin()
       .revokeSubject(subject, withoutUndefined({ minter, jwtLifetimeMs: jwtLifetime }))
@@ -156,6 +162,18 @@ function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions)
       `revoked subject ${printableLine(subject)} of ${revoked.minter}\n`,
     )
   })
+}
+
+/** An operator's own principal has rarely minted the tokens, so the default would revoke nothing. @throws UsageError */
+async function requireMinter(admin: Admin): Promise<void> {
+  const principals = new Set(
+    (await ifAvailable(admin.listTokens()))?.map(({ principal }) => principal),
+  )
+  if (principals.size === 0) return
+  throw new UsageError(
+    `token revoke-subject: the tokens may be from ${formatList([...principals])}`,
+    'name their minter with --minter',
+  )
 }
 
 function mint(o: MintOptions & GlobalOptions): Promise<void> {

@@ -1,7 +1,7 @@
 // `logloom consume -g`: prints records as a member of a consumer group.
 //
 // Guarantees: only records that were written to stdout are committed. Delivery is at least once: if the process is
-// killed, another member may print some records again.
+// killed, another member may print some records again. Like the group's application, it stops at lost or expired records.
 
 import type { Consumer, ConsumerOptions } from '../../../client/index.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -13,7 +13,6 @@ import { ByteSink } from './byte-sink.ts'
 import { openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { currentEnds } from './consume-until.ts'
-import { reportGap } from './read-warnings.ts'
 import type { RecordWriter } from './record-format.ts'
 
 const commitIntervalMs = 1000
@@ -45,7 +44,6 @@ export async function consumeAsMember(
       as: 'bytes',
       autoOffsetReset: offset === 'end' ? 'latest' : 'earliest',
       autoCommitIntervalMs: commitIntervalMs,
-      onGap: gap => reportGap(gap, o),
     }
     const consumer = client.consumer(options)
     const release = onStopSignal(() => void consumer.close())

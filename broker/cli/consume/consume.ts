@@ -15,7 +15,7 @@ import { ByteSink } from './byte-sink.ts'
 import { type Decode, openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { isInPast, resolveStopOffsets, StopOffsets, waitForOffset } from './consume-until.ts'
-import { RetryWarnings, reportGap } from './read-warnings.ts'
+import { Losses, RetryWarnings } from './read-warnings.ts'
 import { compileFormat, type RecordWriter } from './record-format.ts'
 import { writeRecordJson, writeRecordWithJson } from './record-json.ts'
 
@@ -66,6 +66,7 @@ async function read(
       stop.abort()
       finished.abort()
     })
+    const losses = new Losses(o)
     const isPast = isInPast(o.until)
     const filter = filterOf(o)
     const options: ReadOptions & { as: 'bytes' } = {
@@ -74,7 +75,7 @@ async function read(
       from: o.offset,
       maxBytes: creditBytes,
       signal: stop.signal,
-      onGap: gap => reportGap(gap, o),
+      onGap: losses.onGap,
       onRetry: retry => warnings.onRetry(retry),
       ...(o.exit || isPast ? { until: 'end' } : {}),
       ...(o.partition === undefined ? {} : { partition: o.partition }),
@@ -108,6 +109,7 @@ async function read(
       await print(batches(), write, decode, o.count, ends, () => warnings.end())
       finished.abort()
       await found
+      losses.throwIfAny()
     } catch (error) {
       if (!stop.signal.aborted) throw error
     } finally {

@@ -1,6 +1,8 @@
 // Warnings that `logloom consume` prints to stderr: unavailable partitions and gaps.
 
 import type { ReadGap, ReadRetry } from '../../../client/index.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
 import { warn } from '../base/failure.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
@@ -29,6 +31,31 @@ export class RetryWarnings {
 
   end(): void {
     this.firstRetryMs = undefined
+  }
+}
+
+/** Lets a read print what is readable, and then fail, so that a script does not take the output for complete. */
+export class Losses {
+  private readonly options: ConsumeOptions
+  private offsets = 0
+
+  constructor(options: ConsumeOptions) {
+    this.options = options
+  }
+
+  readonly onGap = (gap: ReadGap): void => {
+    reportGap(gap, this.options)
+    // With a cause, an operator has accepted the loss.
+    if (gap.type === 'lost' && gap.cause === undefined) this.offsets += gap.next - gap.offset
+  }
+
+  /** @throws LOG_LOST */
+  throwIfAny(): void {
+    if (this.offsets === 0) return
+    throw new LogloomError(
+      'LOG_LOST',
+      `the output lacks the records at ${pluralize(this.offsets, 'lost offset')}`,
+    )
   }
 }
 

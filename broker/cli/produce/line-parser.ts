@@ -96,6 +96,7 @@ class KeyFieldParser implements LineParser {
     const object = parseObject(text, number)
     // Own properties only, because every object inherits a `constructor`.
     if (!Object.hasOwn(object, this.#field)) {
+      if (!this.#isFound && this.#fields === undefined) this.#rejectMisspelling(Object.keys(object))
       this.#fields ??= Object.keys(object)
       return { key: null, value: line }
     }
@@ -103,19 +104,25 @@ class KeyFieldParser implements LineParser {
     return { key: keyOf(object[this.#field], text, this.#field), value: line }
   }
 
+  /** For the first line, so that nothing is written. */
+  #rejectMisspelling(names: readonly string[]): void {
+    const similar = names.find(name => normalize(name) === normalize(this.#field))
+    if (similar === undefined) return
+    throw invalidRequest(`the first line has no field ${JSON.stringify(this.#field)}`, {
+      hint: `did you mean ${JSON.stringify(similar)}?`,
+    })
+  }
+
   missingKeyWarning(): string | undefined {
     if (this.#isFound || this.#fields === undefined) return undefined
     const names = this.#fields
-    const similar = names.find(name => normalize(name) === normalize(this.#field))
     const shown = names
       .slice(0, fieldsShown)
       .map(name => JSON.stringify(name.slice(0, fieldLength)))
     const suggestion =
-      similar === undefined
-        ? names.length === 0
-          ? ''
-          : `; available fields: ${shown.join(', ')}${names.length > fieldsShown ? ', …' : ''}`
-        : `; did you mean ${JSON.stringify(similar)}?`
+      names.length === 0
+        ? ''
+        : `; available fields: ${shown.join(', ')}${names.length > fieldsShown ? ', …' : ''}`
     return `no line has the field ${JSON.stringify(this.#field)}, so no record has a key${suggestion}`
   }
 }

@@ -78,11 +78,9 @@ export function audit(topic: string, o: AuditOptions): Promise<void> {
           `${tree.name} has a new origin, whose history extends that of ${last.origin}`,
           o.format,
         )
-      if (counts.deleted > 0) {
+      if (counts.deleted > 0 && o.failOnDeletion !== false) {
         const problem = `retention or a trim has deleted ${pluralize(counts.deleted, 'record')} of ${tree.name}`
-        if (o.failOnDeletion === true)
-          throw proofInvalid(problem, 'if you expect that, audit without --fail-on-deletion')
-        warn(`${problem}; --fail-on-deletion makes that an error`, o.format)
+        throw proofInvalid(problem, 'if you expect that, audit with --no-fail-on-deletion')
       }
       const pending = Math.max(0, tree.end - tree.skipped - first - size)
       results.push({

@@ -17,15 +17,13 @@ export function addProofCommand(program: Command): void {
   add(
     'audit <topic>',
     'check that the history has only grown since the last audit, and that the new records match it',
-    'audit audit --key audit.key --state audit.seen --fail-on-deletion',
+    'audit audit --key audit.key --state audit.seen',
   )
     .requiredOption('--key <file>', keyHelp)
     .requiredOption('--state <file>', 'checkpoints of the last audit; updated if this one succeeds')
     .option('--full', 'also read and compare the records of earlier audits')
-    .option(
-      '--fail-on-deletion',
-      'fail instead of warning if retention or a trim has deleted records',
-    )
+    .option('--fail-on-deletion', 'fail if retention or a trim has deleted records', true)
+    .option('--no-fail-on-deletion', 'accept deleted records, for a topic with retention')
     .action(async (topic: string, _, command: Command) =>
       (await import('./audit.ts')).audit(topic, command.optsWithGlobals()),
     )

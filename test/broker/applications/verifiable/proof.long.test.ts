@@ -61,7 +61,9 @@ it('checkpoints, tiles, bundles and receipts verify at the boundaries of three t
   )
   await ledger.admin.deleteRecords('audit', 0, 1000)
   expect(await verifyWithGo(ledger.running, { key, checkpoints, receipts })).toBe('verified 66000')
-  expect(JSON.parse(await shell.succeeds(`${audit} --format json`))).toMatchObject({
+  expect(
+    JSON.parse(await shell.succeeds(`${audit} --no-fail-on-deletion --format json`)),
+  ).toMatchObject({
     partitions: [{ previousSize: 257, size: 66_000, compared: 65_000, deleted: 1000, pending: 0 }],
   })
   expect(shell.read('seen')).toBe(checkpoints.at(-1))
@@ -165,8 +167,8 @@ it('an audit reports the deletion of records that it has already compared', asyn
   shell.write('key', await shell.succeeds('proof key audit'))
   await shell.succeeds(`${audit} --fail-on-deletion`)
   await ledger.admin.deleteRecords('audit', 0, 3)
-  await shell.fails(audit, 'has deleted 3 records', 0)
-  await shell.fails(`${audit} --fail-on-deletion`, 'PROOF_INVALID')
+  await shell.fails(audit, 'has deleted 3 records')
+  await shell.succeeds(`${audit} --no-fail-on-deletion`)
 })
 
 it('receipts, keys and state files verify after they were saved on Windows', async () => {

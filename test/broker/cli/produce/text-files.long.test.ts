@@ -88,14 +88,18 @@ describe('a key from a field', () => {
     expect(await records(broker, 'blank')).toBe('1|{"id":1}\n2|{"id":2}\n')
   })
 
-  it('that is missing causes one warning with a suggestion', async () => {
+  it('that is missing causes one warning, and one that is misspelled writes nothing', async () => {
     const broker = await startBroker()
     const input = '{"Customer_ID":1}\n'.repeat(2000)
     const args = ['produce', 'missed', '--key-field', 'customerId']
-    const { code, stderr } = await broker.run(args, { input })
+    const misspelled = await broker.run(args, { input })
+    expect(misspelled.code).toBe(1)
+    expect(misspelled.stderr).toMatch(
+      /0 records were already written.*did you mean "Customer_ID"\?/s,
+    )
+    const { code, stderr } = await broker.run(args, { input: '{"other":1}\n'.repeat(2000) })
     expect(code).toBe(0)
     expect(stderr.match(/warning/g)).toHaveLength(1)
-    expect(stderr).toContain('did you mean "Customer_ID"?')
     const split = await broker.run(['produce', 'missed', '-K', ';'], { input: 'a,1\n' })
     expect(split.stderr).toContain('no line contains the delimiter ";"')
     const some = await broker.run(['produce', 'missed', '--key-field', 'id'], {

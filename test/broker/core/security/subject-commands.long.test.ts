@@ -20,6 +20,8 @@ it('mints, lists and revokes a subject, whose SQL writes need its key', async ()
     expect(await insert('ann')).toMatchObject({ code: 0 })
     expect((await admin.describeTopic(topic)).partitions).toMatchObject([{ endOffset: 1 }])
   }
+  const guessed = await cli(broker.adminToken, 'token', 'revoke-subject', 'ann')
+  expect(guessed).toMatchObject({ code: 2, stderr: expect.stringContaining('User:app') })
   const { stdout } = await cli(key, 'token', 'revoke-subject', 'ann')
   expect(stdout).toBe('revoked subject ann of User:app\n')
   expect(await ann.closed).toMatchObject({ code: 3005 })
