@@ -103,7 +103,12 @@ it('administers a queue that only SDK workers use', async () => {
   const groupId = 'workers'
   const client = await fixture.clientOf(running.url)
   await setGroupConfig(side, groupId, { 'share.delivery.count.limit': '9' })
-  const queue = client.queue({ group: groupId, topics: name, autoOffsetReset: 'earliest' })
+  const queue = client.queue({
+    group: groupId,
+    topics: name,
+    autoOffsetReset: 'earliest',
+    deadLetter: false,
+  })
   const jobs = queue[Symbol.asyncIterator]()
   const job = (await jobs.next()).value
   expect(await client.admin().describeShareGroup(groupId)).toMatchObject({ deliveryCountLimit: 9 })

@@ -446,5 +446,5 @@ it('skips a replayed record that stops its consumer, with the command of the war
   await expect(client.admin().resetOffsets('other', { ...target, to: 2 })).rejects.toMatchObject({
     code: 'UNKNOWN_TOPIC',
   })
-  await expect(replay({ error: '' })).rejects.toThrow('option error is empty')
+  await expect(replay({ error: '' })).rejects.toThrow('replayDeadLetters: error is empty')
 })

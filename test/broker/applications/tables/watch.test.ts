@@ -185,7 +185,7 @@ describe('table.watch', () => {
     const { client, table } = await startWorld()
     await client.admin().createTopic('plain')
     expect(() => table.watch({ key: 'a', prefix: 'a' })).toThrow('key or prefix, not both')
-    expect(() => table.watch({ key: undefined as never })).toThrow('key: expected a string')
+    expect(() => table.watch({ key: undefined as never })).toThrow('key is undefined')
     expect(() => table.watch({ prefix: 'x'.repeat(2000) })).toThrow('rowKeyBytesMax')
     await expect(client.table('none').watch().next()).rejects.toMatchObject({
       code: 'UNKNOWN_TOPIC',
