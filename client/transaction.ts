@@ -162,7 +162,7 @@ export class Transaction {
       ...input,
       topic: name,
       ...withoutUndefined({ partition }),
-    } as BatchEntry<unknown>)
+    })
     if (input.key) this.#attempt.send(name, input.key)
   }
 

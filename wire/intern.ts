@@ -1,4 +1,4 @@
-// Gives equal values one object while any reference to it lives, so that `===`, `Map` and `Set` treat them like strings.
+// Gives equal values one object while it is referenced, so that `===`, `Map` and `Set` treat them like strings.
 
 /** Returns a function that gives the live object with this id, or else a new one from `create`. */
 export function interner<T extends object>(): (id: string, create: () => T) => T {

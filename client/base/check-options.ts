@@ -10,7 +10,7 @@ import { classTag, formatValue, typeName } from './values.ts'
 /** The options that a call accepts. */
 export interface KnownOptions<T = Record<string, unknown>> {
   readonly call: string
-  /** Every option's name, with its allowed values if it is enumerated. A list of strings admits functions and objects. */
+  /** Every option's name, with its values if it is enumerated. A list of strings also admits functions and objects. */
   readonly names: Readonly<Record<keyof T, true | readonly (string | boolean)[]>>
   /** Options that restrict the call. Each must be omitted or have a value, since a missing user id would lift it. */
   readonly selectors?: readonly string[]

@@ -68,9 +68,9 @@ it('a JsonNumber converts, compares and serves as a key without rounding', () =>
   const [id, next, short] = parseJson(
     '[1234567890123456789,1234567890123456790,987654321987654321]',
   ) as [number, number, number]
-  expect([BigInt(id), Number(id), `${id}`, id / 1e18]).toEqual([
+  expect([BigInt(id), Number(id as unknown), `${id}`, id / 1e18]).toEqual([
     1234567890123456789n,
-    1234567890123456800,
+    Number(1234567890123456789n),
     '1234567890123456789',
     1.2345678901234568,
   ])

@@ -1,7 +1,7 @@
 // `logloom consume -g`: prints records as a member of a consumer group.
 //
 // Guarantees: only records that were written to stdout are committed. Delivery is at least once: if the process is
-// killed, another member may print some records again. Like the group's application, it stops at lost or expired records.
+// killed, another member may print some records again. Like any SDK consumer, it stops at lost or expired records.
 
 import type { Consumer, ConsumerOptions } from '../../../client/index.ts'
 import { withBroker } from '../base/broker-client.ts'

@@ -25,7 +25,7 @@ const kubernetesVariable =
 
 /** The settings of security and durability, besides those of the category Security. */
 const guardedName =
-  /Tls|Auth|Secret|Principals|Retention|Erase|^(data|logDirs|loglet|metastore|storage|peers|readOnly|historyMs|proofKeyFile)$/
+  /Tls|Auth|Secret|Principals|Retention|Erase|KeyFile|^(data|logDirs|loglet|metastore|storage|peers|readOnly|history)/
 
 /** What people call those settings, where that is more than a typing error. */
 const otherNames: readonly (readonly [RegExp, SettingName])[] = [

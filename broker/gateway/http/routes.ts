@@ -176,7 +176,7 @@ function deleteRoute(
   remove: (http: HttpRequest, name: string) => Promise<object>,
 ): Route {
   const run: Route['run'] = async (http, [name = '']) => {
-    const query = ((op, fields) => http.call(op as GeneralOperation, fields as never)) as Query
+    const query = ((op, fields) => http.call(op as GeneralOperation, fields)) as Query
     const result = http.isDryRun
       ? { ...(await dryRun(query, name)), dryRun: true }
       : await remove(http, name)

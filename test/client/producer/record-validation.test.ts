@@ -1,10 +1,10 @@
 // Mistakes in untyped JavaScript: bare data instead of records, misspelled options, and values that JSON would lose.
 
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type Client, ce, type OutgoingRecord, topic as typed } from '../../../client/index.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
-const { broker, client } = useMemoryBroker()
+const { client } = useMemoryBroker()
 
 const loose = (record: unknown): OutgoingRecord<never> => record as OutgoingRecord<never>
 
