@@ -31,4 +31,17 @@ export interface UpgradeStep {
   readonly changelog: string
 }
 
-export const upgradeSteps: readonly UpgradeStep[] = []
+export const upgradeSteps: readonly UpgradeStep[] = [
+  {
+    page: 'docs/operate/backup.md',
+    from: 'restore backup/*.snapshot --topic orders',
+    to: 'restore backup/*.snapshot --topic orders --move',
+    changelog: 'A snapshot restore makes offsets jump',
+  },
+  {
+    page: 'docs/operate/repairs.md',
+    from: "'retention.ms': '7' }",
+    to: "'retention.ms': '7ms' }",
+    changelog: 'A retention below 1,000 needs a unit',
+  },
+]
