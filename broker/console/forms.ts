@@ -77,7 +77,8 @@ export function actionForm(
   const isRepeat = detectRepeats()
   const onsubmit = (event: Event): void => {
     event.preventDefault()
-    if (isRepeat(event, JSON.stringify([...new FormData(element)]))) return
+    // Other forms are gone after a success, or their change takes effect only once.
+    if (staysOpen === true && isRepeat(event, JSON.stringify([...new FormData(element)]))) return
     void submitOnce(session, { element, outcome, run, onSuccess })
   }
   const cancel = h(

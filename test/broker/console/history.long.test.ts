@@ -62,7 +62,7 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
 
   it.each([
     ['topics/orders/settings', 'Delete topic…', {}, `10 records`],
-    ['topics/orders/settings', 'Edit retention.ms', { value: '1' }, 'about 10 of the 10 records'],
+    ['topics/orders/settings', 'Edit retention.ms', { value: '1ms' }, 'about 10 of the 10 records'],
     [
       'topics/orders/partitions',
       'Delete records of partition 0',
