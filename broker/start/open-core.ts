@@ -315,7 +315,7 @@ function createBrokerOptions(
   return {
     disk,
     clock: nodeClock,
-    clockStore: directory && new BootClock(directory.path, disk),
+    clockStore: directory && new BootClock(directory.path, disk, directory.origin.copyId),
     random: nodeRandom,
     defer: fn => setImmediate(fn),
     log,

@@ -43,10 +43,13 @@ interface BootRecord {
 export class BootClock implements ClockStore {
   private readonly directory: string
   private readonly disk: Disk
-  private readonly boot = bootIdOf(processStartId(process.pid) ?? '')
+  private readonly boot: string | undefined
   private saved: ClockState | undefined
 
-  constructor(directory: string, disk: Disk) {
+  /** The first start on a copy counts as a reboot, so that the records of an old backup do not expire at once. */
+  constructor(directory: string, disk: Disk, copyId: string | undefined) {
+    const boot = bootIdOf(processStartId(process.pid) ?? '')
+    this.boot = boot && copyId !== undefined ? `${boot} ${copyId}` : boot
     this.directory = directory
     this.disk = disk
   }

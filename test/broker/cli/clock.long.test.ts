@@ -2,8 +2,8 @@
 //
 // Areas: broker/core/engine/time, broker/core/state/time
 
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
@@ -19,7 +19,7 @@ class Machine {
   /** It is added to the uptime of the next process. */
   uptimeDays = 0
   private readonly directory = temporaryDirectory()
-  private readonly data = join(this.directory, 'data')
+  private data = join(this.directory, 'data')
   private readonly file = join(this.directory, 'clocks.json')
 
   /** `passedDays` also advance the monotonic clock. */
@@ -29,6 +29,13 @@ class Machine {
   }
 
   readonly savedTime = (): string => readFileSync(join(this.data, 'clock.json'), 'utf8')
+
+  /** Continues on a copy of the data directory. */
+  restoreCopy(): void {
+    const copy = join(this.directory, 'copy')
+    cpSync(this.data, copy, { recursive: true, filter: path => !basename(path).startsWith('LOCK') })
+    this.data = copy
+  }
 
   reboot(): void {
     const file = join(this.data, 'clock.json')
@@ -283,3 +290,14 @@ it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered
       expect(await kept(client)).toBe(records)
     })
   }))
+
+it('keeps the expired records of an old copy that is restored without a reboot', async () => {
+  const machine = new Machine()
+  await machine.run(0, client => fill(client))
+  machine.restoreCopy()
+  machine.uptimeDays = 8
+  await machine.run(8, async client => {
+    expect(await machine.health()).toMatch(waits)
+    expect(await kept(client)).toBe(records)
+  })
+})
