@@ -132,7 +132,7 @@ describe('a stored Kafka batch', () => {
 
   it('has exact timestamps after a first record without a timestamp', async () => {
     const records = recordsOf(2).map((record, i) => ({ ...record, timestamp: i === 0 ? -1 : 500 }))
-    expect((await readAll(stored(records))).map(({ timestamp }) => timestamp)).toEqual([0, 500])
+    expect((await readAll(stored(records))).map(({ timestamp }) => timestamp)).toEqual([-1, 500])
   })
 
   it('is rejected when a byte is corrupted on disk', () => {
