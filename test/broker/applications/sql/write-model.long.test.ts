@@ -135,10 +135,11 @@ it.each(Array.from({ length: sequences }, (_, i) => i))(
     const table = client.table('t')
     let rows: Rows = new Map()
     // With many records, keys are searched in ranges instead of the whole table.
-    if (random.oneIn(2))
-      await Promise.all(Array.from({ length: 600 }, () => table.put('x', '{}'))).then(() =>
-        table.delete('x'),
-      )
+    if (random.oneIn(2)) {
+      const [key = ''] = keyType.spellings(0)
+      await Promise.all(Array.from({ length: 600 }, () => table.put(key, '{}')))
+      await table.delete(key)
+    }
     for (let step = 0; step < steps; step++) {
       for (let index = 0; index < (keyType.count ?? 6); index++) {
         if (!random.oneIn(step === 0 ? 2 : 8)) continue

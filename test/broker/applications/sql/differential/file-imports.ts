@@ -89,7 +89,9 @@ export function randomImport(random: FuzzRandom, file: RandomFile): Import {
     )
     .replace('FILTER', filterOn(random.pick(file.columns)))
   const isAmbiguous = ({ source, type }: ImportedColumn): boolean =>
-    source.kind === 'surrogate' || (type === undefined && hasEqualVersions(source))
+    source.kind === 'surrogate' ||
+    (type === undefined && source.kind === 'incomplete' && file.extension === 'csv') ||
+    (type === undefined && hasEqualVersions(source))
   return {
     text: isCreate ? `${text}; from TARGET` : `${create} ${text}`,
     columns,
