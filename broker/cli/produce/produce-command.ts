@@ -50,8 +50,8 @@ export function addProduceCommand(program: Command): void {
       'after',
       String.raw`
 Delimiters accept the escapes \n \r \t \0 \\ \xNN.
---date-order, --decimal-separator, --null, --skip-lines, --columns and --text require
---input csv.
+--date-order, --decimal-separator, --null, --skip-lines, --columns and --text
+require --input csv.
 ${examples(
   'echo hello | logloom produce greetings',
   String.raw`printf 'user-7:login\nuser-8:logout\n' | logloom produce events -K :`,

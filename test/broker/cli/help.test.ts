@@ -170,7 +170,6 @@ describe('advice', () => {
     const codes = Object.entries(hints)
       .filter(([, hint]) => operations.some(name => new RegExp(`\\b${name}\\b`).test(hint)))
       .map(([code]) => code)
-    // The SDK handles this one itself, so only authors of clients see it.
-    expect(codes).toEqual(['UNKNOWN_PRODUCER'])
+    expect(codes).toEqual([])
   })
 })
