@@ -3,7 +3,7 @@
 // Only the user runs a statement. A URL can name a topic or table, which fills the editor, but it cannot hold SQL.
 
 import type { TopicListing } from '../../../client/index.ts'
-import { cellKindOf, mayWrite } from '../../../wire/sql.ts'
+import { mayWrite } from '../../../wire/sql.ts'
 import { pagedTable } from '../data-table.ts'
 import { badge, card, field, fill, form, h, heading, note, panel } from '../dom.ts'
 import { checkbox, input } from '../forms.ts'

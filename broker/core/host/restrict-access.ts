@@ -12,8 +12,15 @@ import type { BrokerLogger } from './logger.ts'
 const othersBits = 0o007
 const filesConcurrency = 4
 const ownNames = new Set([
-  ...['loglets', 'metastore', 'state', 'key-index'],
-  ...['VERSION', 'ORIGIN', 'RESERVE', 'created-here', 'former-bucket'],
+  'loglets',
+  'metastore',
+  'state',
+  'key-index',
+  'VERSION',
+  'ORIGIN',
+  'RESERVE',
+  'created-here',
+  'former-bucket',
   ...['cluster', 'origin', 'clock', 'log-dir', 'log-dirs'].map(name => `${name}.json`),
 ])
 /** Selects the entries that the broker creates, by folder. `cache` may also be the name of a user's folder. */
