@@ -13,6 +13,7 @@ import {
 import {
   argumentsOf,
   cast,
+  constant,
   functionCall,
   integerOf,
   type Node,
@@ -113,7 +114,14 @@ function typed(operand: Operand, other: Operand): Operand {
   return { node, type }
 }
 
-const division: Translate = async (node, [left, right], { mayRound }) => {
+/** For a probe: DuckDB would not bind the other operand beside a null. */
+function replaceNulls(operands: readonly Operand[]): void {
+  for (const { node, text } of operands) if (text === null) replace(node, () => constant(1))
+}
+
+const division: Translate = async (node, operands, { isProbe, mayRound }) => {
+  const [left, right] = operands
+  if (isProbe) replaceNulls(operands)
   const [a, b] = [
     typed(left as Operand, right as Operand),
     typed(right as Operand, left as Operand),
@@ -132,6 +140,7 @@ const division: Translate = async (node, [left, right], { mayRound }) => {
 
 const product: Translate = async (node, operands, { isProbe, mayRound }) => {
   const [left, right] = operands as [Operand, Operand]
+  if (isProbe) replaceNulls(operands)
   const hasNumeric = operands.some(({ type }) => categoryOf(type) === 'numeric')
   const [a, b] = hasNumeric ? [typed(left, right), typed(right, left)] : [left, right]
   // Newer types may have scales whose sum does not bind.

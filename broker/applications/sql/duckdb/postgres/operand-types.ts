@@ -12,10 +12,13 @@ import { nameOf } from '../marker-casts.ts'
 import { withLiterals } from '../parameters.ts'
 import { typeName } from '../results.ts'
 import {
+  constant,
   functionCall,
+  mapTree,
   type Node,
   nodesOf,
   nullLiteral,
+  parameterIndexOf,
   replace,
   selectOf,
 } from '../syntax/nodes.ts'
@@ -67,7 +70,13 @@ export class OperandProbe {
   }
 
   private async textOf(statement: Node): Promise<string> {
-    return withLiterals(await render(statement), this.values)
+    // DuckDB would replace an operation on a null constant, and the marks in it, by a null.
+    const withoutNulls = mapTree(statement, node => {
+      const index = node.class === 'CAST' ? parameterIndexOf(node['child'] as Node) : undefined
+      const isNull = index !== undefined && this.values[index] === null
+      return isNull ? { ...node, child: constant('1') } : undefined
+    })
+    return withLiterals(await render(withoutNulls), this.values)
   }
 }
 

@@ -37,7 +37,8 @@ export async function translateTypedOperations(execution: Execution, tree: Node)
         const id = nextId++
         if (known[id] === undefined) probe?.add(id, node)
         // The first probe has no types to rely on, so it must not change any.
-        const own = probe !== undefined && types.size === 0 ? undefined : known[id]
+        const isFirst = probe !== undefined && types.size === 0
+        const own = isFirst && known[id]?.text === undefined ? undefined : known[id]
         return { type: types.get(id) ?? '', ...own, node }
       })
       const context = { isProbe: probe !== undefined, mayRound: rounded.has(operation.node) }

@@ -229,6 +229,19 @@ describe('numeric', () => {
     await expect(cells(`select ${expression}`)).rejects.toMatchObject({ code })
   })
 
+  it.each([
+    ['price / $1', 1700],
+    ['price / $1::int', 1700],
+    ['price * $1 / 3', 1700],
+    ['n / $1', 21],
+    ['$1::timestamp::date - day', 23],
+  ])('describes %s with the type of its result', async (expression, oid) => {
+    const client = await RawPostgres.open(broker.port)
+    client.send(parse(`select ${expression} as x from t`), describeStatement(), sync)
+    const columns = (await client.replies()).find(({ type }) => type === 'T')?.body
+    expect(columns?.readInt32BE(10)).toBe(oid)
+  })
+
   it('divides inferred integers as integers, but not for other clients', async () => {
     const client = await connect(broker.url)
     onTestFinished(() => client.close())
