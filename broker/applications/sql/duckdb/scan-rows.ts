@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { DataChunk } from '@duckdb/node-bindings'
 import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
-import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
+import { sqlColumnsKey } from '../../../../wire/sql.ts'
 import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { jsonHeaders } from '../../../core/batches/json-record.ts'
 import { keyCheckOf, withZone } from '../session/conversions.ts'

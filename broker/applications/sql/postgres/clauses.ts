@@ -104,7 +104,11 @@ function editsOf(tree: PostgresNode): Edits {
       edits.set(typeName.location, (token, rest) =>
         /^float\b(?!\s*\()/i.test(rest) ? 'double' : token,
       )
-    if (typeName?.location !== undefined && /^DECIMAL/.test(nameOf(typeName)) && !typeName.typmods)
+    if (
+      typeName?.location !== undefined &&
+      nameOf(typeName).startsWith('DECIMAL') &&
+      !typeName.typmods
+    )
       edits.set(typeName.location, token =>
         /^pg_catalog$/i.test(token) ? token : unconstrainedType,
       )

@@ -22,14 +22,7 @@ import { toClientError } from '../../../service/request-pipeline.ts'
 import type { SqlService } from '../service.ts'
 import { sqlError } from '../session/errors.ts'
 import { Settings } from './catalog/settings.ts'
-import {
-  errorResponse,
-  int32,
-  type MessageReader,
-  message,
-  protocolViolation,
-  warningNotice,
-} from './messages.ts'
+import { errorResponse, int32, type MessageReader, message, protocolViolation } from './messages.ts'
 import { type Channel, Queries } from './queries.ts'
 import type { PostgresSocket } from './socket.ts'
 import { startupBytesMax } from './startup-message.ts'

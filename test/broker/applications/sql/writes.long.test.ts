@@ -1,6 +1,6 @@
 // CREATE TABLE, INSERT, UPDATE, DELETE, MERGE and transactions, through a session on a real broker.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
 import type { Requester } from '../../../../broker/applications/sql/session/read/requester.ts'

@@ -43,7 +43,7 @@ function strongNameOf(node: Node, sourceOf: SourceOf): string | undefined {
   if (node.type === 'OPERATOR_COALESCE') return 'coalesce'
   if (node.class === 'SUBQUERY') return subqueryNameOf(node, sourceOf)
   if (node['function_name'] === undefined || node['is_operator'] === true) return undefined
-  const name = String(node['function_name']).toLowerCase()
+  const name = (node['function_name'] as string).toLowerCase()
   const written = /^(?:pg_catalog\.)?(\w+)\s*\(/i.exec(sourceOf(node))?.[1]?.toLowerCase()
   if (name === 'count_star') return 'count'
   if (name === 'trim') return 'btrim'

@@ -262,8 +262,12 @@ it("computes in the session's time zone, and stores keys and reads times in UTC"
   await client.table('zoned').put('2026-01-31T02:00', '{"seen":"2026-01-31"}')
   await cells("insert into zoned values ('2026-07-01', '2026-07-01')")
   expect(await cells('select _key, k::date::text, seen::text from zoned order by k')).toEqual([
-    ...['2026-01-31T02:00', '2026-01-30', '2026-01-30 19:00:00-05'],
-    ...['2026-07-01 04:00:00+00', '2026-07-01', '2026-07-01 00:00:00-04'],
+    '2026-01-31T02:00',
+    '2026-01-30',
+    '2026-01-30 19:00:00-05',
+    '2026-07-01 04:00:00+00',
+    '2026-07-01',
+    '2026-07-01 00:00:00-04',
   ])
   await expect(cells("insert into zoned values ('2026-01-30 21:00', null)")).rejects.toThrow(
     'duplicate key',
