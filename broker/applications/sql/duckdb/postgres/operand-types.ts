@@ -12,6 +12,7 @@ import { nameOf } from '../marker-casts.ts'
 import { withLiterals } from '../parameters.ts'
 import { typeName } from '../results.ts'
 import {
+  argumentsOf,
   constant,
   functionCall,
   mapTree,
@@ -24,6 +25,7 @@ import {
 } from '../syntax/nodes.ts'
 import { render } from '../syntax/tree.ts'
 import { boundNodesOf, boundTypeOf } from '../types/bound-plan.ts'
+import { functionNameOf } from './translation.ts'
 
 const probeCall = /logloom_probe_(\d+)(?=\()/g
 
@@ -71,10 +73,15 @@ export class OperandProbe {
 
   private async textOf(statement: Node): Promise<string> {
     // DuckDB would replace an operation on a null constant, and the marks in it, by a null.
-    const withoutNulls = mapTree(statement, node => {
-      const index = node.class === 'CAST' ? parameterIndexOf(node['child'] as Node) : undefined
-      const isNull = index !== undefined && this.values[index] === null
-      return isNull ? { ...node, child: constant('1') } : undefined
+    const isNull = (node: Node): boolean =>
+      this.values[parameterIndexOf(node) ?? -1] === null && node.class === 'PARAMETER'
+    const withoutNulls = mapTree(statement, (node, copy) => {
+      if (node.class === 'CAST' && isNull(node['child'] as Node))
+        return { ...node, child: constant('1') }
+      // An untyped parameter takes the type of the other operand.
+      const operands = /^[-+]$/.test(functionNameOf(node)) ? argumentsOf(node) : []
+      const other = operands.some(isNull) ? operands.find(each => !isNull(each)) : undefined
+      return other && copy(other)
     })
     return withLiterals(await render(withoutNulls), this.values)
   }

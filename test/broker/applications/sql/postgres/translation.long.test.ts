@@ -233,6 +233,8 @@ describe('numeric', () => {
     ['price / $1', 1700],
     ['price / $1::int', 1700],
     ['price * $1 / 3', 1700],
+    ['(price - $1) / 2', 1700],
+    ['(price + $1 + $2) / 2', 1700],
     ['n / $1', 21],
     ['$1::timestamp::date - day', 23],
   ])('describes %s with the type of its result', async (expression, oid) => {
