@@ -63,6 +63,7 @@ async function main(folder: string, target: string): Promise<void> {
       'snapshot',
       'create',
       snapshot,
+      '--force',
       '--url',
       broker.url,
     ])
