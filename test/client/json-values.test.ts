@@ -72,7 +72,7 @@ it('a JsonNumber converts, compares and serves as a key without rounding', () =>
     1234567890123456789n,
     Number(1234567890123456789n),
     '1234567890123456789',
-    1.2345678901234568,
+    Number(1234567890123456789n) / 1e18,
   ])
   expect([short < id, id === next, new Set([id]).has(parseJson(`${id}`) as number)]).toEqual([
     true,

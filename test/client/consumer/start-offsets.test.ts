@@ -1,6 +1,6 @@
 // After its first join, a group gets each record, whatever its subscriptions, commits and restarts.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Client, ConsumerOptions } from '../../../client/index.ts'
 import { testSeed } from '../../support/seed.ts'

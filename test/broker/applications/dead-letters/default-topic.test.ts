@@ -100,7 +100,7 @@ describe('the default dead-letter topic', () => {
   })
 
   it('serves a worker that may only read, and has no readers that may not read its source', async () => {
-    const data = await temporaryDirectory()
+    const data = temporaryDirectory()
     const settings = { authentication: 'required', autoCreateTopicsEnable: false } as const
     const broker = await startBroker({ loglet: 'memory', port: 0, data, ...settings })
     onTestFinished(() => broker.close())

@@ -33,6 +33,12 @@ export interface UpgradeStep {
 
 export const upgradeSteps: readonly UpgradeStep[] = [
   {
+    page: 'docs/develop/http.md',
+    from: '-d 4 localhost:5640/tables/stock/rows/fruit/apple',
+    to: "-d 4 'localhost:5640/tables/stock/rows/fruit/apple?ttl=none'",
+    changelog: "An update keeps a row's expiry and lease",
+  },
+  {
     page: 'docs/operate/backup.md',
     from: 'restore backup/*.snapshot --topic orders',
     to: 'restore backup/*.snapshot --topic orders --move',

@@ -76,7 +76,9 @@ export const replays: Activity = async ({ client, name }) => {
   }
   await admin.replayDeadLetters(`${name}.dlq`)
   await admin.deleteGroup(`${name}.deleted`)
-  return () => Promise.all([name, `${name}.dlq`].map(topic => admin.deleteTopic(topic)))
+  // The deleted group's replay has become a dead letter again.
+  const topics = [name, `${name}.dlq`, `__dlq.${name}`]
+  return () => Promise.all(topics.map(topic => admin.deleteTopic(topic)))
 }
 
 export const queues: Activity = async ({ client, name, raw }) => {
