@@ -9,6 +9,7 @@ import { readPage } from '../../core/engine/read/read-range.ts'
 import { partitionOf } from '../../core/engine/read/reader.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import { formatItems, readFormat } from '../read/items.ts'
+import { UnreadableMarkers } from './unreadable-markers.ts'
 
 export const keyPartitions = 16
 /** Keys cached per partition; the oldest are evicted. */
@@ -35,9 +36,11 @@ interface KeyEntry extends Fingerprint {
   readonly reply: Reply | undefined
 }
 
-/** A marker or a reservation as it is read. A gap has only an offset. */
+/** A marker or a reservation as it is read. A gap has no key or value. */
 interface StoredMarker {
+  readonly gap?: string
   readonly offset?: number
+  readonly next?: number
   readonly key?: Uint8Array | null
   readonly value?: Uint8Array | null
   readonly headers?: { readonly topic?: Uint8Array; readonly records?: Uint8Array }
@@ -47,6 +50,7 @@ export interface MarkerPartition {
   readonly partition: number
   /** By hash of the key, oldest first. */
   readonly keys: Map<string, KeyEntry>
+  unreadable: UnreadableMarkers
   /** The id of the marker topic; undefined before the first read. */
   topicId: number | undefined
   /** The next offset to read. */
@@ -63,6 +67,7 @@ export class IdempotencyMarkers {
     (_, partition) => ({
       partition,
       keys: new Map(),
+      unreadable: new UnreadableMarkers(),
       topicId: undefined,
       next: 0,
       lastWrite: Promise.resolve(),
@@ -91,6 +96,8 @@ export async function catchUp(
   const state = partitionOf(topic, partition)
   // Lost offsets do not count toward the limit.
   const oldest = Math.max(state.start, broker.shiftOffset(state, state.next, -keysPerPartitionMax))
+  if (markers.topicId !== topic.id) markers.unreadable = new UnreadableMarkers()
+  markers.unreadable.removeBelow(oldest)
   if (markers.topicId !== topic.id || markers.next < oldest) markers.next = oldest
   markers.topicId = topic.id
   // Following a busy writer might never end.
@@ -101,7 +108,8 @@ export async function catchUp(
     const format = readFormat({ format: 'records' })
     const { items, next } = await formatItems(result, markers.next, format)
     for (const item of items) {
-      const { offset = 0, key, value, headers } = item as StoredMarker
+      const { gap, offset = 0, next: gapEnd = 0, key, value, headers } = item as StoredMarker
+      if (gap === 'lost' || gap === 'corrupt') markers.unreadable.add(broker, state, offset, gapEnd)
       if (!value) continue
       if (!key) {
         markers.reservation = { serverId: text(value), until: broker.clock.now() + reservationMs }

@@ -20,6 +20,7 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { userKey } from '../../core/security/subject.ts'
 import { integrityLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
@@ -205,12 +206,30 @@ async function findReplays(
     const first = before ?? added.get(id)
     if (first === undefined) added.set(id, write)
     else checkRetry(first, write)
-    if (before === undefined) continue
+    if (before === undefined) {
+      if (!markers.unreadable.isEmpty) await rejectPossibleRetry(broker, write)
+      continue
+    }
     const marker = { topicId: topic.id, partition: markers.partition, offset: before.offset }
     if (await broker.isLost(marker, 'entry')) throw writeLost(write.topic)
     replies.set(id, before.reply)
   }
   return { added, replies }
+}
+
+/** @throws LOG_LOST if the write's marker may be among the unreadable ones */
+async function rejectPossibleRetry(broker: BrokerCore, write: HashedWrite): Promise<void> {
+  const topic = broker.topicByName(write.topic)
+  for (const record of write.records) {
+    if (topic === undefined || !(await write.markers.unreadable.mayCover(broker, topic, record)))
+      continue
+    throw new LogloomError(
+      'LOG_LOST',
+      `${topic.name} has a record with this value, whose Idempotency-Key is now lost or corrupt`,
+      { topic: topic.name, outcome: 'unknown' },
+      { hint: 'check for its records, and send the missing ones without a key' },
+    )
+  }
 }
 
 /** Writes records and markers, and adds their responses to `replies`. @throws OFFSET_CONFLICT if the cache is stale */

@@ -97,3 +97,20 @@ describe('an unreadable job', () => {
     expect(await listed(client, 'failed')).toEqual(['a', 'c'])
   })
 })
+
+describe('an unreadable marker of an idempotency key', () => {
+  it('fails the retry of its write, and no other write', async () => {
+    const { client, restartFlipping } = await damageable()
+    const send = (to: Client, value: string) =>
+      to.producer().send('orders', { value }, { idempotencyKey: value })
+    await send(client, 'paid')
+    const [marker] = await Array.fromAsync(client.read('__idempotency', { until: 'end' }))
+
+    const damaged = await restartFlipping(String(marker?.key))
+    await expect(send(damaged, 'paid')).rejects.toMatchObject({ code: 'LOG_LOST' })
+    const others = Array.from({ length: 100 }, (_, i) => `order ${i}`)
+    for (const value of others) await send(damaged, value)
+    const values = Array.fromAsync(damaged.read('orders', { until: 'end' }), ({ value }) => value)
+    expect(await values).toEqual(['paid', ...others])
+  })
+})
