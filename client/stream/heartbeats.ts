@@ -44,7 +44,7 @@ export class Heartbeats {
     const pipe: Pipe = { target, onError, state: 'detached' }
     if (this.#pipes.add(pipe).size === 1) this.#schedule()
     this.#connection.hasPipes = true
-    void this.#attach(pipe)
+    void this.#attach(pipe, true)
     return () => {
       this.#pipes.delete(pipe)
       this.#connection.hasPipes = this.#pipes.size > 0
@@ -76,12 +76,12 @@ export class Heartbeats {
     this.#connection.link?.channel.send({ op: 'heartbeatStreams', id: 0, pipe: this.#writer })
   }
 
-  async #attach(pipe: Pipe): Promise<void> {
+  async #attach(pipe: Pipe, isNewPipe?: true): Promise<void> {
     const { target } = pipe
     const writer = this.#writer
     pipe.state = 'attaching'
     try {
-      const fields = { stream: target.name, topicId: target.topicId, pipe: writer }
+      const fields = { stream: target.name, topicId: target.topicId, pipe: writer, isNewPipe }
       const response = await this.#call('appendStream', withoutUndefined(fields))
       target.topicId ??= uintOf(response, 'topicId')
       pipe.state =

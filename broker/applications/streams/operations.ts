@@ -45,6 +45,8 @@ interface StreamRequest {
 interface AppendRequest extends StreamRequest, Append {
   /** The id under which the client sends heartbeats. */
   readonly pipe: string | undefined
+  /** The pipe has written nothing yet, so the values of another attached writer are not its own. */
+  readonly isNewPipe: boolean | undefined
   /** The offset of an acknowledged value that the stream must still have. */
   readonly after: number | undefined
 }
@@ -120,8 +122,11 @@ function parseAppend(frame: Frame): AppendRequest {
     throw invalid(frame, 'send pipe in a request without values and close', 'pipe')
   const { topic, topicId } = parseStream(frame)
   const [key, after] = [optBin(frame, 'key'), optUint(frame, 'after')]
-  return { topic, topicId, values, key, close, reason, writer, pipe, after }
+  const isNewPipe = optBool(frame, 'isNewPipe')
+  return { topic, topicId, values, key, close, reason, writer, pipe, isNewPipe, after }
 }
+
+const secondPipeReason = 'a second writer started before the first had finished'
 
 /** Without values or `close`, it restarts the TTL, checks that the stream is still open, and attaches a `pipe`. */
 const appendOperation = (
@@ -147,6 +152,11 @@ const appendOperation = (
       if (isClosedStream(topic)) throw streamClosed(topic)
       expiry.touch(topic)
       const attached = pipe !== undefined && writers.isEnabled
+      if (attached && request.isNewPipe && writers.hasOtherOutput(caller, pipe, topic)) {
+        // It is proposed before the pipe's own values, which then fail too.
+        await appendToStream(context, topic, { close: 'failed', reason: secondPipeReason }, [])
+        throw streamClosed(topic)
+      }
       if (attached) await writers.attach(caller, pipe, topic)
       return { topicId: topic.id, state: 'open', ...(attached && { attached }) }
     }

@@ -28,6 +28,9 @@ interface Registration {
   renewedAt: number
 }
 
+const leaseOf = ({ principal }: Caller, writer: string): string =>
+  `stream-${writerId(principal, writer)}`
+
 export class WriterLeases {
   private readonly context: ApplicationContext
   private readonly renewals: Renewals
@@ -42,6 +45,12 @@ export class WriterLeases {
   /** Whether the cluster's feature level allows {@link attach}. */
   get isEnabled(): boolean {
     return this.context.broker.levels.has(attachedWritersLevel)
+  }
+
+  /** Whether the stream has values, and another writer is attached to it. */
+  hasOtherOutput(caller: Caller, writer: string, { id, partitions }: TopicState): boolean {
+    const { lease } = this.context.broker.machineOf(streamState).rows.get(id)
+    return Boolean(lease) && lease !== leaseOf(caller, writer) && partitions[0]?.next !== 0
   }
 
   /**
@@ -61,7 +70,7 @@ export class WriterLeases {
 
   /** Notes that the writer is alive, and uses this connection. @returns the id of its lease */
   heartbeat(caller: Caller, writer: string): string {
-    const lease = `stream-${writerId(caller.principal, writer)}`
+    const lease = leaseOf(caller, writer)
     const heartbeatAt = this.context.broker.clock.now()
     const known = this.writers.get(caller)
     if (known?.lease === lease) known.heartbeatAt = heartbeatAt

@@ -79,17 +79,23 @@ it.concurrent('gives up a writer whose packets are dropped, tells it why, and le
   expect(await (await startSilentPipe(writer, 'again')).finish()).toBeUndefined()
 })
 
-it.concurrent('keeps a stream that another writer has taken over', async () => {
-  const proxy = await proxyTo(broker)
-  const first = await clientOf(proxy.url)
-  await Promise.all(['taken', 'left'].map(name => startSilentPipe(first, name)))
-  proxy.cut()
-  await (await clientOf(broker.url)).stream('taken').pipeFrom(async function* () {
-    expect(await readAll(reader.stream('left'))).toMatchObject(abandoned)
-    yield 'b'
-  })
-  expect(await readAll(reader.stream('taken'))).toEqual({ values: ['a', 'b'] })
-})
+it.concurrent.each([true, false])(
+  'fails a stream instead of adding a second output (described: %s)',
+  async isDescribed => {
+    const name = `second-${isDescribed}`
+    await startSilentPipe(await clientOf(broker.url), name)
+    const stream = (await clientOf(broker.url)).stream(name)
+    if (isDescribed) await stream.create({ ifNotExists: true })
+    await expect(stream.pipeFrom(['b'])).rejects.toMatchObject({
+      code: 'STREAM_CLOSED',
+      message: expect.stringContaining('a second writer started'),
+    })
+    expect(await readAll(reader.stream(name))).toMatchObject({
+      values: ['a'],
+      error: { code: 'STREAM_FAILED' },
+    })
+  },
+)
 
 it.concurrent('keeps the stream of a writer whose value takes longer to upload than the timeout', async () => {
   const bytesPerMs = 30
