@@ -126,9 +126,15 @@ function storageConfigOf(settings: Settings): ClusterConfig {
   if (settings.clusterSecret !== '' || settings.clusterSecretFile !== '') {
     if (peerUrl !== '' && !isPeerUrl(peerUrl))
       throw invalid('peerUrl', `peerUrl=${peerUrl} is not ws://HOST:PORT or wss://HOST:PORT`)
+    const isEncrypted = settings.peerTlsCertFile !== ''
+    if (peerUrl === '' && !isEncrypted && !isLoopback(peerHost) && !settings.insecurePublic)
+      throw invalid(
+        'peerUrl',
+        `the records would cross the network in plain text, between the brokers on ${peerHost}`,
+        'set the three --peer-tls-… flags, or --peer-url ws://HOST:PORT in a network that you trust',
+      )
     const self = node || defaultNodeId(hostname(), settings.port)
-    const url =
-      peerUrl || socketUrlOf(routableAddress(peerHost), 0, settings.peerTlsCertFile !== '')
+    const url = peerUrl || socketUrlOf(routableAddress(peerHost), 0, isEncrypted)
     const config = configWithPeers(settings, self, new Map([[self, url]]))
     return node === '' ? { ...config, uniqueName: uniqueNodeId(self, hostname()) } : config
   }

@@ -34,6 +34,7 @@ it.each([
   ['node', { node: 'Not Valid' }],
   ['peerUrl', { peerUrl: 'ws://pod:5650' }],
   ['peerUrl', { peerUrl: 'pod:5650', clusterSecret }],
+  ['peerUrl', { host: '192.0.2.1', clusterSecret }],
   ['peerUrl', { peerUrl: 'wss://pod:5650', clusterSecret }],
   ['peerUrl', { storage: '', peerUrl: 'ws://pod:5650' }],
   ['clusterSecret', { clusterSecret: 'short' }],
