@@ -6,7 +6,6 @@ import { hints as clientHints } from './client-hints.ts'
 /** What the user can do about an error, by its code. */
 export const hints = {
   ...clientHints,
-  OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   SQL_ERROR: 'correct the statement; see docs/develop/sql.md',
   SQL_UNAVAILABLE:
     'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
@@ -35,10 +34,6 @@ export const hints = {
   UNKNOWN_TILE: 'fetch a checkpoint first, and request only the tiles of a tree of its size',
   PROOF_INVALID:
     'keep the files as evidence; see docs/develop/verifiable.md, "When an audit fails"',
-  POLICY_VIOLATION:
-    'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
-  TOPIC_PROTECTED:
-    'check the name; removing the protection needs the alterConfigs permission on the topic',
   READ_ONLY: 'send writes to a broker that was started without --read-only',
   OUT_OF_ORDER_SEQUENCE: 'resend all unacknowledged requests of this lane in order',
   UNKNOWN_PRODUCER:
@@ -49,13 +44,11 @@ export const hints = {
   INVALID_GROUP: 'use 1 to 32,767 bytes of UTF-8',
   UNKNOWN_GROUP: 'see `logloom group list` for the existing groups',
   TOKEN_EXISTS: 'choose another tokenId',
-  UNKNOWN_TOKEN: 'see `logloom token list` for the existing API keys',
   UNKNOWN_MEMBER:
     'the member left or its session timed out (sessionTimeoutMs): rejoin with a new member id',
   MEMBER_FENCED:
     'another process joined with this groupInstanceId and took over: give each process a unique id',
   NOT_COORDINATOR: 'look up the group coordinator again',
-  GROUP_NOT_EMPTY: 'stop all members of the group first',
   UNKNOWN_SUBSCRIPTION: 'subscribe first; subscriptions end with their connection',
   STORAGE_FULL: 'free up disk space on the broker; nothing was written',
   THROTTLED: 'retry after `retryAfterMs`, or with backoff if it is absent',
@@ -111,7 +104,6 @@ export const hints = {
     'a restarted node can join once its old process is gone; otherwise two nodes share an id: rename one',
   AUTHENTICATION_FAILED:
     'the token is invalid, expired or revoked: get a new one; the broker log gives the reason',
-  AUTHORIZATION_FAILED: 'ask an administrator for permission: see `logloom acl`',
   TOKEN_IN_URL:
     'URLs end up in logs, so replace this token; ' +
     'send the new one in hello, in a subprotocol or in the Authorization header',

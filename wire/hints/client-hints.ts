@@ -42,4 +42,12 @@ export const hints = {
     'a group cannot mix protocols, or consumers and share consumers: use another group name, or stop its members',
   INVALID_RECORD_STATE:
     'the record was redelivered or already settled: discard the work, and extend locks before they expire',
+  UNKNOWN_TOKEN: 'see `logloom token list` for the existing API keys',
+  AUTHORIZATION_FAILED: 'ask an administrator for permission: see `logloom acl`',
+  TOPIC_PROTECTED:
+    'check the name; removing the protection needs the alterConfigs permission on the topic',
+  POLICY_VIOLATION:
+    'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
+  OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
+  GROUP_NOT_EMPTY: 'stop all members of the group first',
 } as const

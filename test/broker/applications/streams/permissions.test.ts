@@ -50,7 +50,9 @@ it('lets a prefix grant read its own streams, and hides whether others exist', a
   const attempts = [own.append('x'), own.close(), own.delete(), ann.stream('ann/2').create()]
   await Promise.all(attempts.map(attempt => expect(attempt).rejects.toMatchObject(denied)))
   for (const method of ['PUT', 'POST', 'DELETE'])
-    expect((await request(token, method, 'ann/1', { body: 'x' })).status).toBe(403)
+    expect(
+      (await request(token, method, 'ann/1', method === 'DELETE' ? {} : { body: 'x' })).status,
+    ).toBe(403)
 })
 
 it('lets alter close a stream, but not write to it', async () => {
