@@ -60,7 +60,9 @@ async function openJobs(
   }
   const isQueue = topic.config[jobsConfigKey] === 'true'
   const hasDefaultTime = !('retention.ms' in topic.config) && !isChosen(settings, 'logRetentionMs')
-  const hasJobs = worker || caller.access?.may('topic', name, 'write') !== false
+  // A topic that has other records and no workers may be a chat with a scheduled message, which nobody finishes.
+  const isEmpty = topic.partitions.every(({ start, next }) => start === next)
+  const hasJobs = worker || (isEmpty && caller.access?.may('topic', name, 'write') !== false)
   if (!isQueue && hasDefaultTime && hasJobs) await keepJobs(context, topic)
   const retentionBytes = numberOf(topic, 'retention.bytes', settings.logRetentionBytes)
   const isSpared = hasDefaultTime && topic.config[keepsJobsConfigKey] === 'true'
@@ -72,7 +74,7 @@ async function openJobs(
   }
 }
 
-/** `logloom.jobs` would also restrict the topic's writers and trims, and it may be a chat with scheduled messages. */
+/** `logloom.jobs` would also restrict the topic's writers and trims. */
 async function keepJobs(context: ApplicationContext, { config, id }: TopicState): Promise<void> {
   if (keepsJobsConfigKey in config || !context.broker.levels.has(safeDefaultsLevel)) return
   const kept = { [keepsJobsConfigKey]: 'true' }
