@@ -103,3 +103,13 @@ export interface KeptLetters {
   /** The offsets whose records retention has deleted meanwhile. */
   readonly expired: readonly number[]
 }
+
+/** Whether it is a default dead-letter topic that the SDK does not read, because only a wildcard matches its prefix. */
+export function isUnnamedDeadLetterTopic(
+  topic: string,
+  topics: readonly string[],
+  patterns: readonly string[],
+): boolean {
+  if (!topic.startsWith(defaultPrefix) || topics.includes(topic)) return false
+  return !patterns.some(pattern => pattern.includes('dlq'))
+}

@@ -4,11 +4,12 @@
 // A consumer never reads its own dead-letter topics, even if its pattern matches them.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { isUnnamedDeadLetterTopic } from '../../wire/dead-letters.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type LogloomError, warn } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { isTransient } from '../base/failures.ts'
-import { unwrapTopic } from '../base/topic.ts'
+import { topicName, unwrapTopic } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
@@ -57,9 +58,13 @@ export class DeadLetterPolicy {
       this.#deadLetters.openExisting(topic, this.#settings.groupId, this.#reporter)
   }
 
-  /** True if this consumer writes dead letters to the topic. */
+  /** True if this consumer writes dead letters to the topic, or its pattern matches those of queues by accident. */
   isDeadLetterTopic(topic: string): boolean {
-    return this.#topics.has(topic)
+    const { pattern, topics } = this.#settings
+    if (this.#topics.has(topic)) return true
+    return (
+      pattern !== undefined && isUnnamedDeadLetterTopic(topic, topics.map(topicName), [pattern])
+    )
   }
 
   /** The dead-letter handler for records whose handler failed. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */

@@ -3,7 +3,7 @@
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
-import { isChosen } from '../config/retention-defaults.ts'
+import { isChosen, retentionMsDefault } from '../config/retention-defaults.ts'
 import type { BrokerSettings } from '../engine/broker-options.ts'
 import { oldestUnread } from '../engine/group-lag.ts'
 import { type Finding, finding } from '../host/health.ts'
@@ -12,7 +12,7 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import { numberOf } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
-import { isGroupSpared, isQueueSpared } from './unread-groups.ts'
+import { isGroupSpared, isQueueSpared, tombstoneReader } from './unread-groups.ts'
 
 const shownMax = 10
 
@@ -26,7 +26,9 @@ export function* findUnfinished(
     : yield* sparedGroups(machine, settings.offsetsRetentionMs, now)
   const topics: string[] = []
   for (const topic of machine.topics.byName.values()) {
-    const text = yield* describeTopic(machine, settings, topic, now())
+    const text =
+      (yield* describeTopic(machine, settings, topic, now())) ??
+      (yield* describeTombstones(machine, topic, now()))
     if (text !== undefined) topics.push(text)
   }
   return [...abridged(topics, 'more topic'), ...abridged(groups, 'more idle group')].map(text =>
@@ -86,6 +88,26 @@ function* describeTopic(
     const appendedAt = oldestUnread(topics, state, from)
     if (appendedAt !== undefined && now - appendedAt > ms)
       return `${topic.name} keeps records for longer than ${formatDuration(ms)}, because it has ${work}`
+    yield
+  }
+  return undefined
+}
+
+/** Undefined unless a group has left the topic unread for long, as one does that runs with other topics. */
+function* describeTombstones(
+  machine: StateMachine,
+  topic: TopicState,
+  now: number,
+): Steps<string | undefined> {
+  for (const state of topic.partitions) {
+    if (state.compaction.tombstones === 0) continue
+    const reader = tombstoneReader(machine, topic, state)
+    const appendedAt = reader && oldestUnread(machine.topics, state, reader.offset)
+    if (reader !== undefined && now - (appendedAt ?? now) > retentionMsDefault)
+      return (
+        `${topic.name} keeps its tombstones, because group ${reader.group} has not read them: let it read the topic, ` +
+        `or run \`logloom topic alter ${topic.name} --config delete.retention.ms=1d\``
+      )
     yield
   }
   return undefined

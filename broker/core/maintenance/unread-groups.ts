@@ -4,46 +4,73 @@
 
 import { expiredRecords, lagRecords } from '../engine/group-lag.ts'
 import type { Group } from '../state/groups/group.ts'
+import { beginningOf } from '../state/groups/start-offsets.ts'
+import { covers, excludes } from '../state/groups/subscription-history.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import { maxCompactionLagMs } from '../state/topics/topic-policy.ts'
 import type { TopicRegistry } from '../state/topics/topic-registry.ts'
-import type { PartitionState } from '../state/topics/topics.ts'
+import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 
 type Position = readonly [topicId: number, partition: number, offset: number]
 
 export function isGroupSpared(topics: TopicRegistry, group: Group): boolean {
-  const { offsets } = group
+  const { history, offsets } = group
   if (!isAdvancedSdkGroup(group)) return false
   function* positions(): Iterable<Position> {
     for (const [topicId, ofTopic] of offsets)
       for (const [partition, { offset }] of ofTopic) yield [topicId, partition, offset]
+    if (history === undefined) return
+    for (const topic of topics.byName.values())
+      if (!offsets.has(topic.id) && covers(history, topic.name) && !excludes(history, topic.name))
+        yield* beginningsOf(topics, topic)
   }
   return canContinue(topics, positions())
 }
 
 export function isQueueSpared(topics: TopicRegistry, group: ShareGroup): boolean {
-  const { partitions } = group
-  if (!isAdvancedSdkQueue(group)) return false
-  return canContinue(
-    topics,
-    partitions.values().map(({ topicId, partition, start }) => [topicId, partition, start]),
-  )
+  const { isKafka, partitions, subscribed } = group
+  const added = subscribed
+    .flatMap(name => topics.byName.get(name) ?? [])
+    .filter(({ id }) => !group.topics.has(id))
+  // The deletion of a topic also deletes the evidence of progress.
+  if (!isAdvancedSdkQueue(group) && (isKafka || added.length === 0)) return false
+  function* positions(): Iterable<Position> {
+    for (const { topicId, partition, start } of partitions.values())
+      yield [topicId, partition, start]
+    for (const topic of added) yield* beginningsOf(topics, topic)
+  }
+  return canContinue(topics, positions())
 }
 
-/** The first offset that one of these groups or queues has not finished, among those that have read the partition. */
-export function lowestUnread(
+/** Where a group will start in a topic that was created while it was stopped. */
+function beginningsOf(topics: TopicRegistry, topic: TopicState): readonly Position[] {
+  const startOf = beginningOf(topics, topic)
+  return topic.partitions.map(state => [topic.id, state.partition, startOf(state)])
+}
+
+/**
+ * The group or queue whose tombstones must be kept longest, with the first offset that it has not finished. A group that
+ * missed a tombstone would keep its key forever. A time that someone has set for the topic wins.
+ */
+export function tombstoneReader(
   { groups, shares }: StateMachine,
-  { topicId, partition, start }: PartitionState,
-): number {
-  let lowest = Infinity
+  topic: TopicState,
+  { partition, start }: PartitionState,
+): { readonly group: string; readonly offset: number } | undefined {
+  if ('delete.retention.ms' in topic.config || maxCompactionLagMs(topic) < Infinity)
+    return undefined
+  let lowest: { group: string; offset: number } | undefined
+  const isLower = (offset: number): boolean =>
+    offset > start && offset < (lowest?.offset ?? Infinity)
   for (const group of groups.registry.byName.values()) {
-    const { offset = start } = group.offsets.get(topicId)?.get(partition) ?? {}
-    if (offset > start && isAdvancedSdkGroup(group)) lowest = Math.min(lowest, offset)
+    const { offset = start } = group.offsets.get(topic.id)?.get(partition) ?? {}
+    if (isLower(offset) && isAdvancedSdkGroup(group)) lowest = { group: group.name, offset }
   }
-  const key = topicPartitionKey(topicId, partition)
+  const key = topicPartitionKey(topic.id, partition)
   for (const group of shares.registry.byName.values()) {
     const offset = group.partitions.get(key)?.start ?? start
-    if (offset > start && isAdvancedSdkQueue(group)) lowest = Math.min(lowest, offset)
+    if (isLower(offset) && isAdvancedSdkQueue(group)) lowest = { group: group.name, offset }
   }
   return lowest
 }

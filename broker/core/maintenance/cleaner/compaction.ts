@@ -38,7 +38,7 @@ import {
   type TopicState,
 } from '../../state/topics/topics.ts'
 import { downtimeMs } from '../task-context.ts'
-import { lowestUnread } from '../unread-groups.ts'
+import { tombstoneReader } from '../unread-groups.ts'
 import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'
@@ -408,10 +408,8 @@ export class Compaction {
     return keptFrom === undefined || keptFrom !== this.tombstonesNeededFrom(topic, partition)
   }
 
-  /** A group that missed a tombstone would keep its key forever. A time that someone has set for the topic wins. */
   private tombstonesNeededFrom(topic: TopicState, partition: PartitionState): number {
-    const isChosen = 'delete.retention.ms' in topic.config || maxCompactionLagMs(topic) < Infinity
-    return isChosen ? Infinity : lowestUnread(this.options.machine, partition)
+    return tombstoneReader(this.options.machine, topic, partition)?.offset ?? Infinity
   }
 
   /** Whether the partition's oldest batches are in tiered storage. */

@@ -9,7 +9,7 @@ import type { StartRule } from './commands.ts'
 import { committed } from './group.ts'
 import type { GroupRegistry } from './registry.ts'
 import { type Subscription, topicsOf } from './subscription.ts'
-import { covers, emptyHistory, withSubscription } from './subscription-history.ts'
+import { covers, emptyHistory, excludes, withSubscription } from './subscription-history.ts'
 
 type StartOf = (partition: PartitionState) => number
 
@@ -17,6 +17,11 @@ const startRules: Readonly<Record<StartRule['reset'], StartOf | undefined>> = {
   earliest: ({ start }) => start,
   latest: lastStableOffset,
   error: undefined,
+}
+
+/** If the first records are gone, the group must learn of that. A restored topic may never have had them. */
+export function beginningOf({ firstOffset }: TopicRegistry, { restore }: TopicState): StartOf {
+  return restore === undefined && firstOffset === 0 ? () => 0 : ({ start }) => start
 }
 
 export class StartOffsets {
@@ -38,13 +43,16 @@ export class StartOffsets {
     time: number,
   ): readonly TopicState[] {
     const history = group.history ?? emptyHistory
+    const extended = withSubscription(history, subscription, excluded)
     const started: TopicState[] = []
     let isComplete = true
     for (const id of topicsOf(subscription, this.topics, this.registry.patterns)) {
       const topic = this.topics.byId.get(id) as TopicState
       if (group.offsets.get(id)?.size === topic.partitions.length) continue
-      if (excluded.includes(topic.name)) continue
-      const startOf = covers(history, topic.name) ? this.beginningOf(topic) : startRules[reset]
+      if (excludes(extended, topic.name)) continue
+      const startOf = covers(history, topic.name)
+        ? beginningOf(this.topics, topic)
+        : startRules[reset]
       if (startOf === undefined) isComplete = false
       else {
         this.store(group, topic, startOf, time)
@@ -52,7 +60,7 @@ export class StartOffsets {
       }
     }
     // A subscription counts only once it has all its offsets, or the next join would take its topics for new ones.
-    group.history = isComplete ? withSubscription(history, subscription, excluded) : history
+    group.history = isComplete ? extended : history
     // Brokers find the matches of a pattern in different orders.
     for (const { id } of started.sort((a, b) => a.id - b.id)) this.hashOffsets(group, id)
     return started
@@ -60,14 +68,9 @@ export class StartOffsets {
 
   /** For a new topic to which a member of the group subscribes. */
   topicCreated(group: BalancedGroup, topic: TopicState, time: number): void {
-    if (group.history === undefined || group.history.excluded.includes(topic.name)) return
-    this.store(group, topic, this.beginningOf(topic), time)
+    if (group.history === undefined || excludes(group.history, topic.name)) return
+    this.store(group, topic, beginningOf(this.topics, topic), time)
     this.hashOffsets(group, topic.id)
-  }
-
-  /** If the first records are gone, the group must learn of that. A restored topic may never have had them. */
-  private beginningOf({ restore }: TopicState): StartOf {
-    return restore === undefined && this.topics.firstOffset === 0 ? () => 0 : ({ start }) => start
   }
 
   private store(group: BalancedGroup, topic: TopicState, startOf: StartOf, time: number): void {

@@ -2,6 +2,7 @@
 // for each partition that exists. So a covered topic without offsets is newer than the subscription, and the group must
 // read all of it.
 
+import { isUnnamedDeadLetterTopic } from '../../../../wire/dead-letters.ts'
 import { topicsPerMemberMax } from '../group-limits.ts'
 import { matchesPattern } from './pattern.ts'
 
@@ -22,6 +23,14 @@ export function covers({ topics, patterns }: SubscriptionHistory, name: string):
   return topics.includes(name) || patterns.some(pattern => matchesPattern(pattern, name))
 }
 
+/** Whether the members leave this topic unread although it matches their pattern. */
+export function excludes(
+  { topics, patterns, excluded }: SubscriptionHistory,
+  name: string,
+): boolean {
+  return excluded.includes(name) || isUnnamedDeadLetterTopic(name, topics, patterns)
+}
+
 export function withSubscription(
   history: SubscriptionHistory,
   { topics, pattern }: { readonly topics: readonly string[]; readonly pattern: string | undefined },
@@ -34,13 +43,12 @@ export function withSubscription(
   }
 }
 
-/** For a topic whose offsets were deleted on purpose, so that it starts at `autoOffsetReset` again. */
+/**
+ * For a topic whose offsets were deleted on purpose, so that it starts at `autoOffsetReset` again. A pattern stays, and
+ * then starts the topic at its beginning, because the pattern's other new topics must not be skipped.
+ */
 export function withoutTopic(history: SubscriptionHistory, name: string): SubscriptionHistory {
-  return {
-    topics: history.topics.filter(each => each !== name),
-    patterns: history.patterns.filter(pattern => !matchesPattern(pattern, name)),
-    excluded: history.excluded,
-  }
+  return { ...history, topics: history.topics.filter(each => each !== name) }
 }
 
 /** Moves `latest` to the end of the list, and drops the oldest entries beyond `max`. */

@@ -82,13 +82,24 @@ describe('the default dead-letter topic', () => {
     expect((await client.admin().listTopics()).map(({ topic }) => topic)).toEqual(['orders'])
   })
 
-  it("is not matched by a pattern for its source's name", async () => {
+  it.each([
+    ['orders.*', ['orders', 'orders']],
+    ['.*orders', ['orders', 'orders']],
+    ['(__dlq.)?orders', ['__dlq.orders', 'orders', 'orders']],
+  ])('is read by the pattern %s only if that names it', async (pattern, expected) => {
     const client = await memory.client()
     await write(client, 1)
+    const consumer = client.consumer({ groupId: 'all', pattern, ...earliest })
+    const topics: string[] = []
+    void consumer.run(({ topic }) => void topics.push(topic))
+    await until(() => topics.length === 1)
     await failNext(client, 1)
-    const consumer = client.consumer({ groupId: 'all', pattern: 'orders.*' })
-    await consumer.join()
-    expect(consumer.assignment.map(({ topic }) => topic)).toEqual(['orders'])
+    await write(client, 1)
+    await until(() => topics.length >= expected.length)
+    await consumer.close()
+    expect(topics.toSorted()).toEqual(expected)
+    const groups = await client.admin().listGroups()
+    expect(groups.find(({ group }) => group === 'all')?.lag).toBe(0)
   })
 
   it('stops the worker if it is a table, and leaves the record in the queue', async () => {

@@ -91,6 +91,16 @@ describe('an idle group or queue', () => {
     expect(await keptWork(later)).toEqual([])
   })
 
+  it('stays for a topic that was created again while it was stopped', async () => {
+    const { client, passMonth } = await start()
+    await client.producer().send('ledger', { value: 'first' })
+    await handle(client, 'ledger', 1, earliest)
+    await client.admin().deleteTopic('ledger')
+    await client.admin().createTopic('ledger', forever)
+    await client.producer().send('ledger', { value: 'unread' })
+    expect(await handle(await passMonth(), 'ledger', 1)).toEqual(['unread', 'unread'])
+  })
+
   it('expires if it has made no progress, or retention has deleted its next record', async () => {
     const { client, passMonth } = await start()
     await client.admin().createTopic('untouched', forever)
@@ -183,16 +193,18 @@ describe('dead letters', () => {
   })
 })
 
-it('jobs stay in a topic that existed, unless someone has set its retention', async () => {
+it('jobs stay in a topic that existed, unless it has its own retention, or other records and no worker', async () => {
   collectWarnings()
   const { client, passMonth } = await start()
   await client.admin().createTopic('emails', { partitions: 2 })
   await client.admin().createTopic('pings', { config: { 'retention.ms': `${dayMs}` } })
-  for (const name of ['emails', 'pings']) await client.jobs(name).add('ann', { id: 'first' })
+  await client.producer().send('chat', { value: 'hello' })
+  for (const name of ['emails', 'pings', 'chat'])
+    await client.jobs(name).add('ann', { id: 'first' })
 
   const later = await passMonth()
   expect((await later.jobs('emails').get('first'))?.state).toBe('waiting')
-  await expect.poll(() => readAll(later, 'pings')).toEqual([])
+  for (const name of ['pings', 'chat']) await expect.poll(() => readAll(later, name)).toEqual([])
   expect(await keptWork(later)).toEqual([expect.stringContaining('logloom topic alter emails')])
 })
 
@@ -225,6 +237,9 @@ it('keeps the tombstones that a stopped group has not read, unless the topic set
   await passUntilSwept('timed')
   client = await passMonth()
   expect(await valuesOf('kept')).toEqual([null, 'last'])
+  expect(await keptWork(client)).toContainEqual(
+    expect.stringContaining('kept keeps its tombstones, because group cache'),
+  )
   await client.admin().deleteGroup('cache')
   await passUntilSwept('kept')
 })
