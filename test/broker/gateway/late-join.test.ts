@@ -141,7 +141,8 @@ describe('a consumer that is closed before it has joined', () => {
     else await closing
     await groups.letAllGo()
     await Promise.all([closing, reading])
-    await groupIsGone()
+    // Its start offsets remain.
+    await expect.poll(() => running.broker.group('g')?.members.size, wait).toBe(0)
     // The shared connection still works.
     expect((await shared.admin().describeTopic('t')).topic).toBe('t')
   })

@@ -23,7 +23,8 @@ const start = { autoOffsetReset: 'earliest' } as const
 const kinds: Readonly<Record<string, Open>> = {
   reader: (client, topics, o) => client.read(topics, { from: 'beginning', ...(o as object) }),
   consumer: (client, topics, o) => client.consumer({ groupId: 'g', topics, ...start, ...o }),
-  queue: (client, topics, o) => client.queue({ group: 'g', topics, ...start, ...o }),
+  queue: (client, topics, o) =>
+    client.queue({ group: 'g', topics, deadLetter: false, ...start, ...o }),
 }
 
 async function first<R>(records: AsyncIterable<R>): Promise<R> {
