@@ -48,8 +48,12 @@ export interface DryRunOption {
   readonly dryRun?: boolean | undefined
 }
 
+/** A call that serves as the callback of `map` gets an index in place of its options. */
+export type DryRunOrIndex = DryRunOption | number
+
 /** Checks the options of a call whose only one is `dryRun`, and returns that. @throws INVALID_REQUEST */
-export function isDryRun(call: string, options: DryRunOption): boolean {
+export function isDryRun(call: string, options: DryRunOrIndex): boolean {
+  if (typeof options === 'number') return false
   checkOptions({ call, names: { dryRun: trueOrFalse } }, options)
   return options.dryRun === true
 }

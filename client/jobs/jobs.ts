@@ -18,6 +18,7 @@ import {
   checkRun,
   checkSelector,
   type DryRunOption,
+  type DryRunOrIndex,
   isDryRun,
   rejectOptions,
   signalOnly,
@@ -139,7 +140,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * @returns false if there is no such job, or if it is running or has finished. A repeating job always ends, but with
    * `overlap: false` the result is false if a worker has its last run, which may still start.
    */
-  async cancel(id: string, options: DryRunOption = {}): Promise<boolean> {
+  async cancel(id: string, options: DryRunOrIndex = {}): Promise<boolean> {
     if (!isDryRun('jobs.cancel', options)) return this.#change('cancel', id)
     const { state } = (await this.get(id)) ?? {}
     return state === 'scheduled' || state === 'waiting'
@@ -258,13 +259,13 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
    * while another run is unfinished.
    * @returns how many
    */
-  async retry(jobs: FailedJobs, options: DryRunOption = {}): Promise<number> {
+  async retry(jobs: FailedJobs, options: DryRunOrIndex = {}): Promise<number> {
     if (isDryRun('jobs.retry', options)) return this.#countFailed(jobs)
     return this.#track(this.#resolve('retryJobs', jobs))
   }
 
   /** Removes failed jobs from the list. @returns how many */
-  async discard(jobs: FailedJobs, options: DryRunOption = {}): Promise<number> {
+  async discard(jobs: FailedJobs, options: DryRunOrIndex = {}): Promise<number> {
     if (isDryRun('jobs.discard', options)) return this.#countFailed(jobs)
     return this.#track(this.#resolve('discardJobs', jobs))
   }
@@ -289,7 +290,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   }
 
   /** Removes the ids and results of finished jobs, by default of all. Discard failed jobs first. @returns how many */
-  async removeFinished(...args: [jobs?: FinishedJobs, options?: DryRunOption]): Promise<number> {
+  async removeFinished(...args: [jobs?: FinishedJobs, options?: DryRunOrIndex]): Promise<number> {
     if (args.length > 0) checkSelector('jobs.removeFinished', 'jobs', args[0])
     const [jobs = 'all', options = {}] = args
     const selection = finishedFields(jobs)

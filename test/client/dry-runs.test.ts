@@ -1,6 +1,6 @@
 // A dry run changes nothing, and predicts the result of the real call.
 //
-// Areas: broker/gateway broker/applications/jobs
+// Areas: broker/gateway, broker/applications/jobs
 
 import { beforeEach, expect, it } from 'vitest'
 import { adminOptions } from '../../client/admin/admin-calls.ts'

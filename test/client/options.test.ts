@@ -1,7 +1,7 @@
 // No interface ignores an option. The cases are generated from the SDK's tables of options, the methods of Admin, the
 // broker's settings and its routes.
 //
-// Areas: broker/gateway broker/start
+// Areas: broker/gateway, broker/start
 
 import { globSync } from 'node:fs'
 import { join } from 'node:path'

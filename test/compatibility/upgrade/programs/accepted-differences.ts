@@ -16,6 +16,10 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
+    reason: 'It accepts `null` too.',
+    checks: [['exports: logloom/client ExpiryOptions', 'ttlMs is not assignable']],
+  },
+  {
     reason: 'It accepts `false` too.',
     checks: [['exports: logloom/client QueueOptions', 'deadLetter is not assignable']],
   },
