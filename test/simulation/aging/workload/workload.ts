@@ -1,6 +1,7 @@
 // Runs each activity once per round. All rounds do the same under new names, so the live data soon stops growing.
 
 import { zookeeperState } from '../../../../broker/applications/zookeeper/state/machine.ts'
+import { rememberedTopicsMax } from '../../../../broker/core/state/groups/subscription-history.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { nodeNames } from '../../../support/broker/cluster/three-nodes.ts'
 import { type AgingCluster, adminToken } from '../cluster.ts'
@@ -34,6 +35,7 @@ export async function prepareWorkload(cluster: AgingCluster): Promise<Client> {
   await admin.createTable(permanent.table)
   // The log can be trimmed only if the cleaner keeps relocating this row.
   await client.table(permanent.table).put('permanent', 'row')
+  await fillSubscriptionHistories(cluster)
   // These readers see topics and rows come and go. An error ends the process.
   void drain(
     client.consumer({
@@ -45,6 +47,20 @@ export async function prepareWorkload(cluster: AgingCluster): Promise<Client> {
   )
   void drain(client.table(permanent.table).watch())
   return client
+}
+
+/** A group remembers the names that it has subscribed to, and the test has too few rounds to reach that limit. */
+async function fillSubscriptionHistories(cluster: AgingCluster): Promise<void> {
+  const raw = await connectRaw(cluster, 'history')
+  const member = { group: permanent.group, memberId: 'history' }
+  for (let from = 0; from < rememberedTopicsMax; from += 500) {
+    const names = Array.from({ length: 500 }, (_, i) => `an-earlier-topic-${from + i}`)
+    await raw.call('joinGroup', { ...member, topics: names, autoOffsetReset: 'earliest' })
+    await raw.call('leaveGroup', member)
+    const queue = { group: permanent.queue, topics: [permanent.topic], autoOffsetReset: 'earliest' }
+    await raw.call('openShareGroup', { ...queue, awaited: names })
+  }
+  await raw.close()
 }
 
 async function drain(source: AsyncIterable<unknown>): Promise<void> {
