@@ -42,7 +42,7 @@ export async function runGroupWorkload(client: Client): Promise<void> {
   await client.jobs('emails').add('ann', { id: 'welcome' })
   await admin.createTable('sessions')
   const sessions = client.table<number>('sessions', { as: 'json' })
-  await sessions.put('ann', 1, { ttlMs: 3_600_000 })
+  await sessions.put('ann', 1, { ttlMs: 100 * 365 * 86_400_000 })
   await sessions.update('ann', (count = 0) => count + 1)
   await admin.createTopic('stamped', { config: { 'message.timestamp.type': 'LogAppendTime' } })
   await producer.send('stamped', { value: 'old', timestamp: 1 })
