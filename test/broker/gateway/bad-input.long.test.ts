@@ -437,6 +437,9 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   dryRun: v => v === true,
   'describeHistory.topic': v => typeof v === 'string',
   'readPastBatches.topic': v => typeof v === 'string',
+  // These may name a replay topic.
+  'keepDeadLetters.topic': v => typeof v === 'string',
+  'openDeadLetters.source': v => typeof v === 'string',
   acks: v => v === -1,
   codecs: v => Array.isArray(v),
   slots: v => Array.isArray(v),
