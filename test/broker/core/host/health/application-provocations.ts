@@ -34,6 +34,12 @@ export const applicationProvocations = {
     return running
   }),
 
+  UNFINISHED_WORK_KEPT: overHttp(async () => {
+    const running = await startStandalone({ logRetentionMs: 1000 })
+    await withClient(running, client => client.jobs('reports').add({}))
+    return running
+  }),
+
   PROOF_HASHING_STOPPED: overHttp(async () => {
     const running = await startVerifiable()
     // The admin API rejects this switch, unless it races with the creation of the topic.

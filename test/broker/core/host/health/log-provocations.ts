@@ -75,21 +75,6 @@ export const logProvocations = {
     await broker.propose({ type: 'deleteRecords', topicId: 1, partition: 0, before: 1 })
   }),
 
-  UNFINISHED_WORK_KEPT: onStandalone(
-    async setup => {
-      const { broker } = setup
-      await setup.write()
-      const member = { group: 'billing', memberId: 'm' }
-      const rules = { reset: 'earliest', deliveryCountLimit: 5, keepsDead: true } as const
-      await broker.propose({ type: 'alterTopic', topicId: 1, config: { 'retention.ms': '-1' } })
-      await broker.propose({ type: 'openShareGroup', ...member, topics: [1], ...rules })
-      const lease = { maxRecords: 1, maxBytes: 1 << 20, lockMs: 1000 }
-      await broker.propose({ type: 'acquireRecords', ...member, partitions: [[1, 0]], ...lease })
-    },
-    { groupSweepIntervalMs: 3_600_000, retentionCheckIntervalMs: 3_600_000 },
-    8 * 86_400_000,
-  ),
-
   TRANSACTION_BLOCKING: onStandalone(async ({ broker }) => {
     const transactionalId = 'abandoned'
     const decision = await broker.propose({
