@@ -74,7 +74,7 @@ it('a release below level 20 rejects a snapshot with a verifiable topic', () =>
       await runCli(['snapshot', 'create', file, '--url', source.url])
       await source.kill('SIGTERM')
       const old = await startBrokerProcess({ data: join(directory, 'old'), cli })
-      const restored = await runCli(['snapshot', 'restore', file, '--url', old.url])
+      const restored = await runCli(['snapshot', 'restore', file, '--move', '--url', old.url])
       const listed = await runCli(['topic', 'list', '--url', old.url])
       await old.kill('SIGTERM')
       expect(restored.stderr).toContain(verifiableConfigKey)
