@@ -48,6 +48,7 @@ export const cliReaders: readonly Reader[] = [
   {
     ...cli,
     name: 'logloom consume --group',
+    reports: { ...cli.reports, trimmed: 'error' },
     prepare: prepareGroup,
     read: read => consume(read, '--group', read.topic),
   },
