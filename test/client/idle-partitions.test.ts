@@ -52,10 +52,11 @@ describe('idle partitions are not visited', () => {
     const consumer = sdk.consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
     await consumer.join()
     const committed = async () => (await sdk.admin().fetchOffsets('g')).offsets
-    await until(async () => (await committed()).length === partitions)
-    await consumer.commit()
-    await consumer.commit()
     const iterator = consumer[Symbol.asyncIterator]()
+    // Starting visits each partition. The trickle's first record has this key too.
+    await Promise.all([iterator.next(), sdk.producer().send('t', { key: 'k0', value: 'x' })])
+    await consumer.commit()
+    await consumer.commit()
     const buffered = vi.spyOn(HeldPartition.prototype, 'hasBuffered', 'get')
     const uncommitted = vi.spyOn(HeldPartition.prototype, 'uncommitted', 'get')
     await trickle(sdk, async () => {

@@ -50,8 +50,8 @@ function beginningsOf(topics: TopicRegistry, topic: TopicState): readonly Positi
 }
 
 /**
- * The group or queue whose tombstones must be kept longest, with the first offset that it has not finished. A group that
- * missed a tombstone would keep its key forever. A time that someone has set for the topic wins.
+ * The group or queue whose tombstones must be kept longest, with the first offset that it has not finished. A group
+ * that missed a tombstone would keep its key forever. A time that someone has set for the topic wins.
  */
 export function tombstoneReader(
   { groups, shares }: StateMachine,

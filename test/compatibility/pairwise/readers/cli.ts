@@ -23,7 +23,8 @@ async function consume(
     if (type !== undefined) seen.gaps.push({ ...range, type: type as Gap['type'] })
     else if (line.startsWith('{"error"'))
       throw LogloomError.fromWire((JSON.parse(line) as { readonly error: WireError }).error)
-    else seen.warnings.push(line)
+    // A group's warning repeats its error.
+    else if (code === 0) seen.warnings.push(line)
   }
   if (code !== 0) throw new Error(`exit code ${code}`)
 }
