@@ -49,10 +49,19 @@ const clauseHints = [
 export const isBindError = (error: unknown): boolean =>
   /^(Failed to [a-z ]+: )?Binder Error/.test((error as Error).message)
 
+/** Whether DuckDB has rejected a statement for its syntax, names, types or constants. */
+export const isStatementError = (error: unknown): boolean =>
+  /^(42|22|0A)/.test(sqlStates[stateOf(textOf(error)) ?? 'internalError'])
+
+const textOf = (error: unknown): string =>
+  (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
+
+const stateOf = (text: string) => states.find(([pattern]) => pattern.test(text))?.[1]
+
 export function toSqlError(error: unknown, execution: Execution): LogloomError {
   if (error instanceof LogloomError) return error
-  const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
-  const known = states.find(([pattern]) => pattern.test(text))?.[1]
+  const text = textOf(error)
+  const known = stateOf(text)
   // DuckDB's own message suggests a SET, which is not available.
   if (tooDeep.test(text)) {
     return sqlError(

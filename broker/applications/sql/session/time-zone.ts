@@ -13,8 +13,9 @@ export function parseTimeZone(value: string): string | undefined {
     if (posixZone.test(value)) return value
     // Temporal also reads a zone from a timestamp.
     return timeZoneId.toLowerCase() === value.toLowerCase() ? timeZoneId : undefined
-  } catch {
-    return undefined
+  } catch (error) {
+    if (error instanceof RangeError) return undefined
+    throw error
   }
 }
 

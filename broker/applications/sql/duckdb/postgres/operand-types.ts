@@ -8,6 +8,7 @@ import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlParameter } from '../../../../../wire/sql.ts'
 import { query, sideConnection, withPrepared } from '../duckdb.ts'
 import { DuckDBTypeId } from '../duckdb-api.ts'
+import { isStatementError } from '../duckdb-errors.ts'
 import { nameOf } from '../marker-casts.ts'
 import { withLiterals } from '../parameters.ts'
 import { typeName } from '../results.ts'
@@ -68,7 +69,11 @@ export class OperandProbe {
           types.set(id, typeName(prepared.columnType(i)))
       return types
     }
-    return withPrepared(text, read, sideConnection).catch(() => undefined)
+    return withPrepared(text, read, sideConnection).catch((error: unknown) => {
+      // The statement itself reports those.
+      if (!isStatementError(error)) throw error
+      return undefined
+    })
   }
 
   private async textOf(statement: Node): Promise<string> {
