@@ -39,9 +39,8 @@ npm run bench -- --compare REV [--full | --tiny]
 
 BENCH_DIR                  data directory (default: the system's temporary directory)
 KAFKA_HOME                 Kafka installation to start brokers from (needs Java)
-KAFKA_BOOTSTRAP            running Kafka broker for the peers scenario
 ZOOKEEPER_HOME             directory with the ZooKeeper jars
-LOGLOOM_TEST_ENGINES       directory with etcd and MinIO, from test/support/backends/install.sh
+LOGLOOM_TEST_ENGINES       directory with MinIO, from test/support/backends/install.sh
 NATS_SERVER, REDIS_SERVER  executables (default: nats-server, redis-server)
 NEWER_NATS_SERVER          a second version of NATS for the fan-out of the sdk scenario`
 

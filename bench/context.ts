@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { machineCpuMs } from './process-usage.ts'
+import { machineCpuMs } from '../test/harness/process-usage.ts'
 
 export interface BenchContext {
   /** Creates an empty directory on the disk being measured. */

@@ -2,9 +2,9 @@
 
 import { execFileSync } from 'node:child_process'
 import { readDiskSpaceSync } from '../loglets/ports/node-disk-space.ts'
+import { NotRunError } from '../test/harness/not-run-error.ts'
 import { benchRoot } from './context.ts'
 import { bytesText } from './report/text.ts'
-import { NotRunError } from './scenario.ts'
 
 /** Disk space that must stay free. */
 const spareBytes = 4e9

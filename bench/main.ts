@@ -14,13 +14,7 @@ import type { Mode } from './scenario.ts'
 import { scenarios } from './scenarios.ts'
 
 /** Environment variables that affect what is measured; see arguments.ts. */
-const variables = [
-  'NATS_SERVER',
-  'NEWER_NATS_SERVER',
-  'REDIS_SERVER',
-  'KAFKA_BOOTSTRAP',
-  'KAFKA_HOME',
-] as const
+const variables = ['NATS_SERVER', 'NEWER_NATS_SERVER', 'REDIS_SERVER', 'KAFKA_HOME'] as const
 
 /** Broker logs are not part of the result. */
 process.env.LOGLOOM_LOG_LEVEL ??= 'fatal'

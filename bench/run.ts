@@ -2,11 +2,12 @@
 // processes are killed, its data is removed, and its earlier figures are stored with the failure.
 
 import { rmSync } from 'node:fs'
+import { NotRunError } from '../test/harness/not-run-error.ts'
+import { killAll } from '../test/harness/processes.ts'
 import { makeRunDirectory, withContext } from './context.ts'
-import { killAll } from './processes.ts'
 import { Progress } from './progress.ts'
 import { type Outcome, type Run, readResults, type StoredResult, writeResult } from './results.ts'
-import { type Mode, NotRunError, type Scenario } from './scenario.ts'
+import { type Mode, type Scenario } from './scenario.ts'
 
 /** Covers starting and stopping processes on a busy machine, which the estimates of tiny runs barely include. */
 const defaultGraceSeconds = 150

@@ -11,13 +11,7 @@ export const groups = [
   'java',
   'old-records',
   'switch',
-  'peers',
   'jobs',
-  'streams',
-  'tables',
-  'sql',
-  'zookeeper',
-  'verifiable',
   'scale',
   'backends',
   'limits',
@@ -77,9 +71,4 @@ export interface Scenario<P = unknown, R = unknown> {
 /** Erases the parameter and result types, which only the scenario itself uses. */
 export function scenario<P, R>(definition: Scenario<P, R>): Scenario {
   return definition
-}
-
-/** The scenario cannot run on this machine; the report shows the reason. */
-export class NotRunError extends Error {
-  override readonly name = 'NotRunError'
 }

@@ -1,8 +1,9 @@
 // Runs a single-drive MinIO server with one bucket.
 
+import { backendProgram } from '../../test/harness/installed.ts'
+import { launchMinio } from '../../test/harness/minio.ts'
+import { NotRunError } from '../../test/harness/not-run-error.ts'
 import type { BenchContext } from '../context.ts'
-import { launchMinio } from '../launch/minio.ts'
-import { installedProgram } from './installed.ts'
 
 export interface Minio {
   /** On 127.0.0.1. */
@@ -15,9 +16,10 @@ export interface Minio {
 
 /** @throws {NotRunError} if MinIO is not installed */
 export async function startMinio(context: BenchContext): Promise<Minio> {
-  const program = installedProgram('MinIO')
+  const program = backendProgram('minio')
+  if ('skip' in program) throw new NotRunError(program.skip)
   const { group, port, bucket, credentials } = await launchMinio(
-    program,
+    program.path,
     context.directory('minio'),
   )
   context.defer(() => group.stop())

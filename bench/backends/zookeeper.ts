@@ -1,10 +1,10 @@
 // Runs a ZooKeeper server or ensemble from its jars, with production durability.
 
 import { existsSync } from 'node:fs'
+import { jarsOf } from '../../test/harness/kafka.ts'
+import { NotRunError } from '../../test/harness/not-run-error.ts'
+import { launchZooKeeper } from '../../test/harness/zookeeper.ts'
 import type { BenchContext } from '../context.ts'
-import { jarsOf } from '../kafka/kafka-server.ts'
-import { launchZooKeeper } from '../launch/zookeeper.ts'
-import { NotRunError } from '../scenario.ts'
 
 export interface Ensemble {
   /** The client port of each server, on the loopback address. */

@@ -2,10 +2,10 @@
 
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { buildCommit } from '../../test/harness/build-commit.ts'
 import type { BenchContext } from '../context.ts'
 import { blocks, number, table, timesSpread } from '../report/text.ts'
 import { medianOf, ratioOf } from '../stats.ts'
-import { buildCommit } from './build-commit.ts'
 
 /** One figure of both builds, round by round. */
 export interface BaselineRow {

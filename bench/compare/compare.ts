@@ -1,13 +1,13 @@
 // `npm run bench -- --compare REV`: checks whether this build is slower than another commit. The builds alternate, each
 // with its own broker and SDK. Only ratios are printed, because background load affects both.
 
+import { buildCommit } from '../../test/harness/build-commit.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, makeRunDirectory, withContext } from '../context.ts'
 import { sdkBulkLoad } from '../load/common-loads.ts'
 import { startGenerator } from '../load/generator.ts'
 import type { Mode } from '../scenario.ts'
 import { ratioOf, type Spread } from '../stats.ts'
-import { buildCommit } from './build-commit.ts'
 
 const params: Readonly<Record<Mode, { readonly rounds: number; readonly megabytes: number }>> = {
   tiny: { rounds: 1, megabytes: 2 },

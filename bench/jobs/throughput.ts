@@ -2,11 +2,11 @@
 
 import { readFileSync } from 'node:fs'
 import { packageVersion } from '../../broker/core/host/package-version.ts'
+import { startRedis } from '../backends/other-brokers.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { type LoadGenerator, startGenerator } from '../load/generator.ts'
 import type { Target } from '../load/load.ts'
-import { startRedis } from '../peers/servers.ts'
 import { type Goal, goalsText } from '../report/goals.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'

@@ -2,10 +2,10 @@
 // load. `scale-nodes` and `paper-striping` consist of such runs. Each has a sandbox of its own (link-process.ts).
 
 import { resolve } from 'node:path'
+import { thisCheckout } from '../../test/harness/processes.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import type { BenchContext } from '../context.ts'
-import { callInSandbox } from '../lab/call-in-sandbox.ts'
-import { scriptOf } from '../processes.ts'
+import { callInSandbox } from './call-in-sandbox.ts'
 
 export interface LinkParams {
   /** MB/s of each node in each direction. */
@@ -102,9 +102,9 @@ export function runOnLinks(run: LinkRun, context: BenchContext): Promise<LinkRes
   for (const name of ['link', 'inFlightKb', 'stageSeconds'] as const) {
     if (run[name] <= 0) throw new RangeError(`${name} is ${run[name]}: use more than 0`)
   }
-  const checkout = resolveBaseline(run.checkout, context) ?? scriptOf('../..')
+  const checkout = resolveBaseline(run.checkout, context) ?? thisCheckout
   const logs = run.logs && resolve(run.logs, `${run.nodes}-nodes`)
-  return callInSandbox('links/link-process.js', { ...run, checkout, logs }, context)
+  return callInSandbox('bench/links/link-process.js', { ...run, checkout, logs }, context)
 }
 
 export function estimateSeconds(p: LinkParams, nodes: number, stages: number): number {

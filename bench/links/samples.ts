@@ -1,6 +1,6 @@
 // Computes a link run's figures from samples of the brokers' metrics, and checks them against the kernel's counters.
 
-import type { InterfaceCounters } from '../lab/lab-network.ts'
+import type { InterfaceCounters } from '../../test/harness/lab/lab-network.ts'
 import { slopeOf, sum } from '../stats.ts'
 import type { Rates } from './link-run.ts'
 

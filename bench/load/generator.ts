@@ -1,7 +1,7 @@
 // Starts a load generator process and sends it commands. Scenarios create their record load this way: load.ts describes
 // a load, shapes.ts runs it, and drivers/ has a small adapter for each system.
 
-import { type ProcessOptions, scriptOf, startProcess } from '../processes.ts'
+import { type ProcessOptions, scriptOf, startProcess } from '../../test/harness/processes.ts'
 import type { Commands } from './commands.ts'
 import type { Limit, Load, LoadResult, Target } from './load.ts'
 
@@ -21,7 +21,7 @@ export async function startGenerator(
   targets: readonly Target[],
   options?: ProcessOptions,
 ): Promise<LoadGenerator> {
-  const child = startProcess(scriptOf('load/main.js'), [JSON.stringify(targets)], options)
+  const child = startProcess(scriptOf('bench/load/main.js'), [JSON.stringify(targets)], options)
   await child.line()
   return {
     pid: child.pid,

@@ -2,11 +2,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Admin, connect } from '../../client/index.ts'
+import { trackUsage } from '../../test/harness/process-usage.ts'
 import { type Minio, startMinio } from '../backends/minio.ts'
 import { type Server, startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { Load, type Producers, shapes } from '../nodes/load.ts'
-import { trackUsage } from '../process-usage.ts'
 import { scenario } from '../scenario.ts'
 import { type DelayProxy, requestsOf, startProxy } from '../storage/proxy.ts'
 import {

@@ -1,10 +1,10 @@
 // A cluster on loopback, with each node's CPU time, and its traffic according to its metrics.
 
 import { type Admin, connect } from '../../client/index.ts'
+import { trackUsage } from '../../test/harness/process-usage.ts'
 import { type Cluster, type NodeOptions, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
 import { readTraffic, scrapeMetrics } from '../metrics.ts'
-import { trackUsage } from '../process-usage.ts'
 
 export interface NodeUsage {
   readonly receivedBytes: number

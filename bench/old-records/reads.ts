@@ -1,7 +1,7 @@
 // Runs one read of old records with either client, and measures what it costs the brokers.
 
+import { countDeviceReads } from '../../test/harness/process-usage.ts'
 import { evictFromPageCache } from '../context.ts'
-import { countDeviceReads } from '../process-usage.ts'
 import {
   type ClientName,
   groupMembers,

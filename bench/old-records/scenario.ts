@@ -2,14 +2,14 @@
 // scenario with its own result.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../../test/harness/kafka.ts'
+import { NotRunError } from '../../test/harness/not-run-error.ts'
 import { checkNames } from '../arguments.ts'
-import { startJavaClient as startSteadyClient } from '../background/sides.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { requireDiskSpace } from '../disk-space.ts'
-import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
 import { blocks } from '../report/text.ts'
-import { NotRunError, type Scenario, scenario } from '../scenario.ts'
+import { type Scenario, scenario } from '../scenario.ts'
 import { quantileOf } from '../stats.ts'
 import { startJavaClient } from '../workloads/java-client.ts'
 import { goalsTable } from './goals.ts'
@@ -27,6 +27,7 @@ import {
 } from './result.ts'
 import { oldRecordsSection } from './section.ts'
 import { fill, type Setup, type Side, startSide, topics, waitUntilSorted } from './sides.ts'
+import { startSteadyProducer } from './steady-producer.ts'
 
 const short: OldRecordsParams = {
   nodes: 1,
@@ -48,11 +49,6 @@ const recordBytesMax = 400
 export const oldRecords: readonly Scenario[] = [
   variant('old-records', 'One node', '1 node', {}),
   variant('old-records-1000', 'A thousand partitions', '1,000', { partitions: 1000 }),
-  variant('old-records-nodes', 'Three nodes', '3 nodes', { nodes: 3 }),
-  variant('old-records-large', 'Ten times the records', 'large', {
-    records: 20_000_000,
-    warmUps: 1,
-  }),
 ]
 
 function variant(
@@ -134,11 +130,11 @@ async function measureReads(
 /** The producer has its own process, so that the consumers' garbage collections do not delay it. */
 async function measureAcks(all: readonly Side[], setup: Setup): Promise<readonly AckRow[]> {
   const { context, jars, params } = setup
-  const steady = startSteadyClient(jars, context)
+  const steady = startSteadyProducer(jars, context)
   const timeAcks = async (side: Side, rate: number, work: () => Promise<unknown>) => {
-    await steady(side.bootstrap, { do: 'start', topics: [topics.live], count: rate })
+    await steady.start(side.bootstrap, topics.live, rate)
     await work()
-    return steady<number[]>(side.bootstrap, { do: 'stop' })
+    return steady.stop(side.bootstrap)
   }
   const rest = (): Promise<void> => sleep(1000 * params.ackSeconds)
   const timeRound = async (side: Side, client: ClientName | undefined): Promise<number[]> => {

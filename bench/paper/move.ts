@@ -2,15 +2,15 @@
 // Here it also starts on a single disk and grows from one broker to three.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { LocalCluster } from '../../test/harness/cluster.ts'
 import { installedZooKeeper, startEnsemble } from '../backends/zookeeper.ts'
+import { launchOptionsOf, startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
-import { freePorts } from '../free-port.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
 import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { warmClients } from '../switch/warm-clients.ts'
 import { type SteadyState, steadyStateBetween, type Window, windowsOf } from '../switch/windows.ts'
-import { GrowingCluster } from './growing-cluster.ts'
 
 interface Params {
   /** Records per second over all connections. */
@@ -62,8 +62,15 @@ export const move = scenario<Params, Result>({
 })
 
 async function measure(backend: string, p: Params, context: BenchContext): Promise<Result> {
-  const cluster = new GrowingCluster(context, await freePorts(6))
-  await cluster.startStandalone('file')
+  const cluster = await LocalCluster.prepare(context.directory('cluster'), 3)
+  context.defer(() => cluster.stop())
+  // It later becomes the first node, with the same data and address.
+  const standalone = await startBroker(context, {
+    loglet: 'file',
+    data: cluster.dataOf(0),
+    port: cluster.ports[0] as number,
+    gauges: false,
+  })
   const addresses = Array.from({ length: connections }, () => cluster.urls)
   const { admin, newLoad } = await warmClients(context, addresses, p)
 
@@ -86,7 +93,10 @@ async function measure(backend: string, p: Params, context: BenchContext): Promi
   for (const { index, state, spec } of (await admin.describeLog()).segments)
     if (state === 'sealed' && spec === 'file') await admin.moveSegment(index, backend)
   const growing = load.second
-  await cluster.grow()
+  await standalone.stop()
+  await Promise.all(cluster.names.map((_, i) => cluster.startNode(i, launchOptionsOf())))
+  // The new nodes accept clients shortly before they open the log.
+  await sleep(500)
   const grown = load.second
   await hold('zookeeper', 3)
   for (const spec of ['native', 'striped:2:native']) await hold(spec, 3, await switchTo(spec))

@@ -3,17 +3,17 @@
 
 import { packageVersion } from '../../broker/core/host/package-version.ts'
 import { connect } from '../../client/index.ts'
-import { startCluster } from '../brokers.ts'
-import { resolveBaseline } from '../compare/baseline.ts'
-import { alternate, type BenchContext, flushPageCache, trackMachine } from '../context.ts'
-import { requireDiskSpace } from '../disk-space.ts'
 import {
   jarsOf,
   kafkaVersionOf,
   requireKafkaHome,
   startKafkaCluster,
-} from '../kafka/kafka-server.ts'
-import { trackUsage } from '../process-usage.ts'
+} from '../../test/harness/kafka.ts'
+import { trackUsage } from '../../test/harness/process-usage.ts'
+import { startCluster } from '../brokers.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
+import { alternate, type BenchContext, flushPageCache, trackMachine } from '../context.ts'
+import { requireDiskSpace } from '../disk-space.ts'
 import { blocks } from '../report/text.ts'
 import { scenario } from '../scenario.ts'
 import { type JavaCall, type JavaClient, startJavaClient } from '../workloads/java-client.ts'

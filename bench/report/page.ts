@@ -1,12 +1,12 @@
 // Generates docs/internals/benchmarks.md, a page for each area and their plots. The same results always give the same
-// files. A scenario without a stored result is not published.
+// files. A scenario without a stored result is left out.
 
+import { wrapLines } from '../../test/harness/wrap-lines.ts'
 import { oldRecordsIntro } from '../old-records/section.ts'
 import type { Run, StoredResult } from '../results.ts'
 import { type Group, groups, type Scenario, type Section } from '../scenario.ts'
 import { type SummaryRow, summaryTable } from './summary.ts'
 import { blocks, oneLine } from './text.ts'
-import { wrapLines } from './wrap-lines.ts'
 
 export interface Report {
   /** docs/internals/benchmarks.md */
@@ -20,13 +20,7 @@ const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: s
   java: { title: "Kafka's Java client on Logloom and on Kafka" },
   'old-records': { title: 'Reading old records', intro: oldRecordsIntro },
   switch: { title: 'Switching the log under load' },
-  peers: { title: 'Other brokers' },
   jobs: { title: 'Jobs' },
-  streams: { title: 'Streams' },
-  tables: { title: 'Tables' },
-  sql: { title: 'SQL' },
-  zookeeper: { title: 'ZooKeeper protocol' },
-  verifiable: { title: 'Verifiable topics' },
   scale: { title: 'Scaling' },
   backends: { title: 'Storage backends' },
   limits: { title: 'Overhead' },
@@ -95,7 +89,6 @@ export function benchmarksReport(
     '## Areas',
     'Each page has the machine, the build, the loads and all figures of its scenarios.',
     links.map(link => `- ${link}`).join('\n'),
-    'Other scenarios have no published figures. `npm run bench -- --list` names them, and you can run them yourself.',
   )
   return { markdown: wrapLines(`${markdown}\n`), files }
 }

@@ -1,6 +1,8 @@
 // Compares the SDK with what a Node developer would use instead, with default settings on all sides: a Kafka client on
 // Logloom and on Kafka, and NATS for fan-out. The servers run throughout, and each workload has new client processes.
 
+import { NotRunError } from '../../test/harness/not-run-error.ts'
+import { anonymousBytesOf, trackUsage } from '../../test/harness/process-usage.ts'
 import { ArgumentError } from '../arguments.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import {
@@ -11,9 +13,8 @@ import {
   withContext,
 } from '../context.ts'
 import { startGenerator } from '../load/generator.ts'
-import { anonymousBytesOf, trackUsage } from '../process-usage.ts'
 import { blocks } from '../report/text.ts'
-import { NotRunError, scenario } from '../scenario.ts'
+import { scenario } from '../scenario.ts'
 import { goalsTable } from './goals.ts'
 import {
   defaultSides,

@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { packageVersion } from '../../broker/core/host/package-version.ts'
+import { jarsOf, kafkaVersionOf, requireKafkaHome, startKafka } from '../../test/harness/kafka.ts'
+import { startNatsWebSocket } from '../backends/other-brokers.ts'
 import { startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
-import { jarsOf, kafkaVersionOf, requireKafkaHome, startKafka } from '../kafka/kafka-server.ts'
 import type { Target } from '../load/load.ts'
-import { startNatsWebSocket } from '../peers/servers.ts'
 import type { SideName } from './result.ts'
 
 export interface Side {

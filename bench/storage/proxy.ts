@@ -1,7 +1,7 @@
 // Controls the proxy between brokers and the S3 server (proxy-server.ts). Its counts do not rely on broker metrics.
 
+import { scriptOf, startProcess } from '../../test/harness/processes.ts'
 import type { BenchContext } from '../context.ts'
-import { scriptOf, startProcess } from '../processes.ts'
 
 export const requestKinds = ['put', 'get', 'list', 'delete'] as const
 export type RequestKind = (typeof requestKinds)[number]
@@ -24,7 +24,7 @@ export const requestsOf = ({ requests }: Traffic): number =>
 
 /** Starts a proxy for a port on 127.0.0.1, without a delay. */
 export async function startProxy(context: BenchContext, port: number): Promise<DelayProxy> {
-  const server = startProcess(scriptOf('storage/proxy-server.js'), [String(port)])
+  const server = startProcess(scriptOf('bench/storage/proxy-server.js'), [String(port)])
   context.defer(() => server.stop('SIGKILL'))
   let currentMs = 0
   return {

@@ -1,11 +1,11 @@
 // What a log on S3 costs: throughput compared with `file`, and requests at full load, at light load and when idle.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { cpuMsOf } from '../../test/harness/process-usage.ts'
 import { type Minio, startMinio } from '../backends/minio.ts'
 import { type Server, startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { Load, type Producers, shapes } from '../nodes/load.ts'
-import { cpuMsOf } from '../process-usage.ts'
 import { scenario } from '../scenario.ts'
 import { createDeployment, withAdmin } from './deployment.ts'
 import type { DelayProxy } from './proxy.ts'

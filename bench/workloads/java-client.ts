@@ -1,9 +1,9 @@
 // Starts WorkloadClient.java and sends it commands.
 
 import { fileURLToPath } from 'node:url'
+import { javaOptions } from '../../test/harness/kafka.ts'
+import { startProgram } from '../../test/harness/processes.ts'
 import type { BenchContext } from '../context.ts'
-import { javaOptions } from '../kafka/kafka-server.ts'
-import { startProgram } from '../processes.ts'
 
 const source = fileURLToPath(
   new URL('../../../bench/workloads/WorkloadClient.java', import.meta.url),

@@ -3,10 +3,10 @@
 // a scenario of its own, so that it can be measured without the other workloads.
 
 import { packageVersion } from '../../broker/core/host/package-version.ts'
+import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../../test/harness/kafka.ts'
+import { trackUsage } from '../../test/harness/process-usage.ts'
 import { baselineText, resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext, trackMachine } from '../context.ts'
-import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
-import { trackUsage } from '../process-usage.ts'
 import { blocks, count, number, spread, table, timesSpread } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { medianOf, ratioOf, spreadOf } from '../stats.ts'

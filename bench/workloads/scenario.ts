@@ -2,9 +2,9 @@
 // batches over many partitions. The brokers start once, and each workload is warmed up before its rounds.
 
 import { packageVersion } from '../../broker/core/host/package-version.ts'
+import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../../test/harness/kafka.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext } from '../context.ts'
-import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
 import { blocks } from '../report/text.ts'
 import { scenario } from '../scenario.ts'
 import { goalsTable } from './goals.ts'

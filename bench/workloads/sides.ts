@@ -1,11 +1,11 @@
 // The compared brokers, which run for the whole scenario, and the measurement of their cost per record.
 
 import { connect } from '../../client/index.ts'
+import { startKafka } from '../../test/harness/kafka.ts'
+import { trackUsage } from '../../test/harness/process-usage.ts'
 import { commitState, startBroker } from '../brokers.ts'
 import { type BenchContext, flushPageCache, trackMachine } from '../context.ts'
-import { startKafka } from '../kafka/kafka-server.ts'
 import { startGenerator } from '../load/generator.ts'
-import { trackUsage } from '../process-usage.ts'
 import type { JavaCall, JavaClient, Traffic } from './java-client.ts'
 import { type Cost, type SideName, unsyncedLoglet } from './result.ts'
 

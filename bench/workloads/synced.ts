@@ -2,9 +2,8 @@
 // segment within each append (`UnifiedLog.append`), so its throughput depends on the batch size, which in turn grows
 // when the broker is slow. Hence two loads: steps fix the batch size, and an unbounded producer lets it grow.
 
+import { cpuMsOf } from '../../test/harness/process-usage.ts'
 import { alternate, type BenchContext } from '../context.ts'
-import { syncLoop } from '../limits/hardware.ts'
-import { cpuMsOf } from '../process-usage.ts'
 import { spreadOf } from '../stats.ts'
 import {
   recordBytes,
@@ -16,6 +15,7 @@ import {
   type WorkloadsParams,
 } from './result.ts'
 import { type Side, settle } from './sides.ts'
+import { syncLoop } from './sync-loop.ts'
 
 /** Duration of one side's round at scale 1. */
 export const syncedSeconds = 2
@@ -44,7 +44,7 @@ export async function measureSynced(
   for (const { name, options } of loads) {
     const measure = async ({ side, topic }: Target): Promise<Throughput> => {
       await settle(side)
-      syncs.push(await syncLoop(context, 4096, 1, fsyncSeconds * p.scale))
+      syncs.push(await syncLoop(context, 4096, fsyncSeconds * p.scale))
       const load = { topic, bytes: recordBytes, seconds: syncedSeconds * p.scale, ...options }
       const [clientCores, brokerCores] = [trackCores(clientPid), trackCores(side.pid)]
       const saturation = await side.java('saturate', load)

@@ -9,7 +9,7 @@ import { type Run, readResults, type StoredResult } from '../../bench/results.ts
 import { scenario } from '../../bench/scenario.ts'
 import { scenarios } from '../../bench/scenarios.ts'
 import { rootDirectory } from '../repo/sources.ts'
-import { benchmarksPage } from '../support/bench-report.ts'
+import { benchmarksPage } from './report-text.ts'
 
 const fake = (name: string) =>
   scenario<{ n: number }, { value: number }>({
@@ -143,78 +143,6 @@ describe('the page', () => {
   })
 })
 
-describe('the comparisons with other brokers', () => {
-  const wide = { median: 12_345, min: 12_345, max: 123_456, n: 5 }
-  const ratio = { median: 123, min: 12.3, max: 1234, n: 5 }
-  const sizes = [100, 1024, 10_240, 102_400]
-  const pageOf = (name: string, params: object, result: object): string => {
-    const measured = { ...measuredAt(late), params: { ...params, sizes, rate: 1000 }, result }
-    const stored: StoredResult = { scenario: name, outcome: { kind: 'ok' }, measured }
-    return benchmarksPage(scenarios, new Map([[name, stored]])).markdown
-  }
-
-  it('shows each broker or why it is missing, within the line limit', () => {
-    const bySize = sizes.map(bytes => ({ bytes, mb: wide, ratio }))
-    const rows = ['logloom', 'redis', 'nats'].map(kind => ({
-      kind,
-      durability: 'sync',
-      version: `${kind} 1.2.3`,
-      how: '`a=b`',
-      produce: bySize,
-      consume: bySize,
-      p50: wide,
-      p99: wide,
-    }))
-    const reason = `no ${'very '.repeat(40)}good | reason`
-    const markdown = pageOf(
-      'peers',
-      {},
-      {
-        rows,
-        notRun: [
-          { kind: 'nats', durability: 'later', reason },
-          { kind: 'kafka', durability: 'sync', reason },
-        ],
-      },
-    )
-    expect(markdown).toContain('| NATS JetStream | synced | `a=b` | 12,300 | 12,300 |')
-    expect(markdown).toContain(
-      '\n- Versus NATS JetStream, produce, synced: 123× (100 B), 123× (1 KiB), ',
-    )
-    expect(markdown).toContain('- NATS JetStream, unsynced: not run, no very')
-    expect(markdown).not.toContain('- Kafka')
-    expect(tooLong(markdown)).toEqual([])
-  })
-
-  it('has only the Kafka columns that were measured', () => {
-    const measure = { value: wide, ratio }
-    const all = { produce: measure, produceCpu: measure, consume: measure, consumeCpu: measure }
-    const rows = ['later', 'sync'].flatMap(durability =>
-      ['kafka', 'door', 'sdk'].map(name => ({
-        name,
-        durability,
-        how: '`a=b`',
-        sizes: sizes.map(bytes =>
-          durability === 'later'
-            ? { bytes, ...all }
-            : { bytes, produce: measure, produceCpu: measure },
-        ),
-        p50: wide,
-        p99: wide,
-        p99Ratio: ratio,
-      })),
-    )
-    const markdown = pageOf('kafka', { durabilities: ['later', 'sync'] }, { versions: '1', rows })
-    expect(markdown).toContain(
-      '| record | broker | produce, synced | produce, unsynced | consume, unsynced |\n',
-    )
-    expect(pageOf('kafka', { durabilities: ['sync'] }, { versions: '1', rows })).toContain(
-      '| record | broker | produce, synced |\n',
-    )
-    expect(tooLong(markdown)).toEqual([])
-  })
-})
-
 describe('docs/internals/benchmarks.md', () => {
   const docs = join(rootDirectory, 'docs/internals')
   const { markdown, files } = benchmarksReport(
@@ -243,39 +171,21 @@ describe('scenarios', () => {
     expect(new Set(scenarios.map(s => s.name)).size).toBe(scenarios.length)
   })
 
-  it('measure every figure at least five times, and all but Kafka in less than 35 minutes', () => {
+  it('each have a published result, and each result has a scenario', () => {
+    const stored = [...readResults(join(rootDirectory, 'bench/results')).values()]
+    const published = stored.filter(
+      ({ measured }) => measured !== undefined && measured.mode !== 'tiny',
+    )
+    expect(published.map(each => each.scenario).sort()).toEqual(scenarios.map(s => s.name).sort())
+  })
+
+  it('measure every figure at least five times, and take less than an hour by default', () => {
     for (const { params } of scenarios)
       for (const mode of ['short', 'full'] as const) {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
-    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, Redis, NATS, or kcat and jq.
-    const needInstallation = [
-      'sdk',
-      'workloads',
-      'workloads-settings',
-      'replicated',
-      'import',
-      'jobs-bullmq',
-      'kafka',
-      'kafka-loglet',
-      'mirror',
-      'mirror-promotion',
-      'one-partition',
-      'paper-move',
-      'scale-keyed-subscribers',
-      'sql-scan',
-      'storage',
-      'storage-start',
-      'tables-calls',
-      'zookeeper',
-    ]
     const { chosen } = argumentsOf([], scenarios)
-    const secondsOf = (some: typeof scenarios): number =>
-      some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
-    expect(secondsOf(chosen.filter(({ name }) => !needInstallation.includes(name)))).toBeLessThan(
-      35 * 60,
-    )
-    expect(secondsOf(chosen)).toBeLessThan(110 * 60)
+    expect(chosen.reduce((sum, s) => sum + s.seconds(s.params.short), 0)).toBeLessThan(3600)
   })
 })

@@ -4,10 +4,11 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { BenchContext } from '../../bench/context.ts'
-import { startProgram } from '../../bench/processes.ts'
 import { type Run, readResults } from '../../bench/results.ts'
 import { runScenarios } from '../../bench/run.ts'
-import { NotRunError, type Scenario, scenario } from '../../bench/scenario.ts'
+import { type Scenario, scenario } from '../../bench/scenario.ts'
+import { NotRunError } from '../harness/not-run-error.ts'
+import { startProgram } from '../harness/processes.ts'
 import { temporaryDirectory } from '../support/test-directory.ts'
 
 const run: Run = {

@@ -8,10 +8,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { argumentsOf } from '../../bench/arguments.ts'
-import { findSandboxProblem } from '../../bench/lab/sandbox.ts'
 import { scenarios } from '../../bench/scenarios.ts'
-import { sqlToolsDirectory } from '../broker/applications/sql/installed.ts'
-import { backendProgram } from '../support/backends/installed.ts'
+import { backendProgram } from '../harness/installed.ts'
+import { findSandboxProblem } from '../harness/lab/sandbox.ts'
 import { cliPath } from '../support/broker/cli/cli-process.ts'
 import { suiteDirectory } from '../support/test-directory.ts'
 
@@ -36,9 +35,7 @@ async function bench(
       // In runs this short, the optimizing compiler only costs CPU time.
       JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
-      ...(args.some(name => /^(?:kafka-loglet|sdk|scale-background|old-records.*)$/.test(name))
-        ? kafkaHome
-        : {}),
+      ...(args.some(name => /^(?:sdk|old-records)$/.test(name)) ? kafkaHome : {}),
     },
     stdio: ['ignore', 'ignore', 'pipe'],
   })
@@ -54,15 +51,13 @@ describe('npm run bench', () => {
   const root = suiteDirectory()
 
   // `node dist/test/compatibility/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
-  const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka', 'import']
+  const needKafka = ['workloads', 'workloads-settings', 'replicated']
   const isMissing = (name: string): boolean =>
-    (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
-    ((name === 'kafka-loglet' || name.startsWith('old-records')) && 'skip' in kafka) ||
-    (name === 'scale-background' && ('skip' in kafka || 'skip' in minio)) ||
-    (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
-    ((name.startsWith('storage') || name === 'one-partition') && 'skip' in minio)
-  // With `--tiny`, these are the same as `old-records`.
-  const duplicates = ['old-records-1000', 'old-records-large']
+    (name === 'paper-move' && 'skip' in zookeeper) ||
+    (name === 'old-records' && 'skip' in kafka) ||
+    (['storage', 'mirror'].includes(name) && 'skip' in minio)
+  // With `--tiny`, this is the same as `old-records`.
+  const duplicates = ['old-records-1000']
   const standalone = scenarios.filter(({ name }) => ![...needKafka, ...duplicates].includes(name))
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = standalone.toSorted(
@@ -77,11 +72,6 @@ describe('npm run bench', () => {
         expect(stderr).toContain(`${name}: done`)
         expect(code).toBe(0)
         const page = readFileSync(join(root, `docs/benchmarks/${group}.md`), 'utf8')
-        // CI has the other brokers installed; elsewhere the section reports them as missing.
-        if (name === 'peers' && process.env.CI === 'true')
-          expect(page).not.toContain('-server is not installed')
-        if (name === 'tables-calls' && process.env.CI === 'true')
-          expect(page).toContain('| put | etcd |')
         const section = page.split('\n## ').find(part => part.startsWith(title)) ?? ''
         expect(section).toContain('|')
         if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
@@ -105,24 +95,23 @@ describe('npm run bench', () => {
   })
 
   it('skips measured scenarios with --resume', async () => {
-    const again = ['--tiny', '--resume', '--only', 'limits-hardware']
+    const again = ['--tiny', '--resume', '--only', 'paper-reconfig']
     await bench(root, ...again)
     const { code, stderr } = await bench(root, ...again)
     expect(code).toBe(0)
-    expect(stderr).not.toContain('limits-hardware')
+    expect(stderr).not.toContain('paper-reconfig')
   })
 
   it('rejects an unknown scenario and lists the known ones', async () => {
     const { code, stderr } = await bench(root, '--only', 'nonsense')
     expect(code).toBe(2)
-    expect(stderr).toContain('peers')
+    expect(stderr).toContain('scale-topics')
   })
 })
 
 describe('its arguments', () => {
   it('choose by name and by group', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
-    expect(names('peers')).toEqual(['kafka', 'peers', 'import'])
     expect(names('paper')).toHaveLength(3)
     expect(names('paper,paper-striping')).toHaveLength(4)
     expect(names('switch,scale-topics')).toEqual([

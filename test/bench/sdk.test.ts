@@ -7,7 +7,7 @@ import { goalsTable } from '../../bench/sdk/goals.ts'
 import type { Round, SdkParams, SdkResult } from '../../bench/sdk/result.ts'
 import { sdk } from '../../bench/sdk/scenario.ts'
 import { selectWorkloads } from '../../bench/sdk/workloads.ts'
-import { benchmarksPage } from '../support/bench-report.ts'
+import { benchmarksPage } from './report-text.ts'
 
 const params = sdk.params.short as SdkParams
 const rounds = (...rates: readonly number[]): readonly Round[] =>

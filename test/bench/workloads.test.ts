@@ -7,7 +7,7 @@ import { goalsTable } from '../../bench/workloads/goals.ts'
 import { producerSettings } from '../../bench/workloads/producer-settings.ts'
 import type { Cost, Throughput, WorkloadsResult } from '../../bench/workloads/result.ts'
 import { workloads } from '../../bench/workloads/scenario.ts'
-import { benchmarksPage } from '../support/bench-report.ts'
+import { benchmarksPage } from './report-text.ts'
 
 const costs = (cpuUs: readonly number[], writtenBytes: number): readonly Cost[] =>
   cpuUs.map(us => ({

@@ -5,10 +5,10 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { freePort } from '../../bench/free-port.ts'
 import { parseProduceMany } from '../../broker/gateway/produce-many.ts'
 import { type Frame, LogloomError, packFrame, unpackFrame, wireLimits } from '../../wire/index.ts'
 import { createSocketServer, type ServerSocket } from '../../wire/transport/server.ts'
+import { freePort } from '../harness/free-port.ts'
 import { FakeLog, type Identity } from './fake-log.ts'
 
 /**

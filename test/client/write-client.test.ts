@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { freePort } from '../../bench/free-port.ts'
 import { connectWriter } from '../../client/index.ts'
+import { freePort } from '../harness/free-port.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { broker } = useMemoryBroker()

@@ -5,7 +5,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { freePort } from '../../bench/free-port.ts'
+import { freePort } from '../harness/free-port.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
 export const hasPrometheus =

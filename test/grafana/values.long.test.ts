@@ -6,13 +6,13 @@
 import { realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { freePort } from '../../bench/free-port.ts'
 import {
   type Client,
   connect,
   type LogloomError,
   type SwitchComparison,
 } from '../../client/index.ts'
+import { freePort } from '../harness/free-port.ts'
 import { type BrokerProcess, startBrokerProcess } from '../support/broker-process.ts'
 import { suiteDirectory } from '../support/test-directory.ts'
 import { until } from '../support/until.ts'

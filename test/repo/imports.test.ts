@@ -157,6 +157,16 @@ describe('folders', () => {
     expect([...remaining.keys()]).toEqual([])
   })
 
+  it('keep the tests and the benchmarks apart, except for test/harness/', () => {
+    const crossing = [
+      ...importsOf('test').filter(
+        ({ file, target }) => target.startsWith('bench/') && !file.startsWith('test/bench/'),
+      ),
+      ...importsOf('bench').filter(({ target }) => /^test\/(?!harness\/)/.test(target)),
+    ]
+    expect(crossing.map(({ file, target }) => `${file} imports ${target}`)).toEqual([])
+  })
+
   it('keep the SDK free of the React hooks', () => {
     const isHook = (file: string): boolean => file.startsWith('client/react/')
     expect(imports.filter(({ file, target }) => isHook(target) && !isHook(file))).toEqual([])

@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { type BrokerProcess, type LaunchOptions, launchBroker } from '../../bench/launch/broker.ts'
+import { type BrokerProcess, type LaunchOptions, launchBroker } from '../harness/broker.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
 /** Tests use a single-file bundle, which starts faster (test/support/broker/cli/one-file.ts). */

@@ -1,11 +1,12 @@
 // Three local node processes, with a proxy on each link so that each direction can be cut separately.
 
 import { execFileSync, spawn } from 'node:child_process'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
-import { type BrokerProcess, cliPath, startBrokerProcess } from './broker-process.ts'
+import { LocalCluster } from '../harness/cluster.ts'
+import { freePorts } from '../harness/free-port.ts'
+import { type BrokerProcess, cliPath } from './broker-process.ts'
 import { pauseProcess } from './pause-process.ts'
 import { syncCalls } from './slow-disk.ts'
 import { TcpProxy } from './tcp-proxy.ts'
@@ -54,25 +55,14 @@ export class ClusterOfProcesses {
   private nodeArgs: ClusterProcessOptions['nodeArgs']
   /** Mount point of the last node's small disk. */
   smallDisk: string | undefined
-  private readonly directory: string
-  private readonly ports: readonly number[]
-  private readonly peerPorts: readonly number[]
+  private readonly nodes: LocalCluster
   private readonly links: ReadonlyMap<string, TcpProxy>
-  private readonly processes: (BrokerProcess | undefined)[]
 
-  private constructor(
-    directory: string,
-    ports: readonly number[],
-    peerPorts: readonly number[],
-    links: ReadonlyMap<string, TcpProxy>,
-  ) {
-    this.directory = directory
-    this.ports = ports
-    this.peerPorts = peerPorts
+  private constructor(nodes: LocalCluster, links: ReadonlyMap<string, TcpProxy>) {
+    this.nodes = nodes
     this.links = links
-    this.names = ports.map((_, i) => `n${i + 1}`)
-    this.urls = ports.map(port => `ws://127.0.0.1:${port}`)
-    this.processes = ports.map(() => undefined)
+    this.names = nodes.names
+    this.urls = nodes.urls
   }
 
   /** Starts all nodes and resolves when they are serving. */
@@ -88,18 +78,15 @@ export class ClusterOfProcesses {
       zookeeper = false,
     }: ClusterProcessOptions = {},
   ): Promise<ClusterOfProcesses> {
-    await mkdir(directory, { recursive: true })
-    await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
-    const ports = await freePorts(nodes)
-    const peerPorts = await freePorts(nodes)
+    const local = await LocalCluster.prepare(directory, nodes)
     const links = new Map<string, TcpProxy>()
     for (let from = 0; from < nodes; from++) {
-      for (const [to, port] of peerPorts.entries()) {
+      for (const [to, port] of local.peerPorts.entries()) {
         if (from === to) continue
         links.set(`${from}>${to}`, await TcpProxy.start(port, { backpressure: false }))
       }
     }
-    const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
+    const cluster = new ClusterOfProcesses(local, links)
     cluster.cli = cli
     cluster.args = args
     cluster.env = env
@@ -117,37 +104,26 @@ export class ClusterOfProcesses {
   }
 
   isUp(i: number): boolean {
-    return this.processes[i] !== undefined
+    return this.nodes.process(i) !== undefined
   }
 
   pid(i: number): number {
-    return (this.processes[i] as BrokerProcess).pid
+    return (this.nodes.process(i) as BrokerProcess).pid
   }
 
   stderr(i: number): string {
-    return this.processes[i]?.stderr() ?? ''
+    return this.nodes.process(i)?.stderr() ?? ''
   }
 
   /** `cli` selects the build. */
   async startNode(i: number, cli = this.cli): Promise<void> {
-    const peers = this.names.map((name, to) => {
-      const port = to === i ? this.peerPorts[i] : this.links.get(`${i}>${to}`)?.port
-      return `${name}=ws://127.0.0.1:${port}`
-    })
     const lacksFlag = this.zookeeper === 'upgraded' && cli !== cliPath
     const zookeeperPort = lacksFlag ? undefined : this.zookeeperPorts[i]
-    this.processes[i] = await startBrokerProcess({
-      data: join(this.directory, this.names[i] as string, 'data'),
-      port: this.ports[i] as number,
+    await this.nodes.startNode(i, {
+      peerPortOf: to => (this.links.get(`${i}>${to}`) as TcpProxy).port,
       cli,
       env: this.env,
       args: [
-        '--node',
-        this.names[i] as string,
-        '--peers',
-        peers.join(),
-        '--cluster-secret-file',
-        join(this.directory, 'secret'),
         ...(zookeeperPort === undefined ? [] : ['--zookeeper-port', String(zookeeperPort)]),
         ...this.args,
         ...((cli === cliPath && this.nodeArgs?.(i)) || []),
@@ -157,14 +133,12 @@ export class ClusterOfProcesses {
 
   /** @returns its exit code or the signal; undefined when it was down */
   async kill(i: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | string | undefined> {
-    const process = this.processes[i]
-    this.processes[i] = undefined
-    return process?.kill(signal)
+    return this.nodes.kill(i, signal)
   }
 
   /** Stops the node with SIGSTOP. @returns the function that resumes it */
   pause(i: number): () => void {
-    const { child } = this.processes[i] as BrokerProcess
+    const { child } = this.nodes.process(i) as BrokerProcess
     pauseProcess(child)
     return () => void child.kill('SIGCONT')
   }
@@ -174,7 +148,7 @@ export class ClusterOfProcesses {
    * @returns its exit code, or undefined if it did not sync
    */
   async failSync(i: number): Promise<number | string | undefined> {
-    const broker = this.processes[i] as BrokerProcess
+    const broker = this.nodes.process(i) as BrokerProcess
     const inject = `inject=${syncCalls}:error=EIO`
     const args = ['-f', '-qq', '-o', '/dev/null', '-e', `trace=${syncCalls}`, '-e', inject]
     const strace = spawn('strace', [...args, '-p', String(broker.pid)], { stdio: 'ignore' })
@@ -182,16 +156,15 @@ export class ClusterOfProcesses {
     const code = await Promise.race([broker.exited, timeout])
     strace.kill('SIGTERM')
     if (code === undefined) return undefined
-    this.processes[i] = undefined
-    return code
+    return this.kill(i)
   }
 
   /** Whether a node that should be running has exited. */
   async hasEnded(i: number): Promise<boolean> {
-    const exited = this.processes[i]?.exited
+    const exited = this.nodes.process(i)?.exited
     if (exited === undefined) return false
     const ended = await Promise.race([exited.then(() => true), Promise.resolve(false)])
-    if (ended) this.processes[i] = undefined
+    if (ended) await this.kill(i)
     return ended
   }
 
@@ -223,7 +196,7 @@ export class ClusterOfProcesses {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.processes.map((_, i) => this.kill(i, 'SIGTERM')))
+    await Promise.all(this.names.map((_, i) => this.kill(i, 'SIGTERM')))
     await Promise.all([...this.links.values()].map(link => link.close()))
     if (this.smallDisk !== undefined) execFileSync('umount', ['-l', this.smallDisk])
   }

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
+import { freePort } from '../../harness/free-port.ts'
 import {
   type BrokerUnderTest,
   cliPath,

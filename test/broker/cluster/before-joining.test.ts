@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
 
 const token = `lla_${'a'.repeat(43)}\n`

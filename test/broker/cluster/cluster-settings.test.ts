@@ -3,11 +3,11 @@
 import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { resolveSettings } from '../../../broker/applications/settings.ts'
 import { clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
 import { PeerListener } from '../../../broker/cluster/rpc/peer-listener.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
 
 const secret = 'a secret that the tests share'

@@ -8,9 +8,9 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { beforeAll, expect, it, type TestContext } from 'vitest'
-import { freePorts } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
+import { freePorts } from '../../harness/free-port.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import {
   type BrokerProcess,

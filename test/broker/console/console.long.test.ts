@@ -1,9 +1,9 @@
 // The console in a real browser, against a broker under load.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { seriousViolations } from '../../support/browser/axe.ts'
 import {
   type Browser,

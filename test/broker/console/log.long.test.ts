@@ -8,6 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { SaturatingLoad } from '../../../broker/cli/bench/bench-load.ts'
 import { connect } from '../../../client/index.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
+import { withEmulatedDisks } from '../../harness/processes.ts'
 import { rootDirectory } from '../../support/broker/cli/cli-process.ts'
 import { LocalNodes, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
@@ -77,12 +78,11 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     const root = temporaryDirectory()
     const dirs = ['a', 'b'].map(name => join(root, name))
     for (const dir of dirs) mkdirSync(dir)
-    const emulation = new URL('../../../dist/bench/emulate/disks.js', import.meta.url)
     const broker = await startBrokerProcess({
       data: join(root, 'data'),
       args: ['--loglet', 'file', '--log-dirs', dirs.join()],
       env: {
-        NODE_OPTIONS: `--import ${emulation.href}`,
+        NODE_OPTIONS: `--import ${withEmulatedDisks}`,
         BENCH_DISKS: dirs.join(),
         BENCH_DISKS_MB: '2',
       },

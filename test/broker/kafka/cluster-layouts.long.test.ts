@@ -1,11 +1,11 @@
 // The replicas that Kafka's tools see in other clusters than three equal nodes.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../../bench/free-port.ts'
 import { resolveSettings } from '../../../broker/applications/settings.ts'
 import { silentLogger } from '../../../broker/core/host/logger.ts'
 import { startLogServer } from '../../../broker/start/start-log-server.ts'
 import { lastRelease, withRelease } from '../../compatibility/upgrade/releases.ts'
+import { freePorts } from '../../harness/free-port.ts'
 import { clusterSecret, storageBrokers } from '../../support/broker/cluster/storage-brokers.ts'
 import { cliPath } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'

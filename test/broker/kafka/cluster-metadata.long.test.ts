@@ -3,11 +3,11 @@
 // Areas: broker/cluster
 
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../broker/index.ts'
 import { describeLogDirs } from '../../../wire/kafka/messages/brokers.ts'
 import { apiVersions, metadata } from '../../../wire/kafka/messages/cluster.ts'
 import { describeTopicPartitions, electLeaders } from '../../../wire/kafka/messages/topics.ts'
+import { freePorts } from '../../harness/free-port.ts'
 import { requestOnce } from '../../support/broker/kafka/side-of.ts'
 import type { Side } from '../../support/kafka/side.ts'
 import { makeTopic, write } from '../../support/kafka/steps.ts'

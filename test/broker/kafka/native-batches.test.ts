@@ -1,7 +1,6 @@
 // How a fetch converts the SDK's batches: directly, or once for all consumers.
 
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { KafkaClient } from '../../../bench/mixed/kafka-client.ts'
 import { reencode } from '../../../broker/core/batches/convert.ts'
 import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import { ResponseRecords } from '../../../broker/kafka/fetch/response-records.ts'
@@ -9,6 +8,7 @@ import { BatchConverter } from '../../../broker/service/read/batch-converter.ts'
 import { connect } from '../../../client/index.ts'
 import { encodeBatch } from '../../../wire/batches/batch.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
+import { KafkaClient } from '../../support/kafka/batch-client.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -3,7 +3,6 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { wrapLines } from '../../../bench/report/wrap-lines.ts'
 import { applications } from '../../../broker/applications/index.ts'
 import { GatewayStats } from '../../../broker/core/load/stats.ts'
 import type { Application, ApplicationService } from '../../../broker/gateway/application.ts'
@@ -12,6 +11,7 @@ import type { MetricDescription } from '../../../broker/metrics/families.ts'
 import { LogStats } from '../../../broker/metrics/log-stats.ts'
 import { createMetrics } from '../../../broker/metrics/metrics.ts'
 import { startBrokerWith } from '../../../broker/start/start-broker.ts'
+import { wrapLines } from '../../harness/wrap-lines.ts'
 
 const path = new URL('../../../docs/reference/metrics.md', import.meta.url)
 /** A list item with its continuation lines. */

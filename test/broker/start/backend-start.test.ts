@@ -3,8 +3,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { startBroker } from '../../../broker/start/start-broker.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { suiteDirectory } from '../../support/test-directory.ts'
 
 const dir = suiteDirectory()

@@ -3,13 +3,13 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { isBlockKey } from '../../../loglets/block/keys.ts'
 import { parseEtcdAddress } from '../../../loglets/etcd/address.ts'
 import { openEtcdStore } from '../../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
+import { freePort } from '../../harness/free-port.ts'
 import {
   clusterSecret,
   copyPrefix,

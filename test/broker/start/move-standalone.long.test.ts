@@ -8,11 +8,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import { contentsOf } from '../../compatibility/upgrade/contents.ts'
 import type { Expected } from '../../compatibility/upgrade/fixture.ts'
 import { logDirNames } from '../../compatibility/upgrade/layouts.ts'
+import { freePort } from '../../harness/free-port.ts'
 import {
   readAll,
   send,

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { SimZooKeeper } from '../../simulation/sim-zookeeper.ts'
 import { useSnapshotFixture } from '../../support/broker/core/snapshot/fixture.ts'
 import { read, startBucket, write } from '../../support/broker/start/bucket.ts'

@@ -5,8 +5,8 @@
 // CI: timing
 
 import { expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 

@@ -5,8 +5,8 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { freePort } from '../../../bench/free-port.ts'
 import { type Client, connect } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { type BrokerProcess, startBrokerProcess } from '../../support/broker-process.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 

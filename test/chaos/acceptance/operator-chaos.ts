@@ -5,7 +5,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { freePorts } from '../../../bench/free-port.ts'
+import { freePorts } from '../../harness/free-port.ts'
 import { check, checkEqual } from '../../simulation/service/checks.ts'
 import { Rng } from '../../simulation/world.ts'
 import { Operator, type Task, tasks } from '../../support/operator/operator.ts'

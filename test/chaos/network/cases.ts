@@ -1,7 +1,7 @@
-// The cases of main.ts, and what must hold after each. Their faults are in bench/network/faults.ts.
+// The cases of main.ts, and what must hold after each. Their faults are in faults.ts.
 
-import { fullLinkBytesPerSecond, isOverload } from '../../../bench/network/faults.ts'
-import type { Trial, TrialResult } from '../../../bench/network/trial.ts'
+import { fullLinkBytesPerSecond, isOverload } from './faults.ts'
+import type { Trial, TrialResult } from './trial.ts'
 
 export interface Case extends Trial {
   /** The most new segments. A failover may need a second one, while the nodes' views of the links differ. */

@@ -5,12 +5,11 @@
 
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { isOverload } from '../../../bench/network/faults.ts'
-import { formatResult } from '../../../bench/network/report.ts'
-import { runTrials, type Trial, trialName } from '../../../bench/network/trial.ts'
-import { scriptOf } from '../../../bench/processes.ts'
 import { buildRelease, lastRelease } from '../../compatibility/upgrade/releases.ts'
+import { thisCheckout } from '../../harness/processes.ts'
 import { type Case, cases, findViolations } from './cases.ts'
+import { isOverload } from './faults.ts'
+import { runTrials, type Trial, type TrialResult, trialName } from './trial.ts'
 
 const { match, logs } = parseArgs({
   options: { match: { type: 'string', default: '' }, logs: { type: 'string' } },
@@ -37,7 +36,7 @@ function toTrial(each: Case): Trial {
   return {
     ...each,
     graceSeconds: 20,
-    checkouts: each.isMixed && [scriptOf('../..'), buildRelease(lastRelease)],
+    checkouts: each.isMixed && [thisCheckout, buildRelease(lastRelease)],
     logDirectory: logs && resolve(logs, caseName(each)),
   }
 }
@@ -46,4 +45,11 @@ function report(each: Case, violations: readonly string[], details: string): voi
   if (violations.length > 0) process.exitCode = 1
   const verdict = violations.length === 0 ? 'ok' : `FAILED, expected that ${violations.join('; ')}`
   process.stdout.write(`${caseName(each)}: ${verdict}\n  ${details}\n`)
+}
+
+/** All figures of one trial, as a line of JSON. */
+function formatResult(result: TrialResult): string {
+  return JSON.stringify(result, (_, value: unknown) =>
+    typeof value === 'number' ? Math.round(value) : value,
+  )
 }

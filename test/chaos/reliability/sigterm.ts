@@ -3,8 +3,8 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../../bench/free-port.ts'
 import { type Client, connect } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
 import { withDirectory } from '../../support/temp-directory.ts'

@@ -1,8 +1,8 @@
 // The SDK in a real browser: the page in page/ against a broker that restarts.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import {
   type Browser,
   chromiumPath,

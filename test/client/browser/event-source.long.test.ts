@@ -5,9 +5,9 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect, type Stream } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
 import {
   type Browser,

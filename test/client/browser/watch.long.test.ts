@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { openClient } from '../../broker/applications/tables/watch-helpers.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
 import {
   type Browser,

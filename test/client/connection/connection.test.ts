@@ -1,7 +1,6 @@
 // Connecting, reconnecting and closing.
 
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { brokerUrls } from '../../../client/connection/broker-url.ts'
 import {
   type Client,
@@ -10,6 +9,7 @@ import {
   formatResumeToken,
   parseResumeToken,
 } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 const open: { close(): Promise<void> }[] = []

@@ -1,8 +1,8 @@
 // Each record that `enqueue` loses has a receiver: its ticket, `onRejected`, or else `flush` or `close`.
 
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { connect, connectWriter, type Producer, type Ticket } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { collectWarnings } from '../warnings.ts'
 

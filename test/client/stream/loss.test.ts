@@ -3,8 +3,8 @@
 // Areas: broker/applications/streams
 
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { withClient } from '../../support/broker/cluster/storage-brokers.ts'
 import {
   copyAfterPowerCut,

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { quickStartOptions } from '../../../bench/kafka/kafka-server.ts'
+import { quickStartOptions } from '../../harness/kafka.ts'
 import { type GroupProtocol, groupProtocols } from '../../support/kafka/members.ts'
 import {
   createDirectory,
@@ -37,7 +37,7 @@ export function java(
   program: string,
   ...args: readonly string[]
 ): readonly string[] {
-  const logging = `-Dlog4j2.configurationFile=file:${sources}../../../bench/kafka/log4j2.properties`
+  const logging = `-Dlog4j2.configurationFile=file:${sources}../../harness/log4j2.properties`
   // The clients and tools are those of the server's release. Connect and Streams are one release older (pom.xml).
   const jars = program === 'WordCount' || program.includes('.connect.') ? 'lib' : 'server'
   const classes = `${tools}/classes:${tools}/${jars}/*`
@@ -375,34 +375,17 @@ const speed: Program = ({ tools }) =>
   withDirectory(async folder => {
     const program = fileURLToPath(new URL('../../../bench/main.js', import.meta.url))
     const where = ['--results', join(folder, 'results'), '--docs', join(folder, 'docs')]
-    const names = ['workloads', 'workloads-settings', 'replicated', 'kafka']
+    const names = ['workloads', 'workloads-settings', 'replicated']
     const command = [process.execPath, program, '--tiny', '--only', names.join(), ...where]
     const env = { KAFKA_HOME: join(tools, 'server'), BENCH_DIR: folder }
     const ended = await run(command, { env, timeoutMs: 480_000 })
     const isDone = names.every(name => ended.err.includes(`${name}: done`))
     must(ended.code === 0 && isDone, 'nothing was measured', ended)
-    // Only these jars have MirrorMaker.
-    const imported = await run(
-      [process.execPath, program, '--tiny', '--only', 'import', ...where],
-      {
-        env: { ...env, KAFKA_HOME: tools },
-        timeoutMs: 480_000,
-      },
-    )
-    must(
-      imported.code === 0 && imported.err.includes('import: done'),
-      'no import was measured',
-      imported,
-    )
-    const page = ['java', 'peers']
-      .map(area => readFileSync(join(folder, `docs/benchmarks/${area}.md`), 'utf8'))
-      .join('\n')
-    const rows = page.match(/^\| (100 B \| )?Logloom \((Java|SDK)\) \| [\d.,]+ .*$/gm) ?? []
-    must(rows.length === 4 && !/NaN/.test(rows.join('')), 'the table is incomplete', ended)
+    const page = readFileSync(join(folder, 'docs/benchmarks/java.md'), 'utf8')
     const workloadRows =
       page.match(/^\| `[\w:-]+` \| [\d,]+( \| [\d.,]+ \(\S+\)){3} \| .* \|$/gm) ?? []
     must(workloadRows.length === 6, 'the table of workloads is incomplete', ended)
-    return `${rows.length + workloadRows.length} rows of figures`
+    return `${workloadRows.length} rows of figures`
   })
 
 /** kcat writes a table with each codec and its default batch size, and reads the changelog. */

@@ -1,6 +1,6 @@
 // A single-node Kafka from the jars that setup.sh has fetched, for response comparisons and MirrorMaker.
 
-import { startKafka } from '../../../bench/kafka/kafka-server.ts'
+import { startKafka } from '../../harness/kafka.ts'
 import { createDirectory, removeDirectorySync } from '../../support/temp-directory.ts'
 
 export interface RealKafka {

@@ -3,7 +3,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { buildCommit } from '../../../bench/compare/build-commit.ts'
+import { buildCommit } from '../../harness/build-commit.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { type Release, releaseIn } from './release.ts'
 

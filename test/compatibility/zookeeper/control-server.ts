@@ -7,7 +7,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { freePort } from '../../../bench/free-port.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { type Environment, type Server, startServer } from './server.ts'
 
 /** Runs `work` with the port of a control server, and then kills the servers that are still running. */

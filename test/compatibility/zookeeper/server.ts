@@ -2,10 +2,10 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { quickStartOptions } from '../../../bench/kafka/kafka-server.ts'
-import { launchBroker } from '../../../bench/launch/broker.ts'
-import { launchZooKeeper } from '../../../bench/launch/zookeeper.ts'
-import type { BenchProcess } from '../../../bench/processes.ts'
+import { launchBroker } from '../../harness/broker.ts'
+import { quickStartOptions } from '../../harness/kafka.ts'
+import type { LaunchedProcess } from '../../harness/processes.ts'
+import { launchZooKeeper } from '../../harness/zookeeper.ts'
 import { type Issued, writeCertificate } from '../../support/broker/core/security/certificates.ts'
 import { runCli } from '../../support/broker-process.ts'
 import { makeDirectory } from './program.ts'
@@ -79,7 +79,7 @@ export async function startServer(env: Environment, options: ServerOptions): Pro
 }
 
 /** @throws if the server had exited by itself */
-async function kill(server: BenchProcess): Promise<void> {
+async function kill(server: LaunchedProcess): Promise<void> {
   await server.stop('SIGKILL')
   const status = await server.exited
   if (status !== 'SIGKILL') throw new Error(`the server exited with ${status}: ${server.stderr()}`)

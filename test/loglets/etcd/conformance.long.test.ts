@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, it } from 'vitest'
 import { parseEtcdAddress } from '../../../loglets/etcd/address.ts'
 import { openEtcdStore } from '../../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { type EtcdServers, startEtcd } from '../../support/backends/etcd-server.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
 import { runStoreConformance } from '../../support/loglets/block/store-conformance.ts'
 
 const program = backendProgram('etcd')

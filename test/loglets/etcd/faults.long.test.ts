@@ -1,15 +1,15 @@
 // etcd faults: a leader that dies or hangs, a full database, missing permissions, certificate errors.
 
 import { afterEach, describe, expect, it } from 'vitest'
-import type { EtcdServersOptions } from '../../../bench/launch/etcd.ts'
 import { StoreError } from '../../../loglets/block/block-store.ts'
 import { parseEtcdAddress } from '../../../loglets/etcd/address.ts'
 import type { EtcdOptions } from '../../../loglets/etcd/client.ts'
 import { EtcdMetaStore } from '../../../loglets/etcd/etcd-metastore.ts'
 import { type EtcdStore, openEtcdStore } from '../../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import type { EtcdServersOptions } from '../../harness/etcd.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { type EtcdServers, startEtcd } from '../../support/backends/etcd-server.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
 import { TestCa, writeCertificate } from '../../support/broker/core/security/certificates.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
 

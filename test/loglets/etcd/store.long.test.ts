@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parseEtcdAddress } from '../../../loglets/etcd/address.ts'
 import { type EtcdStore, openEtcdStore } from '../../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { type EtcdServers, startEtcd } from '../../support/backends/etcd-server.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
 
 const program = backendProgram('etcd')
 const bytes = (text: string): readonly Uint8Array[] => [new TextEncoder().encode(text)]

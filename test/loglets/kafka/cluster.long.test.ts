@@ -5,7 +5,7 @@ import { runLogletConformance } from '../../../loglets/conformance/index.ts'
 import { entryOf, expectEntries } from '../../../loglets/conformance/suite.ts'
 import { type Loglet, position } from '../../../loglets/contract.ts'
 import { connectKafka } from '../../../loglets/kafka/connection.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { KafkaServers } from '../../support/backends/kafka-server.ts'
 import { kafkaFixture } from '../../support/loglets/kafka/fixture.ts'
 

@@ -7,7 +7,7 @@ import { probeConditionalWrites } from '../../../loglets/s3/conditional-put.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import { S3Client, type S3Options } from '../../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
 import { testMetaStoreContract, text } from '../../support/loglets/metastore-contract.ts'
 

@@ -13,7 +13,7 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { openZooKeeper, type ZooKeeperSession } from '../../../loglets/zookeeper/session.ts'
 import { ZooKeeperMetaStore } from '../../../loglets/zookeeper/zookeeper-metastore.ts'
 import { ZooKeeperLogletProvider } from '../../../loglets/zookeeper/zookeeper-provider.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { startZooKeeper, type ZooKeeperServers } from '../../support/backends/zookeeper-server.ts'
 import {
   entryOf,

@@ -9,7 +9,7 @@ import {
   type ZooKeeperSession,
 } from '../../../loglets/zookeeper/session.ts'
 import { nodeBytesMax } from '../../../loglets/zookeeper/zookeeper.ts'
-import { backendProgram } from '../../support/backends/installed.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import { startZooKeeper, type ZooKeeperServers } from '../../support/backends/zookeeper-server.ts'
 import { TestCa } from '../../support/broker/core/security/certificates.ts'
 import { until } from '../../support/until.ts'

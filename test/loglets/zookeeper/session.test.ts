@@ -1,7 +1,6 @@
 // The client session against fake servers that simulate rare behavior.
 
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '../../../bench/free-port.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import {
@@ -10,6 +9,7 @@ import {
   type ZooKeeperOptions,
   type ZooKeeperSession,
 } from '../../../loglets/zookeeper/session.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { until } from '../../support/until.ts'
 import {
   acceptSession,

@@ -1,9 +1,9 @@
 // Generates the setting lists in docs/reference/configuration.md from the broker's settings table. The prose is
 // handwritten.
 
-import { wrapLines } from '../../../bench/report/wrap-lines.ts'
 import { settingsByCategory } from '../../../broker/applications/settings.ts'
 import type { Setting } from '../../../broker/core/config/settings-table.ts'
+import { wrapLines } from '../../harness/wrap-lines.ts'
 
 const durationUnits = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 }
 const sizeUnits = { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10 }

@@ -6,8 +6,8 @@ import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../../bench/free-port.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
+import { freePort } from '../../harness/free-port.ts'
 import {
   type NodeName,
   nodeNames,

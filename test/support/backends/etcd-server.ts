@@ -1,6 +1,6 @@
 // A real etcd server or cluster for tests.
 
-import { type EtcdServersOptions, launchEtcd } from '../../../bench/launch/etcd.ts'
+import { type EtcdServersOptions, launchEtcd } from '../../harness/etcd.ts'
 import { until } from '../until.ts'
 import { launchWithFaults, type ServerFaults } from './server-faults.ts'
 

@@ -1,8 +1,8 @@
 // A three-server etcd cluster with injectable faults.
 
+import { backendProgram } from '../../harness/installed.ts'
 import { startEtcd } from './etcd-server.ts'
 import type { FaultyBackend } from './faulty-backend.ts'
-import { backendProgram } from './installed.ts'
 
 export async function faultyEtcd(): Promise<FaultyBackend> {
   const program = backendProgram('etcd')

@@ -1,7 +1,7 @@
 // MinIO with injectable faults. This setup has no followers and no quota.
 
+import { backendProgram } from '../../harness/installed.ts'
 import type { FaultyBackend } from './faulty-backend.ts'
-import { backendProgram } from './installed.ts'
 import { startMinio } from './minio-server.ts'
 
 export async function faultyS3(): Promise<FaultyBackend> {

@@ -2,15 +2,15 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort } from '../../../bench/free-port.ts'
+import { freePort } from '../../harness/free-port.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import {
   jarsOf,
   type KafkaProperties,
   launchKafka,
   quickStartOptions,
-} from '../../../bench/kafka/kafka-server.ts'
+} from '../../harness/kafka.ts'
 import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
-import { backendProgram } from './installed.ts'
 import { startZooKeeper } from './zookeeper-server.ts'
 
 export interface OldKafka {

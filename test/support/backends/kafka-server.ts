@@ -3,7 +3,10 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort } from '../../../bench/free-port.ts'
+import type { Api, RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { freePort } from '../../harness/free-port.ts'
+import { backendProgram } from '../../harness/installed.ts'
 import {
   formatKafka,
   jarsOf,
@@ -11,15 +14,12 @@ import {
   launchKafka,
   newClusterId,
   quickStartOptions,
-} from '../../../bench/kafka/kafka-server.ts'
-import type { BenchProcess } from '../../../bench/processes.ts'
-import type { Api, RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
-import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+} from '../../harness/kafka.ts'
+import type { LaunchedProcess } from '../../harness/processes.ts'
 import { RawClient } from '../kafka/raw-client.ts'
 import { pauseProcess } from '../pause-process.ts'
 import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 import { until } from '../until.ts'
-import { backendProgram } from './installed.ts'
 import { KafkaNetwork, type Link } from './kafka-network.ts'
 
 type SecurityProtocol = 'SSL' | 'SASL_PLAINTEXT' | 'SASL_SSL'
@@ -47,7 +47,7 @@ interface KafkaNode {
   readonly ports: Readonly<Record<string, number>>
   /** The ports that the other nodes connect to. */
   readonly proxyPorts: Readonly<Record<Link['listener'], number>>
-  process?: BenchProcess
+  process?: LaunchedProcess
   isRunning: boolean
 }
 

@@ -1,6 +1,6 @@
 // A dedicated MinIO server for a test file.
 
-import { type LaunchedMinio, launchMinio, type MinioOptions } from '../../../bench/launch/minio.ts'
+import { type LaunchedMinio, launchMinio, type MinioOptions } from '../../harness/minio.ts'
 import '../no-instance-metadata.ts'
 import { launchWithFaults, type ServerFaults } from './server-faults.ts'
 

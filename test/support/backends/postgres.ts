@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { chownSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { freePort } from '../../../bench/free-port.ts'
+import { freePort } from '../../harness/free-port.ts'
 import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 
 const root = '/usr/lib/postgresql'

@@ -1,6 +1,6 @@
 // Runs a storage backend in a temporary directory, and injects faults into its processes.
 
-import type { ServerGroup } from '../../../bench/launch/server-group.ts'
+import type { ServerGroup } from '../../harness/server-group.ts'
 import { pauseProcess } from '../pause-process.ts'
 import { createDirectory, removeDirectorySync } from '../temp-directory.ts'
 

@@ -1,9 +1,9 @@
 // A real ZooKeeper server or three-server ensemble for tests.
 
-import { jarsOf, quickStartOptions } from '../../../bench/kafka/kafka-server.ts'
-import { launchZooKeeper, queryMode } from '../../../bench/launch/zookeeper.ts'
+import { backendProgram } from '../../harness/installed.ts'
+import { jarsOf, quickStartOptions } from '../../harness/kafka.ts'
+import { launchZooKeeper, queryMode } from '../../harness/zookeeper.ts'
 import { until } from '../until.ts'
-import { backendProgram } from './installed.ts'
 import { launchWithFaults, type ServerFaults } from './server-faults.ts'
 
 export interface ZooKeeperServerOptions {

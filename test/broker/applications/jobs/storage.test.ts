@@ -3,7 +3,6 @@
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import { jobState } from '../../../../broker/applications/jobs/state/machine.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import {
@@ -11,6 +10,7 @@ import {
   restoreSnapshot,
 } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../../broker/index.ts'
+import { freePort } from '../../../harness/free-port.ts'
 // A broker imports it on the first request, and under load vitest needs longer for that than KafkaJS waits.
 import '../../../../broker/kafka/adapter.ts'
 import { type Client, connect } from '../../../../client/index.ts'

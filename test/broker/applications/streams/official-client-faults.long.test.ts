@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { startBrokerProcess } from '../../../support/broker-process.ts'
 import { withCluster } from '../../../support/cluster.ts'
 import { withDirectory } from '../../../support/temp-directory.ts'

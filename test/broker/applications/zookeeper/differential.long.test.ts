@@ -3,8 +3,8 @@
 // LOGLOOM_TEST_SEQUENCES sets the number of sequences.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
-import { backendProgram } from '../../../support/backends/installed.ts'
+import { freePort } from '../../../harness/free-port.ts'
+import { backendProgram } from '../../../harness/installed.ts'
 import { startZooKeeper } from '../../../support/backends/zookeeper-server.ts'
 import {
   named,

@@ -1,8 +1,8 @@
 // The port as an operator sees it: startup errors, metrics, health and the list of connections.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { ZooKeeperClient } from '../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../support/broker/applications/zookeeper/requests.ts'
 import { connected } from '../../../support/broker/core/snapshot/dump.ts'

@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { linesOf, run, start, startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 

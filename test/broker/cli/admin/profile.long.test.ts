@@ -3,7 +3,7 @@
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { type CommandResult, run, startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import {
   launcherPath,
   type RunningCommand,

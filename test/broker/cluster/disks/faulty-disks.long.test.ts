@@ -3,38 +3,27 @@
 // Areas: loglets/native
 
 import { readdirSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { withContext } from '../../../../bench/context.ts'
-import type { DiskCluster, DiskClusterOptions } from '../../../../bench/disks/disk-cluster.ts'
 import { until } from '../../../support/until.ts'
+import { DiskCluster, type DiskClusterOptions } from './disk-cluster.ts'
 
-// The nodes preload the emulation from the files next to this module, which must be the built ones.
-const builtUrl = new URL('../../../../dist/bench/disks/disk-cluster.js', import.meta.url)
-const built = (await import(builtUrl.href)) as { readonly DiskCluster: typeof DiskCluster }
 const waitMs = 90_000
 const options = { timeout: 300_000 }
 const spec = 'striped:auto:native'
 
 /** Runs `work` under load, and then checks that no write has failed and no record is lost. */
-function underLoad(
+async function underLoad(
   shape: Pick<DiskClusterOptions, 'nodes' | 'logDirs'>,
   work: (cluster: DiskCluster) => Promise<void>,
 ): Promise<void> {
-  return withContext(
-    tmpdir(),
-    () => {},
-    async context => {
-      const cluster = await built.DiskCluster.start(context, { ...shape, spec, diskMb: 1 })
-      await until(async () => (await cluster.openSegment()).leaves.length === shape.nodes, waitMs)
-      cluster.load.start(256_000)
-      await work(cluster)
-      await cluster.load.stop()
-      expect(cluster.load.errors).toEqual([])
-      expect(await cluster.load.verify()).toBeGreaterThan(0)
-    },
-  )
+  const cluster = await DiskCluster.start({ ...shape, spec, diskMb: 1 })
+  await until(async () => (await cluster.openSegment()).leaves.length === shape.nodes, waitMs)
+  cluster.load.start(256_000)
+  await work(cluster)
+  await cluster.load.stop()
+  expect(cluster.load.errors).toEqual([])
+  expect(await cluster.load.verify()).toBeGreaterThan(0)
 }
 
 function directoryOf({ directories }: DiskCluster, node: number, index = 0): string {

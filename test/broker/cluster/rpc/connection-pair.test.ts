@@ -1,12 +1,12 @@
 // The data and control connections of one direction: what each carries, and when the two count as usable.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import type { PeerNet, PeerStatus } from '../../../../broker/cluster/rpc/peer-net.ts'
 import { paxosVerbs } from '../../../../loglets/metastore/paxos/acceptor.ts'
 import { repairVerbs } from '../../../../loglets/native/backfill/repair-messages.ts'
 import { verbs } from '../../../../loglets/native/messages.ts'
 import type { Message } from '../../../../loglets/ports/net.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import type { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'

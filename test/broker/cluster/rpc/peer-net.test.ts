@@ -2,9 +2,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import type { PeerEvent, PeerNet } from '../../../../broker/cluster/rpc/peer-net.ts'
 import { NetError } from '../../../../loglets/ports/net.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { until } from '../../../support/until.ts'
 import { introduce, type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'
 import { failureOf } from './net-contract.ts'

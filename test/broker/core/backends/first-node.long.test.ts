@@ -8,9 +8,9 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import { connect } from '../../../../client/index.ts'
-import { backendProgram } from '../../../support/backends/installed.ts'
+import { freePort } from '../../../harness/free-port.ts'
+import { backendProgram } from '../../../harness/installed.ts'
 import {
   startZooKeeper,
   type ZooKeeperServers,

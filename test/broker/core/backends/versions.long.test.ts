@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
+import { type BackendProgram, backendProgram } from '../../../harness/installed.ts'
 import { rootDirectory } from '../../../repo/sources.ts'
 import { startEtcd } from '../../../support/backends/etcd-server.ts'
-import { type BackendProgram, backendProgram } from '../../../support/backends/installed.ts'
 
 interface Server {
   readonly program: BackendProgram

@@ -10,13 +10,13 @@ import { OpenLoad, SaturatingLoad } from '../../../../broker/cli/bench/bench-loa
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
 import { startLogServer } from '../../../../broker/start/start-log-server.ts'
 import { connect } from '../../../../client/index.ts'
+import { withEmulatedDisks } from '../../../harness/processes.ts'
 import { startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { nodeNames, ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const topic = 'load'
 const polling = { timeout: 60_000, interval: 500 }
-const emulation = new URL('../../../../dist/bench/emulate/disks.js', import.meta.url)
 
 it.each([
   ['its own disk', { verdict: 'switch', recommendation: { spec: 'striped:auto:file' } }],
@@ -34,7 +34,7 @@ it.each([
   const disks = where === 'its own disk' ? dirs.join() : root
   const broker = await startBroker({
     args: ['--loglet', 'file', '--log-dirs', dirs.join()],
-    env: { NODE_OPTIONS: `--import ${emulation.href}`, BENCH_DISKS: disks, BENCH_DISKS_MB: '2' },
+    env: { NODE_OPTIONS: `--import ${withEmulatedDisks}`, BENCH_DISKS: disks, BENCH_DISKS_MB: '2' },
   })
   const client = await connect(broker.url)
   onTestFinished(() => client.close())

@@ -5,9 +5,9 @@ import { existsSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../../broker/index.ts'
 import { dryRun } from '../../../../broker/start/dry-run.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import {
   clusterSecret,
   copyPrefix,

@@ -2,12 +2,12 @@
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort } from '../../../../bench/free-port.ts'
 import {
   type RunningBroker,
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import {
   clusterSecret,
   type StorageBrokers,

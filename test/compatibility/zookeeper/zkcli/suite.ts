@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { TestCa } from '../../../support/broker/core/security/certificates.ts'
 import { run } from '../../kafka/process.ts'
 import { java, makeDirectory } from '../program.ts'

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
-import { freePort } from '../../../../bench/free-port.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { temporaryDirectory } from '../../test-directory.ts'
 
 export const rootDirectory = fileURLToPath(new URL('../../../../', import.meta.url))

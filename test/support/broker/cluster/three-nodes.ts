@@ -1,13 +1,13 @@
 // Complete in-process nodes, usually three, each with its own directory under a temporary root.
 
 import { join } from 'node:path'
-import { freePort } from '../../../../bench/free-port.ts'
 import {
   type RunningBroker,
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { freePort } from '../../../harness/free-port.ts'
 import { createDirectory, removeDirectory } from '../../temp-directory.ts'
 
 export const nodeNames = ['n1', 'n2', 'n3'] as const

@@ -4,8 +4,8 @@ import { readdirSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { backendProgram } from '../../../../harness/installed.ts'
 import { Rng } from '../../../../simulation/world.ts'
-import { backendProgram } from '../../../../support/backends/installed.ts'
 import {
   KafkaServers,
   type KafkaServersOptions,

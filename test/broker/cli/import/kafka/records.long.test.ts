@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { backendProgram } from '../../../../support/backends/installed.ts'
+import { backendProgram } from '../../../../harness/installed.ts'
 import { type OldKafka, startOldKafka } from '../../../../support/backends/kafka-2-8.ts'
 import { KafkaServers } from '../../../../support/backends/kafka-server.ts'
 import { start, startBroker } from '../../../../support/broker/cli/cli-process.ts'

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, connect } from '../../../../../client/index.ts'
-import { backendProgram } from '../../../../support/backends/installed.ts'
+import { backendProgram } from '../../../../harness/installed.ts'
 import { startMinio } from '../../../../support/backends/minio-server.ts'
 import {
   type BrokerProcess,
@@ -235,7 +235,7 @@ it('a promotion stops all nodes of a cluster that is still running', async () =>
   onTestFinished(() => cluster.close())
   await logloom(cluster.urls[2] as string, 'log', 'mirror', specOf('dr'), '--acks', 'both')
   await startBroker(join(directory, 'cache'), undefined, '--storage', specOf('dr'), '--promote')
-  const errors = cluster.names.map((_, i) => cluster['processes'][i] as BrokerProcess)
+  const errors = cluster.names.map((_, i) => cluster['nodes'].process(i) as BrokerProcess)
   const late = await runCli(['topic', 'create', 'late', '--url', cluster.urls[1] as string])
   expect(late.code).not.toBe(0)
   for (const node of errors) {

@@ -5,15 +5,15 @@
 
 import { randomBytes } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'
-import { launchBroker } from '../../../../../bench/launch/broker.ts'
-import { KafkaClient } from '../../../../../bench/mixed/kafka-client.ts'
-import { residentBytesOf } from '../../../../../bench/process-usage.ts'
 import { nodeEnv } from '../../../../../broker/cli/start/node-flags.ts'
 import { toKafka } from '../../../../../broker/core/batches/convert.ts'
 import { kafkaError } from '../../../../../broker/kafka/errors.ts'
 import { connect } from '../../../../../client/index.ts'
 import { encodeBatch } from '../../../../../wire/batches/batch.ts'
+import { launchBroker } from '../../../../harness/broker.ts'
+import { residentBytesOf } from '../../../../harness/process-usage.ts'
 import { cliPath } from '../../../../support/broker-process.ts'
+import { KafkaClient } from '../../../../support/kafka/batch-client.ts'
 import { bucket, fakeS3Env, startFakeS3 } from '../../../../support/loglets/s3/fake-s3.ts'
 import { temporaryDirectory } from '../../../../support/test-directory.ts'
 

@@ -4,11 +4,11 @@
 
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
-import { freePorts } from '../../../../../bench/free-port.ts'
 import { mirrorRepairLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { blockKey, removedKey, trimPrefix } from '../../../../../loglets/block/keys.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
+import { freePorts } from '../../../../harness/free-port.ts'
 import {
   clusterSecret,
   readAll,

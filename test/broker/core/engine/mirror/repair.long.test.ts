@@ -4,12 +4,12 @@
 
 import { cp, readdir, rm } from 'node:fs/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { headerBytes } from '../../../../../loglets/block/format.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import { importFrom } from '../../../../compatibility/upgrade/release.ts'
 import { buildRelease } from '../../../../compatibility/upgrade/releases.ts'
+import { freePorts } from '../../../../harness/free-port.ts'
 import {
   clusterSecret,
   readAll,
