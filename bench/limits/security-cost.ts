@@ -82,7 +82,7 @@ export const securityCost = scenario<Params, Result>({
       ({ server, credential }): FramesTarget => ({
         driver: 'frames',
         url: server.url,
-        hello: true,
+
         ...credential,
       }),
     )

@@ -140,11 +140,6 @@ export class Commands {
     return this.#received?.bytes ?? 0
   }
 
-  /** The events or addressed records that the subscribers have received so far. */
-  async receivedEvents(): Promise<number> {
-    return this.#received?.events.value ?? 0
-  }
-
   #operation<K extends keyof Driver>(name: K): NonNullable<Driver[K]> {
     const operation = this.#drivers[0]?.[name]
     if (operation === undefined) throw new Error(`the target does not support ${name}`)

@@ -24,8 +24,6 @@ export interface Frames {
 
 export interface FramesRun extends Frames {
   readonly url: string
-  /** See `FramesTarget`. */
-  readonly hello: boolean
   readonly seconds: number
 }
 
@@ -49,15 +47,15 @@ export const recordsPerSecond = ({ records, seconds }: FramesResult): number => 
 export async function runLoad(
   run: FramesRun & { readonly inFlight: number },
 ): Promise<FramesResult> {
-  const { url, hello, seconds, inFlight } = run
+  const { url, seconds, inFlight } = run
   const load = framesLoad(run, { kind: 'closed', callers: inFlight })
-  return framesResult(run, await produceOnce({ driver: 'frames', url, hello }, load, { seconds }))
+  return framesResult(run, await produceOnce({ driver: 'frames', url }, load, { seconds }))
 }
 
 /** Sends `rate` frames per second from a new process. */
 export async function runPaced(run: FramesRun & { readonly rate: number }): Promise<FramesResult> {
-  const { url, hello, seconds, rate } = run
-  const target = { driver: 'frames', url, hello, isPremasked: true } as const
+  const { url, seconds, rate } = run
+  const target = { driver: 'frames', url, isPremasked: true } as const
   const load = framesLoad(run, { kind: 'paced', perSecond: rate })
   return framesResult(run, await produceOnce(target, load, { seconds }))
 }

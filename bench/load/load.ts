@@ -8,7 +8,7 @@ export type Target =
   /** `checkout` is a built checkout whose SDK is used instead of this build's. */
   | { readonly driver: 'sdk'; readonly url: string; readonly checkout?: string | undefined }
   | {
-      readonly driver: 'kafka' | 'nats' | 'nats-websocket' | 'redis' | 'bullmq'
+      readonly driver: 'kafka' | 'nats-websocket' | 'bullmq'
       readonly url: string
     }
   | {
@@ -23,8 +23,6 @@ export type Target =
 export interface FramesTarget {
   readonly driver: 'frames'
   readonly url: string
-  /** Whether to send a hello first. The broker requires one; the bare loop has no handshake. */
-  readonly hello: boolean
   /** Also masks the WebSocket frames in advance. It does not support TLS. */
   readonly isPremasked?: boolean
   readonly token?: string
@@ -35,11 +33,9 @@ export interface FramesTarget {
 export type Records =
   /** About 200 B of JSON. An `event` has a key, and the client serializes it; an `event-text` is a string. */
   | { readonly value: 'event' | 'event-text' }
-  /** 200 B of text with a random user's key. It names the user, and counts that user's records. */
-  | { readonly value: 'addressed'; readonly users: number }
   | {
-      /** All records share one buffer or string, except `numbered` ones, which are distinct strings. */
-      readonly value: 'bytes' | 'text' | 'numbered'
+      /** All records share one buffer or string. */
+      readonly value: 'bytes' | 'text'
       readonly bytes: number
       /** Default: no keys. */
       readonly keys?: 'sequential' | 'cyclic' | 'random' | undefined
@@ -52,12 +48,6 @@ export interface ClosedLoop {
   readonly callers: number
   /** A pause after each call. */
   readonly pauseMs?: number
-}
-
-/** Refills a window of calls when half of it is free, for clients that join the calls of one event loop turn. */
-export interface Pipelined {
-  readonly kind: 'pipelined'
-  readonly inFlight: number
 }
 
 /** Open loop: sends each call when it is due, to the targets in turn, regardless of outstanding acks. */
@@ -83,7 +73,7 @@ export interface FullBuffer {
   readonly afterStep?: 'flush' | 'yield'
 }
 
-export type Shape = ClosedLoop | Pipelined | Paced | FullBuffer
+export type Shape = ClosedLoop | Paced | FullBuffer
 
 export type ProducerSettings = Pick<
   ProducerOptions,
@@ -140,7 +130,6 @@ export interface LoadResult {
 
 /** Minimal WebSocket clients that tail a topic, each on its own connection. */
 export interface Subscribers {
-  /** The bare loop has no protocol: it forwards every frame. */
   readonly protocol: 'logloom' | 'nats'
   /** The partitions are divided among these. */
   readonly urls: readonly string[]
@@ -150,8 +139,6 @@ export interface Subscribers {
   readonly partitions?: number
   /** Counts events by searching the raw messages, for `awaitsDelivery`. By default they count bytes. */
   readonly countsEvents?: boolean
-  /** Each is a user of `addressed` records on all partitions, and fails unless it gets exactly its own. */
-  readonly isKeyed?: boolean
 }
 
 /** A monotonic time that the processes of one machine share. */

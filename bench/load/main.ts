@@ -21,11 +21,9 @@ async function connectDriver(target: Target): Promise<Driver> {
   if (target.driver === 'sdk') return (await import('./drivers/sdk.ts')).sdkDriver(target)
   if (target.driver === 'frames') return (await import('./drivers/frames.ts')).framesDriver(target)
   if (target.driver === 'kafka') return (await import('./drivers/kafka.ts')).kafkaDriver(target.url)
-  if (target.driver === 'redis') return (await import('./drivers/redis.ts')).redisDriver(target.url)
   if (target.driver === 'jobs')
     return (await import('./drivers/jobs.ts')).jobsDriver(target.url, target.hasIds, target.lockMs)
   if (target.driver === 'bullmq')
     return (await import('./drivers/bullmq.ts')).bullmqDriver(target.url)
-  if (target.driver === 'nats') return (await import('./drivers/nats.ts')).natsDriver(target.url)
   return (await import('./drivers/nats-websocket.ts')).natsWebSocketDriver(target.url)
 }

@@ -18,8 +18,6 @@ const words = 'the quick brown fox jumps over the lazy dog 0123456789 '
 const keyCount = 1_000_000
 const cyclicKeyCount = 10_007
 let serial = 0
-const addressedBytes = 200
-const sentByUser = new Map<number, number>()
 
 const keyMakers = {
   sequential: () => `key-${serial++}`,
@@ -29,7 +27,6 @@ const keyMakers = {
 
 /** @returns a function that creates the next record */
 export function recordSource(records: Records): () => LoadRecord {
-  if (records.value === 'addressed') return () => nextAddressed(records.users)
   if (!('bytes' in records)) {
     return records.value === 'event'
       ? nextEvent
@@ -37,12 +34,10 @@ export function recordSource(records: Records): () => LoadRecord {
   }
   const { bytes, keys } = records
   const text = words.repeat(Math.ceil(bytes / words.length)).slice(0, bytes)
-  const shared = records.value === 'bytes' ? Buffer.from(text) : text
-  const nextValue =
-    records.value === 'numbered' ? () => String(serial++).padStart(bytes) : () => shared
-  if (keys === undefined) return () => ({ value: nextValue() })
+  const value = records.value === 'bytes' ? Buffer.from(text) : text
+  if (keys === undefined) return () => ({ value })
   const nextKey = keyMakers[keys]
-  return () => ({ key: nextKey(), value: nextValue() })
+  return () => ({ key: nextKey(), value })
 }
 
 /** @throws unless `value` is a parsed event */
@@ -65,26 +60,4 @@ function nextEvent(): LoadRecord {
     agent: userAgent,
   }
   return { key, value }
-}
-
-export const userKey = (user: number): string => `user-${user}`
-
-function nextAddressed(users: number): LoadRecord {
-  const user = Math.floor(Math.random() * users)
-  const index = sentByUser.get(user) ?? 0
-  sentByUser.set(user, index + 1)
-  return { key: userKey(user), value: `${eventMarker}${user}:${index};`.padEnd(addressedBytes) }
-}
-
-/** @returns a function that counts the addressed records in a message, and throws unless they are the user's next */
-export function addressedChecker(user: number): (data: Buffer) => number {
-  const pattern = new RegExp(`${eventMarker}(\\d+:\\d+);`, 'g')
-  let received = 0
-  return data => {
-    const before = received
-    for (const [, address] of data.toString('latin1').matchAll(pattern)) {
-      if (address !== `${user}:${received++}`) throw new Error(`user ${user} received ${address}`)
-    }
-    return received - before
-  }
 }

@@ -3,7 +3,7 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { Counter } from './counter.ts'
 import type { Sender } from './drivers/driver.ts'
-import type { ClosedLoop, FullBuffer, Paced, Pipelined, Shape } from './load.ts'
+import type { ClosedLoop, FullBuffer, Paced, Shape } from './load.ts'
 import type { Meter } from './meter.ts'
 
 const defaultStepRecords = 100
@@ -21,7 +21,6 @@ export async function runShape(
   if (shape.kind === 'paced') return paced(shape, senders, meter)
   await Promise.all(
     senders.flatMap(sender => {
-      if (shape.kind === 'pipelined') return [pipelined(shape, sender, meter)]
       if (shape.kind === 'full-buffer') return [fullBuffer(shape, sender, meter)]
       return Array.from({ length: shape.callers }, () => closedLoop(shape, sender, meter))
     }),
@@ -39,15 +38,6 @@ async function closedLoop({ pauseMs }: ClosedLoop, sender: Sender, meter: Meter)
     }
     if (pauseMs !== undefined) await sleep(pauseMs)
   }
-}
-
-async function pipelined({ inFlight }: Pipelined, sender: Sender, meter: Meter): Promise<void> {
-  const calls = new OpenCalls(sender, meter)
-  while (!meter.isOver(performance.now())) {
-    while (calls.count < inFlight && meter.remainingRecords > 0) calls.start()
-    await calls.drainTo(Math.floor(inFlight / 2))
-  }
-  await calls.drainTo(0)
 }
 
 async function paced(shape: Paced, senders: readonly Sender[], meter: Meter): Promise<void> {
@@ -101,10 +91,6 @@ class OpenCalls {
   constructor(sender: Sender, meter: Meter) {
     this.sender = sender
     this.meter = meter
-  }
-
-  get count(): number {
-    return this.started - this.settled.value
   }
 
   /** @param since the time from which the call's latency counts */

@@ -7,7 +7,7 @@ import { WebSocket } from 'ws'
 import { type Frame, packFrame, unpackFrame } from '../../wire/index.ts'
 import { Counter } from './counter.ts'
 import type { Subscribers } from './load.ts'
-import { addressedChecker, eventBytesMin, eventMarker, userKey } from './records.ts'
+import { eventBytesMin, eventMarker } from './records.ts'
 import { socketOptions } from './socket-options.ts'
 
 export interface Received {
@@ -24,7 +24,7 @@ const eventCreditBytes = 32 << 20
 
 /** Resolves once all are subscribed. They stay connected until the process ends. */
 export async function subscribe(options: Subscribers): Promise<Received> {
-  const { protocol, urls, topic, count, partitions = 1, countsEvents, isKeyed } = options
+  const { protocol, urls, topic, count, partitions = 1, countsEvents } = options
   const received: Received = { events: new Counter(), bytes: 0 }
   const countEvents = (data: Buffer): void => {
     let at = data.indexOf(eventMarker)
@@ -60,33 +60,9 @@ export async function subscribe(options: Subscribers): Promise<Received> {
       throw new Error(`${url} closed a subscriber's connection with code ${code}`)
     })
   }
-  const subscribeUser = async (user: number): Promise<void> => {
-    const check = addressedChecker(user)
-    const onData = (data: Buffer): number => {
-      for (let found = check(data); found > 0; found--) received.events.add()
-      return data.length
-    }
-    const url = urls[0] as string
-    const key = userKey(user)
-    if (protocol === 'nats') await openNatsSocket(url, `SUB ${topic}.${key} 1\r\n`, onData)
-    else {
-      // The request that the SDK sends.
-      const rows = Array.from({ length: partitions }, (_, partition) => partition)
-      const wanted = rows.map(partition => ({ slot: partition, topic, partition, from: 'end' }))
-      const request = {
-        op: 'subscribeMany',
-        partitions: wanted,
-        filter: { key },
-        credit: eventCreditBytes,
-      }
-      await openLogloomSocket(url, request, onData)
-    }
-  }
-  const start = (n: number): Promise<void> =>
-    isKeyed ? subscribeUser(n) : subscribeOne(n % partitions)
   for (let first = 0; first < count; first += connectsMax) {
     const length = Math.min(connectsMax, count - first)
-    await Promise.all(Array.from({ length }, (_, i) => start(first + i)))
+    await Promise.all(Array.from({ length }, (_, i) => subscribeOne((first + i) % partitions)))
   }
   return received
 }

@@ -11,6 +11,7 @@ import { blocks, number, spread, table } from '../report/text.ts'
 import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { type Spread, spreadOf } from '../stats.ts'
+import { paperTable } from './paper-table.ts'
 import { switchTo } from './switched-load.ts'
 
 interface Params {
@@ -96,7 +97,7 @@ function nodesOf({ disk, stripes }: Params): readonly NodeOptions[] {
 async function measure(p: Params, context: BenchContext): Promise<Result> {
   const cluster = await startCluster(context, specOf(0), nodesOf(p))
   const url = cluster.urls[0] as string
-  const generator = await startGenerator([{ driver: 'frames', url, hello: true }])
+  const generator = await startGenerator([{ driver: 'frames', url }])
   context.defer(() => generator.stop())
   // The first scrape loads the metrics code.
   await readCounters(url)
@@ -160,6 +161,9 @@ function section({ stages }: Result, p: Params): Section {
   const throughputOf = (stage: Stage): Spread =>
     spreadOf(steady(stage).map(each => each.throughput))
   const baseline = throughputOf(stages[0] as Stage).median
+  const best = Math.max(
+    ...stages.filter(each => each.stripes > 0).map(each => throughputOf(each).median),
+  )
   const step = p.scrapeMs / 1000
   const intervals = stages.flatMap(stage => stage.intervals)
   const panelOf = (title: string, name: keyof Interval) => ({
@@ -171,11 +175,20 @@ function section({ stages }: Result, p: Params): Section {
       `One cluster of ${nodesOf(p).length} nodes switches from \`${specOf(0)}\` to
       \`${specOf(Math.max(...p.stripes))}\`, while one producer keeps ${p.inFlight} batches of 64 KiB in flight. No
       request fails. The figures are from the broker's \`/metrics\`, scraped every ${step} s; the table leaves out the
-      first ${step * p.warmScrapes} s of each stage. Delos reports up to 10×.`,
+      first ${step * p.warmScrapes} s of each stage.`,
       `**The disks and the database are emulated.** All nodes share this machine's cores and its one disk, and each is
       throttled to ${p.disk} MB/s. The ${replicas} *converged* nodes run the brokers, and lose half of that to an
       emulated database. The other nodes are only log servers, and each ${replicas} of them form a stripe. The setup
       therefore determines the possible gain.`,
+      `In Delos, the converged log shares its SSDs with the database, and latency rises from about 15,000 puts/s. With
+      the log on other machines, it reaches 150,000. On dedicated NVMe drives, the rates are 139,000 and 190,000.`,
+      paperTable([
+        [
+          'throughput, disaggregated divided by converged',
+          '10× (shared SSDs), 1.4× (NVMe)',
+          `${number(best / baseline)}× (emulated)`,
+        ],
+      ]),
       table(
         [
           'stage',

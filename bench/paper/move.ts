@@ -11,6 +11,7 @@ import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { warmClients } from '../switch/warm-clients.ts'
 import { type SteadyState, steadyStateBetween, type Window, windowsOf } from '../switch/windows.ts'
+import { paperTable } from './paper-table.ts'
 
 interface Params {
   /** Records per second over all connections. */
@@ -137,12 +138,27 @@ function section(
   { stages, windows, events, acked, errors, restartMs }: Result,
   p: Params,
 ): Section {
+  const [onZooKeeper, onNative] = ['zookeeper', 'native'].map(
+    name => stages.find(({ spec, brokers }) => spec === name && brokers === 3) as Stage,
+  ) as [Stage, Stage]
+  const gainOf = (quantile: 'p50' | 'p99'): string =>
+    `${number(onZooKeeper.held[quantile].median / onNative.held[quantile].median)}×`
   return {
     body: blocks(
       `Under ${count(p.rate)} records/s of ${count(p.bytes)} B, the log moves to a three-server ZooKeeper ensemble, to
       \`native\` and back, with ${errors} errors in ${count(acked)} records. Restarting the broker as a cluster node
-      stalled clients for ${number(restartMs)} ms. Each pause is one sample; ranges are over one-second windows. Delos
-      reports 5× lower write latency after leaving ZooKeeper.`,
+      stalled clients for ${number(restartMs)} ms. Each pause is one sample; ranges are over one-second windows.`,
+      `Delos made this switch in production, at about 150 puts/s with a median of 500 B (figure 8). Its gain is largely
+      due to a ZooKeeper loglet that was never optimized. Here, ZooKeeper and the brokers share one machine.`,
+      paperTable([
+        ['p99 write latency, ZooKeeper divided by native', '5×', gainOf('p99')],
+        ['the same for p50', '–', gainOf('p50')],
+        [
+          'effect of the switch',
+          'a short p99 spike',
+          `a pause of ${number(onNative.pauseMs ?? Number.NaN)} ms`,
+        ],
+      ]),
       table(
         ['loglet', 'brokers', 'pause ms', 'p50 ms', 'p99 ms'],
         stages.map(({ spec, brokers, pauseMs, held }) => [

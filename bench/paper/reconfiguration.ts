@@ -10,6 +10,7 @@ import { histogramSvg } from '../report/histogram.ts'
 import { blocks, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { quantileOf } from '../stats.ts'
+import { paperTable } from './paper-table.ts'
 
 interface Params {
   readonly switches: number
@@ -86,10 +87,20 @@ async function measure(
 }
 
 function section({ sides }: Result, p: Params): Section {
+  const cluster = sides.at(-1) as Times
   return {
     body: blocks(
       `Time from the operator's request to its response, over ${count(p.switches)} switches while a producer
-      sends one-byte records sequentially. It pauses for only part of this time. Delos reports tens of milliseconds.`,
+      sends one-byte records sequentially. It pauses for only part of this time. The figure for Delos
+      is from one month of production, with its machines in one data center (figure 12). Neither includes the time to
+      detect a failure.`,
+      paperTable([
+        [
+          'time of a reconfiguration',
+          'tens of ms',
+          `${number(quantileOf(cluster.totalsMs, 0.5))} ms (p50, three nodes)`,
+        ],
+      ]),
       table(
         ['setup', 'p50 ms', 'p99 ms', 'max ms'],
         sides.map(({ name, totalsMs }) => [

@@ -15,6 +15,7 @@ import { checksText } from '../links/text.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { type Spread, spreadOf } from '../stats.ts'
+import { paperTable } from './paper-table.ts'
 import { throughputWith } from './switched-load.ts'
 
 interface Params extends LinkParams {
@@ -71,12 +72,21 @@ async function measureUnlimited(p: Params, context: BenchContext): Promise<reado
 }
 
 function section({ limited, unlimited }: Result, p: Params): Section {
+  const [three = 0, five = 0, striped = 0] = limited.stages.map(each => each.megabytesPerSecond)
   return {
     body: blocks(
-      `In Delos, striping tolerates twice the failures at the same throughput, when the sequencer's network is the
-      bottleneck. Here the kernel limits the links of ${nodes} nodes to ${p.link} MB/s, with the load and the method of
+      `In Delos, striping doubles the number of tolerated failures without a loss of throughput. That matters where the
+      sequencer's network is the bottleneck. So the kernel limits the links of ${nodes} nodes to ${p.link} MB/s, with the load and the method of
       [\`scale-nodes\`](scale.md#more-nodes-scale-nodes). Without a limit, the nodes share this machine's cores and disk,
       and a single broker has ${inFlight} batches in flight.`,
+      paperTable([
+        [
+          'throughput at twice the failures tolerated, striped',
+          'no loss',
+          `${number(striped / three)}× (limited links)`,
+        ],
+        ['the same without striping', '–', `${number(five / three)}× (limited links)`],
+      ]),
       table(
         ['loglet', 'failures tolerated', 'MB/s, limited links', 'MB/s, unlimited'],
         limited.stages.map(({ spec, replicas, megabytesPerSecond }, i) => [

@@ -3,7 +3,7 @@
 import { connect } from '../../client/index.ts'
 import { megabytesPerSecond, runLoad } from '../load/common-loads.ts'
 
-const shape = { hello: true, topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
+const shape = { topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 const warmSeconds = 0.2
 
 export interface Load {

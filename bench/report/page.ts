@@ -26,8 +26,9 @@ const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: s
   limits: { title: 'Overhead' },
   paper: {
     title: 'Comparison with Delos',
-    intro:
-      'Experiments from "Virtual Consensus in Delos" (OSDI 2020), whose figures come from real clusters.',
+    intro: `These scenarios repeat four experiments of "Virtual Consensus in Delos" (OSDI 2020). The paper measures a database
+      on clusters of several machines, and these a broker on one machine, so compare the ratios and not the absolute
+      figures. The paper's figures are taken from its abstract and from published summaries.`,
   },
 }
 

@@ -59,15 +59,6 @@ export function table(
   return [line(headers), line(rule), ...rows.map(line)].join('\n')
 }
 
-/** Median ratios with their record sizes: `2.28× (100 B), 2.49× (1 KiB)`. */
-export function ratiosBySize(
-  sizes: readonly { readonly bytes: number; readonly ratio: Spread | undefined }[],
-): string {
-  return sizes
-    .map(({ bytes, ratio }) => `${number(ratio?.median ?? Number.NaN)}× (${bytesText(bytes)})`)
-    .join(', ')
-}
-
 /** Joins the non-empty Markdown blocks. An indented line continues the previous one, so templates can be wrapped. */
 export function blocks(...texts: readonly string[]): string {
   return texts

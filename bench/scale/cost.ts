@@ -3,7 +3,7 @@
 import type { Server } from '../brokers.ts'
 import { type FramesRun, runLoad, runPaced } from '../load/common-loads.ts'
 
-type Load = Omit<FramesRun, 'url' | 'hello'>
+type Load = Omit<FramesRun, 'url'>
 
 export interface Cost {
   readonly recordsPerSecond: number
@@ -20,7 +20,7 @@ export async function costOf(
   load: Load & { readonly inFlight: number },
 ): Promise<Cost> {
   const { cpuMs: before } = await server.gauges()
-  const result = await runLoad({ ...load, url: server.url, hello: true })
+  const result = await runLoad({ ...load, url: server.url })
   const cpuMs = (await server.gauges()).cpuMs - before
   const { records, bytes, seconds, p50, p99 } = result
   return {
@@ -38,7 +38,7 @@ export async function pacedCostOf(
   load: Load & { readonly rate: number },
 ): Promise<Pick<Cost, 'cpuUs' | 'p99'>> {
   const { cpuMs: before } = await server.gauges()
-  const { p99, records } = await runPaced({ ...load, url: server.url, hello: true })
+  const { p99, records } = await runPaced({ ...load, url: server.url })
   const cpuMs = (await server.gauges()).cpuMs - before
   return { cpuUs: (cpuMs * 1000) / records, p99 }
 }

@@ -113,7 +113,7 @@ function rowOf(length: number, lengthAfter: number, measured: readonly Measured[
 async function fill({ url }: Server, bytes: number): Promise<void> {
   // Write in short runs, so as not to overshoot the target size.
   const seconds = Math.min(2, Math.max(0.05, bytes / 100e6))
-  await runLoad({ ...shape, url, hello: true, topic, seconds })
+  await runLoad({ ...shape, url, topic, seconds })
 }
 
 /** The partition's end offset and size in bytes. */
@@ -152,7 +152,7 @@ async function readOldest({ url }: Server): Promise<number> {
 
 async function killUnderLoad(server: Server): Promise<void> {
   const { end } = await partitionSize(server)
-  const load = runLoad({ ...shape, url: server.url, hello: true, topic, seconds: 60 })
+  const load = runLoad({ ...shape, url: server.url, topic, seconds: 60 })
   // The load client is expected to fail when the broker is killed.
   const finished = load.catch(() => {})
   // Wait for the load to start.

@@ -23,7 +23,7 @@ export function smallBatchFill(topic: string, partitions: number): Fill {
     const connection = await connectFrames({
       driver: 'frames',
       url,
-      hello: true,
+
       isPremasked: true,
     })
     const sender = connection.sender(frames, batchesPerRequest)

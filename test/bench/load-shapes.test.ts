@@ -46,7 +46,6 @@ const sending = { kind: 'full-buffer', method: 'send' } as const
 const enqueuing = { kind: 'full-buffer', method: 'enqueue' } as const
 const observed: readonly Shape[] = [
   { kind: 'closed', callers: 3 },
-  { kind: 'pipelined', inFlight: 1 },
   { kind: 'paced', perSecond: 10_000 },
   { kind: 'paced', perSecond: 10_000, isRandom: true },
   { ...sending, ready: 'always' },
@@ -55,7 +54,6 @@ const observed: readonly Shape[] = [
 describe('a load shape', () => {
   it.each<readonly [Shape, number]>([
     [{ kind: 'closed', callers: 3 }, 3],
-    [{ kind: 'pipelined', inFlight: 8 }, 8],
     [{ ...sending, ready: 'always' }, bufferRecords],
     [{ ...sending, ready: 'never' }, 250],
     [{ ...enqueuing, ready: 'when-full' }, bufferRecords],

@@ -1,5 +1,4 @@
-// Sends pre-encoded produce requests and counts the responses. The bare loop and the broker get the same bytes, so that
-// everything except the server is equal.
+// Sends pre-encoded produce requests and counts the responses.
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -77,11 +76,9 @@ export async function connectFrames(target: FramesTarget): Promise<FrameConnecti
       open.push({ resolve, reject })
       link.send(frame)
     })
-  if (target.hello) {
-    const auth = target.token === undefined ? {} : { auth: { token: target.token } }
-    const hello = packFrame({ op: 'hello', id: 0, protocol: 1, client: 'bench', ...auth })
-    await request(target.isPremasked ? clientFrame(hello) : hello)
-  }
+  const auth = target.token === undefined ? {} : { auth: { token: target.token } }
+  const hello = packFrame({ op: 'hello', id: 0, protocol: 1, client: 'bench', ...auth })
+  await request(target.isPremasked ? clientFrame(hello) : hello)
   return {
     sender: (frames, records) => {
       current = frames

@@ -21,10 +21,9 @@ const leaderPollMs = 200
 const fetchWaitMs = 500
 const readAheadBytes = 4 << 20
 
-/** `url`: bootstrap servers. With `?flush=1`, new topics sync every batch before its ack (`flush.messages=1`). */
+/** `url`: bootstrap servers. */
 export function kafkaDriver(url: string): Driver {
-  const [servers = '', flush] = url.split('?flush=')
-  const base = { clientId: 'bench', bootstrapBrokers: servers.split(',') }
+  const base = { clientId: 'bench', bootstrapBrokers: url.split(',') }
   const admin = new Admin({ ...base, timeout: setupTimeoutMs })
   const serializers = { key: stringSerializer, value: jsonSerializer }
   const producers = { event: new Producer({ ...base, serializers }), bytes: new Producer(base) }
@@ -50,8 +49,7 @@ export function kafkaDriver(url: string): Driver {
       }
     },
     create: async (topic, partitions) => {
-      const configs = flush === '1' ? [{ name: 'flush.messages', value: '1' }] : []
-      await admin.createTopics({ topics: [topic], partitions, replicas: 1, configs })
+      await admin.createTopics({ topics: [topic], partitions, replicas: 1 })
       // The producer's retries outlast the election of one leader, but not of many.
       if (partitions > 1) await waitForLeaders(new Consumer({ ...base, groupId: 'none' }), topic)
     },

@@ -18,11 +18,9 @@ export async function natsWebSocketDriver(url: string): Promise<Driver> {
       return {
         records: 1,
         send: async () => {
-          const { key, value } = next()
-          const text = value as string
-          const subject = records.value === 'addressed' ? `${topic}.${key}` : topic
+          const text = next().value as string
           if (pending === '') queueMicrotask(flush)
-          pending += `PUB ${subject} ${text.length}\r\n${text}\r\n`
+          pending += `PUB ${topic} ${text.length}\r\n${text}\r\n`
         },
       }
     },

@@ -1,10 +1,8 @@
-// The faults and overloads of a trial. Unless its description says otherwise, a fault never heals.
+// The faults of a trial. Unless its description says otherwise, a fault never heals.
 
-import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { peerPort } from '../../harness/lab/lab-cluster.ts'
 import type { LabNetwork, PacketFilter } from '../../harness/lab/lab-network.ts'
-import { startProgram } from '../../harness/processes.ts'
 import type { System } from './system.ts'
 
 export interface FaultContext {
@@ -138,15 +136,6 @@ const table = {
       for (const host of network.hosts) network.limit(host, fullLinkBytesPerSecond)
     },
   },
-  'busy-cpu': {
-    description: 'two busy loops run for each core',
-    seconds: 40,
-    inject: () => {
-      for (let i = 0; i < 2 * availableParallelism(); i++) {
-        startProgram('sh', ['-c', 'while :; do :; done'])
-      }
-    },
-  },
 } satisfies Record<string, Fault>
 
 export type FaultName = keyof typeof table
@@ -154,7 +143,7 @@ export const faults: Readonly<Record<FaultName, Fault>> = table
 
 /** Whether it affects all nodes alike, so that none is at fault. */
 export function isOverload(name: FaultName): boolean {
-  return name === 'full-links' || name === 'busy-cpu'
+  return name === 'full-links'
 }
 
 function bothWays(host: string, match = ''): readonly PacketFilter[] {
