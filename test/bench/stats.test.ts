@@ -32,8 +32,8 @@ describe('statistics', () => {
     expect(values).toEqual([3, 1, 2])
   })
 
-  it('have a median between the minimum and the maximum', () => {
-    assert(
+  it('have a median between the minimum and the maximum', async () => {
+    await assert(
       property(some, values => {
         const { min, median, max, n } = spreadOf(values)
         expect(n).toBe(values.length)
@@ -53,8 +53,8 @@ describe('statistics', () => {
     expect(() => ratioOf([1, 2], [1])).toThrow(RangeError)
   })
 
-  it('put every value into exactly one bin', () => {
-    assert(
+  it('put every value into exactly one bin', async () => {
+    await assert(
       property(some, integer({ min: 1, max: 50 }), (values, count) => {
         const bins = histogramOf(values, count)
         expect(bins).toHaveLength(count)

@@ -60,7 +60,7 @@ const lists = fc.array(
 )
 
 it('runs each target once or reports it, ends in time, and leaves out nothing that fits', async () => {
-  const property = fc.asyncProperty(lists, fc.nat(1500), async (list, limit) => {
+  const property = fc.property(lists, fc.nat(1500), async (list, limit) => {
     const [targets, pool] = [createTargets(list), createPool()]
     const leftOut = await simulate(runUntil(targets, pool, limit))
     expect([...pool.ran, ...leftOut].map(({ name }) => name).sort()).toEqual(

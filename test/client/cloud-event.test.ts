@@ -40,7 +40,7 @@ describe('an event', () => {
     })
   })
 
-  it('round-trips with any data', () => {
+  it('round-trips with any data', async () => {
     const data = fc.oneof(
       fc.jsonValue({ maxDepth: 2 }).filter(value => typeof value !== 'string'),
       fc.string(),
@@ -48,7 +48,7 @@ describe('an event', () => {
       fc.constant(undefined),
     )
     const name = fc.stringMatching(/^x[a-z0-9]{0,10}$/)
-    fc.assert(
+    await fc.assert(
       fc.property(data, fc.dictionary(name, fc.string()), (given, extensions) => {
         const found = fromCloudEvent(read(ce('t', 's', given, { extensions })))
         // JSON has no negative zero.

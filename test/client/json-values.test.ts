@@ -40,8 +40,8 @@ describe('parseJson', () => {
     '{"e": % ,"1e999":"\\" %"}',
   )
 
-  it('returns a number if its digits survive, and otherwise the exact text', () => {
-    fc.assert(
+  it('returns a number if its digits survive, and otherwise the exact text', async () => {
+    await fc.assert(
       fc.property(numbers, places, fc.nat(16), (number, place, indent) => {
         const parsed = parseJson(' '.repeat(indent) + place.replaceAll('%', number))
         const isScalar = typeof parsed === 'number' || parsed instanceof JsonNumber

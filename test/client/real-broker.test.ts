@@ -1,6 +1,6 @@
 // The SDK against a real broker, including connections cut at arbitrary bytes.
 
-import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
+import { array, assert, constantFrom, integer, property } from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Ack, connect, type Ticket, topic } from '../../client/index.ts'
@@ -147,7 +147,7 @@ describe('the client with a real broker', () => {
 
   it('writes and reads once and in order when connections are cut at any byte', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(integer({ min: 0, max: 6000 }), { maxLength: 10 }),
         integer({ min: 1, max: 80 }),
         constantFrom(1, 300),

@@ -121,13 +121,13 @@ describe('a chain', () => {
     expect(() => validate({ version, segments: broken })).toThrow(ChainInvalidError)
   })
 
-  it('keeps its invariants through any series of transitions', () => {
+  it('keeps its invariants through any series of transitions', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('extend' as const), length: fc.nat(5) }),
       fc.record({ kind: fc.constant('truncate' as const), at: fc.nat(60) }),
       fc.record({ kind: fc.constant('modify' as const), at: fc.nat(60) }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), steps => {
         let chain = first
         let ids = 0

@@ -47,8 +47,8 @@ it.each([1, 2, 3, 4, 5, 6, 7])(
   },
 )
 
-it('no two records of one history contradict each other', () => {
-  fc.assert(
+it('no two records of one history contradict each other', async () => {
+  await fc.assert(
     fc.property(proposers('a', 100), proposers('b', 100), (before, after) => {
       const first = extend(empty, before)
       const all = [empty, ...first, ...extend(first.at(-1) as History, after, skippedInstances)]
@@ -58,8 +58,8 @@ it('no two records of one history contradict each other', () => {
   )
 })
 
-it('two recent forks contradict each other', () => {
-  fc.assert(
+it('two recent forks contradict each other', async () => {
+  await fc.assert(
     fc.property(
       proposers('a', 100),
       proposers('a', 30),
@@ -74,8 +74,8 @@ it('two recent forks contradict each other', () => {
   )
 })
 
-it('a forced recovery contradicts the records that it has skipped, however long ago', () => {
-  fc.assert(
+it('a forced recovery contradicts the records that it has skipped, however long ago', async () => {
+  await fc.assert(
     fc.property(proposers('a', 100), proposers('a', 200), (absent, later) => {
       const fork = extend(empty, ['n1/a']).at(-1) as History
       const recovered = extend(fork, later, skippedInstances).at(-1) as History

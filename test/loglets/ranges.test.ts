@@ -8,8 +8,8 @@ const all = Array.from({ length: 16 }, (_, i) => i)
 const toRanges = (positions: readonly number[]): Ranges =>
   union(positions.map(at => span(at, at + 1)))
 
-it('unites, subtracts and intersects like sets', () => {
-  fc.assert(
+it('unites, subtracts and intersects like sets', async () => {
+  await fc.assert(
     fc.property(fc.subarray(all), fc.subarray(all), (a, b) => {
       const check = (ranges: Ranges, has: (at: number) => boolean): void => {
         expect(isRanges(ranges)).toBe(true)

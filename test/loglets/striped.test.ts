@@ -62,8 +62,8 @@ async function readAll(loglet: Loglet): Promise<LogItem[]> {
 }
 
 describe('the stripe map', () => {
-  it('is invertible, and counts the positions below a bound', () => {
-    fc.assert(
+  it('is invertible, and counts the positions below a bound', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 64 }), fc.nat(5000), (stripes, at) => {
         const stripe = at % stripes
         expect(globalOf(stripe, Math.floor(at / stripes), stripes)).toBe(at)
@@ -74,8 +74,8 @@ describe('the stripe map', () => {
     )
   })
 
-  it('finds the first position that is not filled on every stripe', () => {
-    fc.assert(
+  it('finds the first position that is not filled on every stripe', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 8 }), tails => {
         const filled = (at: number): boolean =>
           Math.floor(at / tails.length) < (tails[at % tails.length] as number)
@@ -107,7 +107,7 @@ describe('a striped loglet', () => {
 
   it('keeps order, acks in order and needs no filler, however its stripes are delayed', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 1, max: 5 }),
         fc.array(fc.nat(9), { minLength: 20, maxLength: 120 }),
         async (count, script) => {
@@ -143,7 +143,7 @@ describe('a striped loglet', () => {
 
   it('never reports a tail below an ack or past a hole, however its stripes are delayed', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 2, max: 4 }),
         fc.array(fc.nat(9), { minLength: 20, maxLength: 80 }),
         async (count, script) => {
@@ -265,7 +265,7 @@ describe('a striped loglet', () => {
 
   it('waits for appends in flight before reporting the seal, and acks none past it', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 2, max: 4 }),
         fc.nat(12),
         fc.array(fc.nat(3), { maxLength: 12 }),

@@ -194,7 +194,7 @@ describe('lines of a byte stream', () => {
     return lines
   }
 
-  it('do not depend on chunk boundaries', () => {
+  it('do not depend on chunk boundaries', async () => {
     const line = fc
       .array(fc.integer({ min: 0, max: 255 }).filter(byte => byte !== 10))
       .map(bytes => Buffer.from(bytes))
@@ -216,7 +216,7 @@ describe('lines of a byte stream', () => {
         )
       },
     )
-    fc.assert(property)
+    await fc.assert(property)
   })
 
   it('split at a multi-byte delimiter across chunk boundaries', () => {

@@ -110,8 +110,8 @@ describe('a new loglet on faulty disks', () => {
   const usedBy = (leaves: ReturnType<typeof place>): readonly Node[] =>
     leaves.flatMap(({ sequencer, servers }) => [sequencer, ...servers])
 
-  it('keeps its size and the racks that work, and avoids each disk that healthy ones can replace', () => {
-    fc.assert(
+  it('keeps its size and the racks that work, and avoids each disk that healthy ones can replace', async () => {
+    await fc.assert(
       fc.property(withDisks, fc.nat(8), specs, (nodes, self, spec) => {
         const leaves = place(nodes, `n${self + 1}`, spec)
         const working = nodes.filter(stores)
@@ -128,8 +128,8 @@ describe('a new loglet on faulty disks', () => {
     )
   })
 
-  it('ignores a fault that all disks have', () => {
-    fc.assert(
+  it('ignores a fault that all disks have', async () => {
+    await fc.assert(
       fc.property(withDisks, fc.constantFrom(...diskConditions), specs, (nodes, disk, spec) => {
         const placeOn = (condition: DiskCondition): readonly string[] =>
           namesOf(
@@ -168,9 +168,9 @@ describe('a new loglet', () => {
   const replicaCounts = fc.constantFrom(1, 3, 3, 5)
   const labels = fc.constantFrom('', ',on=log')
 
-  it('has a full replica set with its label and a live quorum, spread as well as possible, or is rejected', () => {
+  it('has a full replica set with its label and a live quorum, spread as well as possible, or is rejected', async () => {
     const stripes = fc.constantFrom('', 'striped:3:', 'striped:auto:')
-    fc.assert(
+    await fc.assert(
       fc.property(
         clusters,
         fc.nat(8),
@@ -210,9 +210,9 @@ describe('a new loglet', () => {
     )
   })
 
-  it('on disjoint servers survives the loss of a rack if any two replica sets do', () => {
+  it('on disjoint servers survives the loss of a rack if any two replica sets do', async () => {
     let possible = 0
-    fc.assert(
+    await fc.assert(
       fc.property(clusters, fc.nat(8), (all, self) => {
         const nodes = all.map(node => ({ ...node, isUp: true }))
         const isPossible = subsets(nodes, 3).some(
@@ -234,8 +234,8 @@ describe('a new loglet', () => {
     expect(possible).toBeGreaterThan(100)
   })
 
-  it('on disjoint servers has the same replica counts while nodes are down, and a spare live server', () => {
-    fc.assert(
+  it('on disjoint servers has the same replica counts while nodes are down, and a spare live server', async () => {
+    await fc.assert(
       fc.property(clusters, fc.constantFrom(2, 3), replicaCounts, (nodes, stripes, replicas) => {
         fc.pre(2 * countLive(nodes) > nodes.length && countLive(nodes) >= stripes)
         const spec = `striped:${stripes},servers=disjoint:native,replicas=${replicas}`
@@ -401,9 +401,9 @@ describe('the repair of a sealed segment', () => {
     }),
   )
 
-  it('ends on the best replica set that the live nodes with its label offer, or names what it lacks', () => {
+  it('ends on the best replica set that the live nodes with its label offer, or names what it lacks', async () => {
     const seen = { spread: 0, blocked: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(segments, ({ nodes, spec, from }) => {
         fc.pre(from.some(name => find(nodes, name)?.isUp))
         const { placed, blocker } = repair(nodes, spec, from)

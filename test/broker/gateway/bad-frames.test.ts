@@ -3,10 +3,10 @@
 import {
   array,
   assert,
-  asyncProperty,
   constantFrom,
   integer,
   oneof,
+  property,
   string,
   uint8Array,
 } from 'fast-check'
@@ -186,7 +186,7 @@ describe('random bytes', () => {
 
   it('get an error or a close, and never hang or crash the broker', async () => {
     await assert(
-      asyncProperty(uint8Array({ minLength: 1, maxLength: 200 }), async bytes => {
+      property(uint8Array({ minLength: 1, maxLength: 200 }), async bytes => {
         const client = await RawClient.connect(broker.url)
         client.sendBytes(bytes)
         // Expect a response to the bytes or to the following ping, or a close.
@@ -202,7 +202,7 @@ describe('random bytes', () => {
   it('that form a frame with arbitrary fields get exactly one response', async () => {
     const client = await RawClient.connect(broker.url)
     await assert(
-      asyncProperty(
+      property(
         operation,
         array(oneof(key), { maxLength: 6 }),
         array(value, { minLength: 6, maxLength: 6 }),

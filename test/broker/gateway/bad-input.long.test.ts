@@ -1,7 +1,7 @@
 // Well-formed but invalid requests each get one coded error and have no effect. A producer runs on another connection
 // throughout, and every record acknowledged to it is read back at the end.
 
-import { assert, asyncProperty, uint8Array } from 'fast-check'
+import { assert, property, uint8Array } from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { itemHeader } from '../../../broker/core/snapshot/items.ts'
 import { groupRow, packPage, topicRow } from '../../../broker/core/snapshot/rows.ts'
@@ -850,7 +850,7 @@ describe('a thousand random messages', () => {
       .map(op => pack({ op, id: 1, ...(fields[op] ?? { ...valid[op]?.(), topic: 'any' }) }))
     let n = 0
     await assert(
-      asyncProperty(uint8Array({ minLength: 1, maxLength: 300 }), async bytes => {
+      property(uint8Array({ minLength: 1, maxLength: 300 }), async bytes => {
         const other = await RawClient.connect(broker.url)
         const seed = seeds[n++ % seeds.length] as Uint8Array
         const cut = Uint8Array.from([

@@ -284,7 +284,7 @@ describe('records as CloudEvents', () => {
     ])
   })
 
-  it('are valid events for arbitrary records', () => {
+  it('are valid events for arbitrary records', async () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 40 }),
       fc.json().map(text => new TextEncoder().encode(text)),
@@ -304,7 +304,7 @@ describe('records as CloudEvents', () => {
       value: fc.option(bytes),
       headers,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(record, each => {
         const event = JSON.parse(
           recordEvent({ origin: '7-8', topic: 't', partition: 3, offset: 2 ** 40 }, each),

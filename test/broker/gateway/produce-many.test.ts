@@ -88,7 +88,7 @@ describe('produceMany', () => {
       fields: mostly<Frame>({}, { partitions: 1 }, { partitions: 2 }, { expect: { offset: 1 } }),
     })
     const comparable = ({ lsn: _lsn, timestamp: _time, id: _id, ...rest }: Frame): Frame => rest
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(fc.array(step, { minLength: 1, maxLength: 12 }), { maxLength: 4 }),
       async rounds => {
         let producerId = 0

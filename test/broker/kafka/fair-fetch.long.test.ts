@@ -152,7 +152,7 @@ const scenario = fc.record({
 })
 
 it('each backlog gets its share of the bytes, in order and to its end', async () => {
-  const property = fc.asyncProperty(scenario, ({ consumed, options, tailCacheBytes, workloads }) =>
+  const property = fc.property(scenario, ({ consumed, options, tailCacheBytes, workloads }) =>
     withTopics(tailCacheBytes, workloads, async (side, topics) => {
       const batchBytes = new Map<Position, number>()
       workloads.forEach(({ batches, records }, i) => {

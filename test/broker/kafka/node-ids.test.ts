@@ -10,7 +10,7 @@ it('an existing cluster keeps the ids of 0.9.1', () => {
   expect(assignNodeIds(['ip-10-0-1-23', 'ip-10-0-2-23']).get('ip-10-0-1-23')).toBe(1654548577)
 })
 
-it('ids are unique and stable in any sequence of memberships', () => {
+it('ids are unique and stable in any sequence of memberships', async () => {
   const membership = fc.shuffledSubarray(['a1', 'a2', 'b1', 'b2', 'b01', 'constructor', 'c3'])
   const property = fc.property(fc.array(membership), memberships => {
     let chain = firstChain({ id: 'a', spec: 'native' })
@@ -24,7 +24,7 @@ it('ids are unique and stable in any sequence of memberships', () => {
     }
     expect(new Set(seen.values()).size).toBe(seen.size)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
 it('forgets the oldest of many former nodes', () => {

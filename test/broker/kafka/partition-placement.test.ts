@@ -46,8 +46,8 @@ function spread(ids: readonly number[], of: readonly PlacedNode[]): number {
   return Math.max(...counts) - Math.min(...counts)
 }
 
-it('a healthy cluster shows complete replica sets across its racks, led by their first replica', () => {
-  fc.assert(
+it('a healthy cluster shows complete replica sets across its racks, led by their first replica', async () => {
+  await fc.assert(
     fc.property(
       fc.array(rack, { minLength: 1, maxLength: 12 }),
       factor,
@@ -69,8 +69,8 @@ it('a healthy cluster shows complete replica sets across its racks, led by their
   )
 })
 
-it('each partition names the missing replicas of the log, and has a leader that is in sync', () => {
-  fc.assert(
+it('each partition names the missing replicas of the log, and has a leader that is in sync', async () => {
+  await fc.assert(
     fc.property(
       cluster,
       fc.constantFrom(3, 5),
@@ -98,8 +98,8 @@ it('each partition names the missing replicas of the log, and has a leader that 
   )
 })
 
-it('the healthy brokers keep their partitions, and share those of the others evenly', () => {
-  fc.assert(
+it('the healthy brokers keep their partitions, and share those of the others evenly', async () => {
+  await fc.assert(
     fc.property(cluster, firstSlot, fc.integer({ min: 1, max: 400 }), (nodes, first, count) => {
       const healthy = nodes.filter(node => !node.isOutOfSync && !node.isImpaired)
       const placement = new PartitionPlacement(nodes, { factor: 3, fewestInSync: 2 })
@@ -115,8 +115,8 @@ it('the healthy brokers keep their partitions, and share those of the others eve
   )
 })
 
-it('a rack with a usable broker has a read replica, which its consumers see among the replicas', () => {
-  fc.assert(
+it('a rack with a usable broker has a read replica, which its consumers see among the replicas', async () => {
+  await fc.assert(
     fc.property(cluster, factor, firstSlot, (nodes, replicas, first) => {
       const placement = new PartitionPlacement(nodes, { factor: replicas, fewestInSync: 2 })
       const usable = nodes.filter(node => node.rack === 'a' && node.isLive && !node.isImpaired)

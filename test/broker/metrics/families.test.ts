@@ -15,7 +15,7 @@ const rowsWith = (value: fc.Arbitrary<number>) =>
 it('renders gauges and counters as prom-client does, and sums rows with equal labels', async () => {
   const value = fc.oneof(fc.double(), fc.constantFrom(Number.NaN, Infinity, -Infinity, -0))
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       text,
       rowsWith(value),
       rowsWith(fc.nat()),
@@ -42,7 +42,7 @@ it('renders gauges and counters as prom-client does, and sums rows with equal la
 it('renders histograms as prom-client does', async () => {
   const samples = fc.array(fc.nat(12), { minLength: 1 })
   await fc.assert(
-    fc.asyncProperty(fc.dictionary(text, samples), async byStage => {
+    fc.property(fc.dictionary(text, samples), async byStage => {
       const [families, registry, buckets] = [new Families(), new prom.Registry(), [0.5, 3, 10]]
       const labelNames = ['api', 'stage']
       const model = new prom.Histogram({

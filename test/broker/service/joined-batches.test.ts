@@ -178,7 +178,7 @@ it.each([
   let appended = 0
   const errors = new Set<string>()
   const requests = fc.array(fc.array(step, { minLength: 2, maxLength: 12 }), { minLength: 8 })
-  for (const [run, rounds] of fc.sample(requests, 12).entries()) {
+  for (const [run, rounds] of (await fc.sample(requests, { numRuns: 12 })).entries()) {
     const sendSingle = await protocol(single.broker, single.token)
     const sendJoined = await protocol(joined.broker, joined.token)
     const sequences = new Map<string, number>()

@@ -1,7 +1,7 @@
 // With several brokers, an acknowledged record is written once and in order, and a reader gets each record once,
 // whichever brokers, connections or responses fail.
 
-import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
+import { array, assert, constantFrom, integer, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { FakeBroker } from '../fake-broker.ts'
@@ -14,7 +14,7 @@ const losing = (Object.keys(faults) as FaultName[]).filter(
 describe('failover', () => {
   it('never duplicates or reorders under any plan of lost messages and broker outages', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...losing, 'away' as const, 'away' as const), { maxLength: 40 }),
         integer({ min: 1, max: 40 }),
         constantFrom(1, 120, 16_384),
@@ -31,7 +31,7 @@ describe('failover', () => {
 
   it('writes every atomic batch once', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...losing, 'away' as const, 'away' as const), { maxLength: 30 }),
         integer({ min: 1, max: 24 }),
         async (plan, records) => {
@@ -47,37 +47,34 @@ describe('failover', () => {
 
   it('resumes reading at the same position on another broker', async () => {
     await assert(
-      asyncProperty(
-        array(integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 8 }),
-        async steps => {
-          const first = await FakeBroker.start()
-          const second = await FakeBroker.start(undefined, first.log)
-          first.log.create('t', 1)
-          const urls = [first.url, second.url]
-          const client = await connect(urls, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })
-          const producer = client.producer({ batchSize: 1, lingerMs: 0 })
-          const total = steps.reduce((sum, step) => sum + step, 0)
-          const records = client.read('t', { from: 'beginning' })[Symbol.asyncIterator]()
-          let written = 0
-          let seen = 0
-          for (const step of steps) {
-            for (let i = 0; i < step; i++) producer.enqueue('t', { value: `${written++}` })
-            await producer.flush()
-            // Stop the broker that has the subscription in the middle of the read.
-            for (let i = 0; i < Math.ceil(step / 2); i++) {
-              const { value } = await records.next()
-              expect(value?.value).toBe(`${seen++}`)
-            }
-            ;(first.peers > 0 ? first : second).disconnect()
-          }
-          while (seen < total) {
+      property(array(integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 8 }), async steps => {
+        const first = await FakeBroker.start()
+        const second = await FakeBroker.start(undefined, first.log)
+        first.log.create('t', 1)
+        const urls = [first.url, second.url]
+        const client = await connect(urls, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })
+        const producer = client.producer({ batchSize: 1, lingerMs: 0 })
+        const total = steps.reduce((sum, step) => sum + step, 0)
+        const records = client.read('t', { from: 'beginning' })[Symbol.asyncIterator]()
+        let written = 0
+        let seen = 0
+        for (const step of steps) {
+          for (let i = 0; i < step; i++) producer.enqueue('t', { value: `${written++}` })
+          await producer.flush()
+          // Stop the broker that has the subscription in the middle of the read.
+          for (let i = 0; i < Math.ceil(step / 2); i++) {
             const { value } = await records.next()
             expect(value?.value).toBe(`${seen++}`)
           }
-          await client.close()
-          await Promise.all([first.stop(), second.stop()])
-        },
-      ),
+          ;(first.peers > 0 ? first : second).disconnect()
+        }
+        while (seen < total) {
+          const { value } = await records.next()
+          expect(value?.value).toBe(`${seen++}`)
+        }
+        await client.close()
+        await Promise.all([first.stop(), second.stop()])
+      }),
       { numRuns: 30 },
     )
   })

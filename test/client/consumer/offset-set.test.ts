@@ -2,9 +2,9 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { OffsetSet } from '../../../client/consumer/offset-set.ts'
 
-it('behaves like a Set, with gaps and removals in any order', () => {
+it('behaves like a Set, with gaps and removals in any order', async () => {
   const step = fc.tuple(fc.constantFrom(0, 1, 1, 3), fc.nat(8))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), steps => {
       const [set, model] = [new OffsetSet(), new Set<number>()]
       let last = -1

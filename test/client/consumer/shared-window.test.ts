@@ -208,7 +208,7 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
     cutAfter: fc.array(fc.integer({ min: 500, max: 200_000 }), { maxLength: 3 }),
     concurrency: fc.constantFrom(1, 4),
   })
-  const property = fc.asyncProperty(plan, async ({ actions, cutAfter, concurrency }) => {
+  const property = fc.property(plan, async ({ actions, cutAfter, concurrency }) => {
     const topic = `t${runs++}`
     await sdk.admin().createTopic(topic, { partitions: partitionCount })
     const budgets = [...cutAfter]

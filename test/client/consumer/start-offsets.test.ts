@@ -62,7 +62,7 @@ it('delivers exactly the records that were written after the group subscribed to
   const client = await memory.client()
   let run = 0
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 16 }), async steps => {
+    fc.property(fc.array(step, { minLength: 8, maxLength: 16 }), async steps => {
       const prefix = `r${run++}-`
       /** The model: by existing topic, the values that the group must get and has not committed. */
       const owed = new Map<string, string[]>()

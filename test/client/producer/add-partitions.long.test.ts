@@ -1,6 +1,6 @@
 // Adding partitions to a topic in use preserves per-key order, and neither loses nor duplicates records.
 
-import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
+import { array, assert, constantFrom, integer, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
   type Client,
@@ -204,7 +204,7 @@ describe('adding partitions to a topic in use', () => {
   it('preserves per-key order for every reader, across dropped connections', async () => {
     let topics = 0
     await assert(
-      asyncProperty(
+      property(
         array(integer({ min: 0, max: 150 }), { minLength: 1, maxLength: 3 }),
         integer({ min: 20, max: 90 }),
         constantFrom('none' as const, 'gzip' as const),
@@ -251,7 +251,7 @@ describe('adding partitions to a topic in use', () => {
   it('preserves per-key order for group members, even when one leaves midway', async () => {
     let topics = 0
     await assert(
-      asyncProperty(
+      property(
         array(integer({ min: 0, max: 200 }), { minLength: 1, maxLength: 3 }),
         integer({ min: 20, max: 90 }),
         integer({ min: 1, max: 4 }),

@@ -1,6 +1,6 @@
 // An acknowledged record is written once and in order, whatever happens to connections and responses.
 
-import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
+import { array, assert, constantFrom, integer, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { FakeBroker } from '../fake-broker.ts'
@@ -12,7 +12,7 @@ const losing = names.filter(name => name !== 'refused' && name !== 'silent')
 describe('retries', () => {
   it('never duplicate or reorder under any plan of losses, delays and late duplicates', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...losing), { maxLength: 40 }),
         integer({ min: 1, max: 40 }),
         constantFrom(1, 120, 16_384),
@@ -29,7 +29,7 @@ describe('retries', () => {
 
   it('keep their guarantees when some batches are refused', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...losing, 'refused' as const), { maxLength: 40 }),
         integer({ min: 1, max: 40 }),
         constantFrom(1, 120),
@@ -41,7 +41,7 @@ describe('retries', () => {
 
   it('keep their guarantees when delivery timeouts expire', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...names), { maxLength: 40 }),
         integer({ min: 1, max: 30 }),
         integer({ min: 1, max: 30 }),
@@ -55,7 +55,7 @@ describe('retries', () => {
 
   it('write every atomic batch once', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom(...losing), { maxLength: 30 }),
         integer({ min: 1, max: 24 }),
         async (plan, records) => {

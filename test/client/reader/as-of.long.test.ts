@@ -1,15 +1,6 @@
 // Reads as of a log position see the topics as they were then, regardless of later changes.
 
-import {
-  array,
-  assert,
-  asyncProperty,
-  constant,
-  constantFrom,
-  integer,
-  oneof,
-  record,
-} from 'fast-check'
+import { array, assert, constant, constantFrom, integer, oneof, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'
 import { type Client, connect, type ReadGap } from '../../../client/index.ts'
@@ -181,7 +172,7 @@ describe('a read as of a log position', () => {
   it('returns the records as of then, with each atomic publish complete or absent', async () => {
     let runs = 0
     await assert(
-      asyncProperty(array(step, { minLength: 3, maxLength: 25 }), async steps => {
+      property(array(step, { minLength: 3, maxLength: 25 }), async steps => {
         const one = await client()
         const history = new History(one, `h${runs++}-`)
         await history.create()

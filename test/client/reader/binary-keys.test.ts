@@ -91,7 +91,7 @@ describe.each(Object.entries(kinds))('a %s', (kind, open) => {
   })
 })
 
-it('returns text exactly for valid UTF-8, replacement characters and byte order marks included', () => {
+it('returns text exactly for valid UTF-8, replacement characters and byte order marks included', async () => {
   const pieces = fc.constantFrom(
     [0xef, 0xbf, 0xbd],
     [0xef, 0xbb, 0xbf],
@@ -100,7 +100,7 @@ it('returns text exactly for valid UTF-8, replacement characters and byte order 
     [0x80],
   )
   const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 5 }), parts => {
       const bytes = Uint8Array.from(parts.flat())
       const text = decodeUtf8(bytes)

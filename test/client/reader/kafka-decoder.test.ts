@@ -87,7 +87,8 @@ const runs = { seed: 32, numRuns: 150 }
 
 it('returns the same records as the conversion', async () => {
   let valid = 0
-  for (const each of fc.sample(batch, runs)) if (await expectSameAsConverted(encode(each))) valid++
+  for (const each of await fc.sample(batch, runs))
+    if (await expectSameAsConverted(encode(each))) valid++
   // The others are empty or have a timestamp beyond 2^53.
   expect(valid).toBeGreaterThan(75)
   expect(valid).toBeLessThan(runs.numRuns)
@@ -96,7 +97,7 @@ it('returns the same records as the conversion', async () => {
 it('rejects the same malformed bodies as the conversion', async () => {
   let invalid = 0
   const changes = fc.tuple(batch, fc.nat(), fc.option(fc.nat(255)))
-  for (const [each, position, byte] of fc.sample(changes, runs)) {
+  for (const [each, position, byte] of await fc.sample(changes, runs)) {
     const stored = encode(each, body => {
       const at = position % Math.max(1, body.length)
       return byte === null

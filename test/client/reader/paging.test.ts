@@ -54,7 +54,7 @@ it('reads the records between from and until, and at most limit of them', async 
     partition: fc.constantFrom(undefined, 1),
   })
   await fc.assert(
-    fc.asyncProperty(cases, async options => {
+    fc.property(cases, async options => {
       const { from = start, until, limit = Number.POSITIVE_INFINITY, partition } = options
       const to = Math.min(until, end)
       const all = range(typeof from === 'number' ? from : Math.max(start, to - from.last), to)

@@ -2,7 +2,7 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { ReadPositions } from '../../../client/reader/read-positions.ts'
 
-it('each version keeps its positions, whatever is changed afterwards', () => {
+it('each version keeps its positions, whatever is changed afterwards', async () => {
   const changes = fc.array(fc.tuple(fc.nat(), fc.nat()), { maxLength: 40, size: 'max' })
   const property = fc.property(fc.integer({ min: 1, max: 8 }), changes, (count, all) => {
     const partitions = Array.from({ length: count }, (_, partition) => ({ topic: 't', partition }))
@@ -16,5 +16,5 @@ it('each version keeps its positions, whatever is changed afterwards', () => {
     for (const version of versions)
       expect(version.positions.list().map(({ next }) => next)).toEqual(version.nexts)
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })

@@ -1,6 +1,6 @@
 // Reading: start positions, reconnects, gaps, credit and termination.
 
-import { array, assert, asyncProperty, constantFrom, integer } from 'fast-check'
+import { array, assert, constantFrom, integer, property } from 'fast-check'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import {
   type Client,
@@ -201,7 +201,7 @@ describe('reading', () => {
 
   it('returns every record once and in order across disconnects', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(constantFrom('serve', 'serve', 'dropBefore', 'dropAfter'), { maxLength: 30 }),
         array(integer({ min: 1, max: 5 }), { minLength: 1, maxLength: 12 }),
         integer({ min: 1, max: 12 }),

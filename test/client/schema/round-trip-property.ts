@@ -119,28 +119,31 @@ export function testRoundTrips(from: number, to = 1000): void {
           ['valibot', mode],
         ] as const,
     ),
-  )('%s, storing the %s: a value reads back equal, or the write names a field', (vendor, mode) => {
-    const property = fc.property(object, sample => {
-      const results: unknown[] = []
-      const validate = (value: unknown): unknown => {
-        results.push(sample[vendor]['~standard'].validate(value))
-        return results.at(-1)
-      }
-      const schema: StandardSchema<unknown> = { '~standard': { version: 1, vendor, validate } }
-      const typed = topic('t', schema, mode === 'input' ? { store: mode } : {})
-      let text: string
-      try {
-        text = typed.serialize(sample.value) as string
-      } catch (error) {
-        if (sample.storable.includes(mode) || !(error instanceof LogloomError)) throw error
-        expect(error.details['field']).toMatch(/^value\.[abc]/)
-        expect(error.message).toContain('option store')
-        return
-      }
-      const { value } = results[0] as { readonly value: unknown }
-      deepStrictEqual(typed.deserialize(Buffer.from(text)), value)
-      if (mode === 'output') expect(stringify(JSON.parse(text))).toBe(stringify(value))
-    })
-    fc.assert(property, { seed: testSeed, path: String(from), numRuns: to - from })
-  })
+  )(
+    '%s, storing the %s: a value reads back equal, or the write names a field',
+    async (vendor, mode) => {
+      const property = fc.property(object, sample => {
+        const results: unknown[] = []
+        const validate = (value: unknown): unknown => {
+          results.push(sample[vendor]['~standard'].validate(value))
+          return results.at(-1)
+        }
+        const schema: StandardSchema<unknown> = { '~standard': { version: 1, vendor, validate } }
+        const typed = topic('t', schema, mode === 'input' ? { store: mode } : {})
+        let text: string
+        try {
+          text = typed.serialize(sample.value) as string
+        } catch (error) {
+          if (sample.storable.includes(mode) || !(error instanceof LogloomError)) throw error
+          expect(error.details['field']).toMatch(/^value\.[abc]/)
+          expect(error.message).toContain('option store')
+          return
+        }
+        const { value } = results[0] as { readonly value: unknown }
+        deepStrictEqual(typed.deserialize(Buffer.from(text)), value)
+        if (mode === 'output') expect(stringify(JSON.parse(text))).toBe(stringify(value))
+      })
+      await fc.assert(property, { seed: testSeed, path: String(from), numRuns: to - from })
+    },
+  )
 }

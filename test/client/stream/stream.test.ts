@@ -211,13 +211,16 @@ describe('a writer', () => {
 
 describe('pipeFrom', () => {
   it('delivers any text exactly once while the connections of writer and reader are cut', async () => {
-    const cuts = fc.sample(fc.integer({ min: 2000, max: 40_000 }), { seed: testSeed, numRuns: 40 })
+    const cuts = await fc.sample(fc.integer({ min: 2000, max: 40_000 }), {
+      seed: testSeed,
+      numRuns: 40,
+    })
     const proxies = await Promise.all(
       [0, 1].map(() => TcpProxy.startCutting(broker.port, () => cuts.pop())),
     )
     const [writer, reader] = await Promise.all(proxies.map(connectThrough))
     const texts = fc.string({ unit: 'binary', minLength: 1, maxLength: 200, size: 'max' })
-    const text = fc.sample(texts, { seed: testSeed, numRuns: 400 }).join('')
+    const text = (await fc.sample(texts, { seed: testSeed, numRuns: 400 })).join('')
     const { name } = await created()
     async function* chunks(): AsyncGenerator<string> {
       // These slices split surrogate pairs.

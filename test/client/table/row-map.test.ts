@@ -6,7 +6,7 @@ import { RowMap } from '../../../client/table/row-map.ts'
 import { keyText } from '../../../wire/tables.ts'
 import { testSeed } from '../../support/seed.ts'
 
-it('iterates like a sorted Map, while leaves split and become empty', () => {
+it('iterates like a sorted Map, while leaves split and become empty', async () => {
   const run = fc.record({
     first: fc.nat(3000),
     count: fc.nat(1500),
@@ -32,7 +32,7 @@ it('iterates like a sorted Map, while leaves split and become empty', () => {
       true,
     )
   })
-  fc.assert(property, { seed: testSeed, numRuns: 25 })
+  await fc.assert(property, { seed: testSeed, numRuns: 25 })
 })
 
 it('finds binary keys by content', () => {

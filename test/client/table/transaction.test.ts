@@ -105,7 +105,7 @@ describe('a transaction over tables', () => {
         .slice(0, limit)
         .map(k => ({ key: k, value: model.get(k) }))
     }
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 12 }), async steps => {
+    const property = fc.property(fc.array(step, { maxLength: 12 }), async steps => {
       let attempts = 0
       await one.transaction(async tx => {
         attempts++

@@ -10,17 +10,17 @@ import {
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+  TracerProvider,
+} from '@opentelemetry/sdk-trace'
 import { afterAll, beforeEach, expect } from 'vitest'
 
 /** Call this once per test file. */
 export function useOpenTelemetry() {
   const exporter = new InMemorySpanExporter()
-  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   opentelemetry.trace.setGlobalTracerProvider(provider)
   opentelemetry.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   opentelemetry.propagation.setGlobalPropagator(new W3CTraceContextPropagator())

@@ -282,24 +282,21 @@ it('processes that share a directory always read the right bytes', async () => {
     restarts: fc.boolean(),
   })
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.array(step, { maxLength: 6 }), { maxLength: 10 }),
-      async rounds => {
-        const processes = [0, 1, 2].map(() => open({ bytesMax: 400_000 }))
-        for (const round of rounds)
-          await Promise.all(
-            round.map(async ({ process, object, range, restarts }) => {
-              if (restarts) processes[process] = open({ bytesMax: 400_000 })
-              const whole = behind.objects.get(keyOf(object)) as Buffer
-              const [from, length] = range ?? [0, whole.length]
-              const wanted = range === undefined ? undefined : { from, to: from + length }
-              const read = await (processes[process] as DiskCache).get(keyOf(object), wanted)
-              expect(whole.subarray(from, from + length).equals(read as Uint8Array)).toBe(true)
-            }),
-          )
-        await settle()
-      },
-    ),
+    fc.property(fc.array(fc.array(step, { maxLength: 6 }), { maxLength: 10 }), async rounds => {
+      const processes = [0, 1, 2].map(() => open({ bytesMax: 400_000 }))
+      for (const round of rounds)
+        await Promise.all(
+          round.map(async ({ process, object, range, restarts }) => {
+            if (restarts) processes[process] = open({ bytesMax: 400_000 })
+            const whole = behind.objects.get(keyOf(object)) as Buffer
+            const [from, length] = range ?? [0, whole.length]
+            const wanted = range === undefined ? undefined : { from, to: from + length }
+            const read = await (processes[process] as DiskCache).get(keyOf(object), wanted)
+            expect(whole.subarray(from, from + length).equals(read as Uint8Array)).toBe(true)
+          }),
+        )
+      await settle()
+    }),
     { numRuns: 30 },
   )
 })

@@ -142,7 +142,7 @@ it('reads back the entries, heads and slices that were written, however they are
     await expect(reader.readSlices([outside])).rejects.toThrow(RangeError)
     await reader.close()
   }
-  await fc.assert(fc.asyncProperty(fc.nat(), check), { seed: testSeed, numRuns: 60 })
+  await fc.assert(fc.property(fc.nat(), check), { seed: testSeed, numRuns: 60 })
   expect(Math.min(...Object.values(seen))).toBeGreaterThan(20)
 })
 

@@ -1,6 +1,6 @@
 // An overlay disk behaves like a copy of the underlying disk, and never changes it.
 
-import { array, assert, asyncProperty, constantFrom, integer, record } from 'fast-check'
+import { array, assert, constantFrom, integer, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
@@ -60,7 +60,7 @@ async function contentOf(disk: Disk): Promise<Record<string, number[]>> {
 describe('an overlay disk', () => {
   it('behaves like a disk, and leaves the underlying one unchanged', async () => {
     await assert(
-      asyncProperty(
+      property(
         array(operation, { maxLength: 12 }),
         array(operation, { maxLength: 25 }),
         async (before, after) => {

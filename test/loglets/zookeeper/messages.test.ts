@@ -52,13 +52,13 @@ describe('a request', () => {
     expect(hex(owned.subarray(4))).toBe(expected(acl('auth', '')))
   })
 
-  it('never exceeds its declared size', () => {
+  it('never exceeds its declared size', async () => {
     const path = fc.string({ unit: 'grapheme' })
     const write = fc.oneof(
       fc.record({ type: fc.constant('create' as const), path, data: fc.uint8Array() }),
       fc.record({ type: fc.constantFrom('delete' as const, 'check' as const), path }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(write), path, (writes, path) => {
         const requests = [multiRequest(writes), getRequest(path), existsRequest(path, true)]
         for (const request of requests)
@@ -111,9 +111,9 @@ describe('a response', () => {
     expect(() => multiRequest(writes.slice(0, 1)).read(more)).toThrow(JuteError)
   })
 
-  it('of arbitrary bytes is decoded or rejected without reading past its end', () => {
+  it('of arbitrary bytes is decoded or rejected without reading past its end', async () => {
     const requests = [multiRequest(writes), getRequest('/a'), childrenRequest('/a')]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(2), (bytes, which) => {
         try {
           requests[which]?.read(new JuteReader(Buffer.from(bytes)))

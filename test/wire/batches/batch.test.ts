@@ -172,8 +172,8 @@ function actual({ key, value, headers, timestamp }: BatchRecord): unknown {
 }
 
 describe('records', () => {
-  it('round-trip with timestamps in any order', () => {
-    fc.assert(
+  it('round-trip with timestamps in any order', async () => {
+    await fc.assert(
       fc.property(inputs, records => {
         const decoded = decodeBatchSync(encodeBatch(records, { now }))
         expect(decoded.map(actual)).toEqual(records.map(expected))
@@ -184,7 +184,7 @@ describe('records', () => {
 
   it('round-trip through every codec of this runtime', async () => {
     await fc.assert(
-      fc.asyncProperty(inputs, fc.constantFrom(...supportedCodecs), async (records, codec) => {
+      fc.property(inputs, fc.constantFrom(...supportedCodecs), async (records, codec) => {
         const batch = encodeBatch(records, { now })
         const compressed = await compressBatch(batch, codec)
         expect(compressed.length).toBeLessThanOrEqual(batch.length)
@@ -527,8 +527,8 @@ describe('a reader reports BATCH_CORRUPT for', () => {
     expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
   })
 
-  it('arbitrary bodies, and never another error', () => {
-    fc.assert(
+  it('arbitrary bodies, and never another error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.boolean(), (tail, sparse) => {
         const batch = batchAround(join([0x91, sparse ? 0x95 : 0x94], tail), {
           sparse,
@@ -540,8 +540,8 @@ describe('a reader reports BATCH_CORRUPT for', () => {
     )
   })
 
-  it('corrupt bodies with a valid CRC', () => {
-    fc.assert(
+  it('corrupt bodies with a valid CRC', async () => {
+    await fc.assert(
       fc.property(
         inputs,
         fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 3 }),

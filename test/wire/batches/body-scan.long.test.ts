@@ -4,7 +4,6 @@ import { gzipSync } from 'node:zlib'
 import {
   array,
   assert,
-  asyncProperty,
   constantFrom,
   integer,
   option,
@@ -175,9 +174,9 @@ function orCode(work: () => number): number | string {
 }
 
 describe('the scan', () => {
-  it('accepts and rejects the same bodies as readBody', () => {
+  it('accepts and rejects the same bodies as readBody', async () => {
     let refused = 0
-    assert(
+    await assert(
       property(records, cuts, corruptions, (list, lengths, harm) => {
         const batch = encodeBatch(list, { now: 1_000_000 })
         const body = batch.slice(batchHeaderBytes)
@@ -219,9 +218,9 @@ describe('the scan', () => {
 })
 
 describe('visited records', () => {
-  it('match those of readBody, as do the errors', () => {
+  it('match those of readBody, as do the errors', async () => {
     let [refused, handedOut] = [0, 0]
-    assert(
+    await assert(
       property(
         records,
         gaps,
@@ -259,7 +258,7 @@ describe('visited records', () => {
 
   it('match those of decodeBatch for compressed batches of any size', async () => {
     await assert(
-      asyncProperty(
+      property(
         integer({ min: 1, max: 30_000 }),
         integer({ min: 0, max: 400_000 }),
         integer({ min: 0, max: 1 << 30 }),
@@ -285,7 +284,7 @@ describe('visited records', () => {
 describe('decompressed chunks', () => {
   it('add up to the whole, and are freed after use', async () => {
     await assert(
-      asyncProperty(integer({ min: 0, max: 3 << 20 }), integer(), async (size, seed) => {
+      property(integer({ min: 0, max: 3 << 20 }), integer(), async (size, seed) => {
         const raw = Uint8Array.from({ length: size }, (_, i) => ((i >> 9) * seed) & 0xff)
         const copies: Uint8Array[] = []
         const seen: Uint8Array[] = []

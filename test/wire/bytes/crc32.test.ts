@@ -7,8 +7,8 @@ import { checkBatch, encodeBatch } from '../../../wire/index.ts'
 const bytes = fc.uint8Array({ maxLength: 5000, size: 'max' })
 
 describe('the CRC of two chunks', () => {
-  it('is combined from their CRCs', () => {
-    fc.assert(
+  it('is combined from their CRCs', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, (a, b) => {
         expect(combineCrc(zlibCrc(a), zlibCrc(b), b.length)).toBe(zlibCrc(Buffer.concat([a, b])))
       }),
@@ -29,8 +29,8 @@ describe('the CRC of two chunks', () => {
 })
 
 describe('a cached CRC', () => {
-  it('works for bytes of any length', () => {
-    fc.assert(
+  it('works for bytes of any length', async () => {
+    await fc.assert(
       fc.property(bytes, fc.integer({ min: 0, max: 2 ** 32 - 1 }), (data, seed) => {
         const wanted = zlibCrc(data, seed)
         expect(extendCrc(data, seed)).toBe(wanted)

@@ -14,9 +14,9 @@ describe('native checksums', () => {
     expect(nativeCrcFor(100)).toBeUndefined()
   })
 
-  it('match the portable ones for any offset and seed', () => {
+  it('match the portable ones for any offset and seed', async () => {
     const bytes = fc.uint8Array({ maxLength: 5000, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, fc.nat(20), fc.nat(2 ** 32 - 1), (all, from, seed) => {
         const part = all.subarray(from)
         const native = nativeCrcFor(1 << 16)

@@ -17,8 +17,8 @@ describe('a string that begins with U+FEFF', () => {
     expect(unpackFrame(packFrame({ value }))).toEqual({ value })
   })
 
-  it('is preserved as a value, as a key, in lists and next to placeholder characters', () => {
-    fc.assert(
+  it('is preserved as a value, as a key, in lists and next to placeholder characters', async () => {
+    await fc.assert(
       fc.property(fc.array(text, { maxLength: 6 }), parts => {
         const texts = parts.map(([first, more, length]) => first + more + 'y'.repeat(length))
         const frame = {

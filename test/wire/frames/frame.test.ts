@@ -48,8 +48,8 @@ function plain(input: unknown): unknown {
 }
 
 describe('frames', () => {
-  it('round-trip', () => {
-    fc.assert(
+  it('round-trip', async () => {
+    await fc.assert(
       fc.property(frames, frame => {
         const clean = JSON.stringify(plain(frame)).includes('"__proto__"') ? {} : frame
         expect(plain(unpackFrame(packFrame(clean)))).toEqual(plain(clean))
@@ -187,8 +187,8 @@ describe('numbers', () => {
 })
 
 describe('unpacking', () => {
-  it('throws only BAD_FRAME for arbitrary bytes', () => {
-    fc.assert(
+  it('throws only BAD_FRAME for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
         fc.constantFrom(0x80, 0x82, 0x8f, 0xde, 0xdf),
@@ -200,12 +200,12 @@ describe('unpacking', () => {
     )
   })
 
-  it('throws only BAD_FRAME for corrupt frames, and otherwise returns plain values', () => {
+  it('throws only BAD_FRAME for corrupt frames, and otherwise returns plain values', async () => {
     const corruptions = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), {
       minLength: 1,
       maxLength: 4,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(frames, corruptions, (frame, changes) => {
         const bytes = packFrame(frame)
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte

@@ -131,8 +131,8 @@ describe('the guard accepts', () => {
 })
 
 describe('the guard', () => {
-  it('throws only BAD_FRAME for arbitrary bytes', () => {
-    fc.assert(
+  it('throws only BAD_FRAME for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 200 }),
         fc.constantFrom(0x80, 0x81, 0x85, 0xde, 0xdf),

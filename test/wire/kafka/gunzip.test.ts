@@ -18,7 +18,7 @@ const options = fc.record({
 const text = Buffer.from('to be or not to be, that is the question; '.repeat(3))
 
 it('decompresses what zlib compresses', async () => {
-  const property = fc.asyncProperty(content, options, async (bytes, zlibOptions) => {
+  const property = fc.property(content, options, async (bytes, zlibOptions) => {
     expect(bytes.equals(await gunzip(gzipSync(bytes, zlibOptions), bytes.length))).toBe(true)
   })
   await fc.assert(property, { seed: testSeed })

@@ -28,8 +28,8 @@ describe('a time', () => {
     expect(parseIsoTime(text)).toBe(midnight + ms)
   })
 
-  it('round-trips through toISOString', () => {
-    fc.assert(
+  it('round-trips through toISOString', async () => {
+    await fc.assert(
       fc.property(fc.date({ noInvalidDate: true }), date => {
         expect(parseIsoTime(date.toISOString())).toBe(date.getTime())
       }),

@@ -49,9 +49,9 @@ const pieces = constantFrom(
 )
 
 describe('findJsonError', () => {
-  it('accepts exactly what JSON.parse accepts', () => {
+  it('accepts exactly what JSON.parse accepts', async () => {
     const made = array(pieces, { maxLength: 12 }).map(parts => parts.join(''))
-    assert(
+    await assert(
       property(
         oneof(
           made,

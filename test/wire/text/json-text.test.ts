@@ -17,8 +17,8 @@ describe('a member of a JSON object', () => {
     expect(memberSource('{"x":{"id":1}}', 'id')).toBeUndefined()
   })
 
-  it('is what JSON.parse finds', () => {
-    fc.assert(
+  it('is what JSON.parse finds', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), object => {
         for (const name of Object.keys(object))
           expect(JSON.parse(memberSource(JSON.stringify(object), name) ?? '')).toEqual(
@@ -34,8 +34,8 @@ describe('indented JSON', () => {
     expect(indentJson(`[${digits.join(',')}]`, 1000)).toBe(`[\n  ${digits.join(',\n  ')}\n]`)
   })
 
-  it('is otherwise what JSON.stringify writes', () => {
-    fc.assert(
+  it('is otherwise what JSON.stringify writes', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), value => {
         const text = JSON.stringify(value)
         expect(indentJson(text, 1e6)).toBe(JSON.stringify(JSON.parse(text), null, 2))

@@ -6,12 +6,11 @@ import { testSeed } from '../../support/seed.ts'
 
 const accepts = (text: string): boolean => isShortestDouble(Buffer.from(text), 0, text.length)
 
-const doubles = fc
-  .sample(
-    fc.tuple(fc.noBias(fc.bigInt(2n ** 52n, 2n ** 53n - 1n)), fc.integer({ min: -70, max: 4 })),
-    { seed: testSeed, numRuns: 5000 },
-  )
-  .map(([mantissa, exponent]) => Number(mantissa) * 2 ** exponent)
+const parts = await fc.sample(
+  fc.tuple(fc.noBias(fc.bigInt(2n ** 52n, 2n ** 53n - 1n)), fc.integer({ min: -70, max: 4 })),
+  { seed: testSeed, numRuns: 5000 },
+)
+const doubles = parts.map(([mantissa, exponent]) => Number(mantissa) * 2 ** exponent)
 
 it('accepts no digits that a double would change', () => {
   const powersOfTwo = Array.from({ length: 75 }, (_, n) => 2 ** (n - 18))

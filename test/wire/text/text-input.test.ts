@@ -40,20 +40,20 @@ describe('a stream', () => {
     return Buffer.concat([...pieces.map(piece => piece.slice()), stream.end()])
   }
 
-  it('gives the same text however it is chunked', () => {
+  it('gives the same text however it is chunked', async () => {
     const encodings = fc.constantFrom('utf8', 'utf8-bom', 'utf16le-bom', 'utf16be-bom')
     const texts = fc.string({ unit: 'grapheme' }).filter(each => !each.startsWith('\uFEFF'))
-    fc.assert(
+    await fc.assert(
       fc.property(encodings, texts, fc.array(fc.nat(60)), (encoding, of, cuts) => {
         expect(through(savedAs(encoding, of), cuts).toString()).toBe(of)
       }),
     )
   })
 
-  it('without a BOM passes through unchanged', () => {
+  it('without a BOM passes through unchanged', async () => {
     const isMarked = ([a, b]: Uint8Array): boolean =>
       (a === 0xff && b === 0xfe) || (a === 0xfe && b === 0xff) || (a === 0xef && b === 0xbb) || !a
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.array(fc.nat(60)), (bytes, cuts) => {
         fc.pre(!isMarked(bytes))
         expect(through(bytes, cuts)).toEqual(Buffer.from(bytes))

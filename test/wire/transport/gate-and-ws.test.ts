@@ -2,16 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
-import {
-  array,
-  assert,
-  asyncProperty,
-  boolean,
-  constantFrom,
-  integer,
-  oneof,
-  record,
-} from 'fast-check'
+import { array, assert, boolean, constantFrom, integer, oneof, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { createSocketServer } from '../../../wire/transport/server.ts'
@@ -205,7 +196,7 @@ function gated(
 describe('ws behind the gate', () => {
   it('emits the same events as ws on its own', async () => {
     await assert(
-      asyncProperty(frames, cuts, stops, boolean(), async (list, lengths, pauses, isHasty) => {
+      property(frames, cuts, stops, boolean(), async (list, lengths, pauses, isHasty) => {
         const bytes = bytesOf(list)
         const expected = await observe(bytes, lengths, [false], isHasty, ungated)
         expect(await observe(bytes, lengths, [false], isHasty, gated)).toEqual(expected)

@@ -68,7 +68,7 @@ it('lists the newest failure first, whichever are resolved', async () => {
     fc.integer({ min: 1, max: 8 }),
   ] as const
   await fc.assert(
-    fc.asyncProperty(...inputs, async (discarded, limit) => {
+    fc.property(...inputs, async (discarded, limit) => {
       const topic = `work${runs++}`
       const jobs = client.jobs(topic)
       await fail(client, topic, ['first', ...discarded])

@@ -145,7 +145,7 @@ it('gives the same rows for random conditions, and reads less', async () => {
       ),
     )
   let narrowed = 0
-  const texts = fc.sample(statements, { seed: testSeed, numRuns: 60 })
+  const texts = await fc.sample(statements, { seed: testSeed, numRuns: 60 })
   for (const text of texts) if ((await compare(text, values)) < total) narrowed++
   expect(narrowed).toBeGreaterThan(texts.length / 20)
 })

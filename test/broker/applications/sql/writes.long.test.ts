@@ -132,7 +132,10 @@ describe('DDL', () => {
         state[each] = (await session.run(`from ${each} order by 1`)).rows.flat()
       return state
     }
-    for (const [steps, isCommitted] of fc.sample(transaction, { numRuns: 30, seed: testSeed })) {
+    for (const [steps, isCommitted] of await fc.sample(transaction, {
+      numRuns: 30,
+      seed: testSeed,
+    })) {
       let [state, saved] = [committed, committed]
       await sql.run('begin; savepoint s')
       for (const [verb, table] of steps) {

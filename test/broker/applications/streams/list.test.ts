@@ -24,7 +24,7 @@ it('equals a filter of all streams', () => {
     limit: fc.integer({ min: 1, max: 1001 }),
     allowed: fc.constantFrom('', '7', '123'),
   })
-  const property = fc.asyncProperty(queries, async ({ prefix, after, limit, allowed }) => {
+  const property = fc.property(queries, async ({ prefix, after, limit, allowed }) => {
     const mayDescribe = (name: string): boolean => name.endsWith(allowed)
     const all = live.filter(
       ({ id, name }) => id > after && name.startsWith(prefix) && mayDescribe(name),

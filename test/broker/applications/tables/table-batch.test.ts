@@ -74,7 +74,7 @@ describe.each([
     const good = await encode(valid)
     const outcomes = new Set<boolean>()
     const changes = array(tuple(nat(good.length - 1), nat(255)), { maxLength: 4 })
-    assert(
+    await assert(
       property(changes, boolean(), (list, isCut) => {
         const batch = Buffer.from(isCut ? good.subarray(0, -3) : good)
         for (const [at, byte] of list) batch[at] = byte

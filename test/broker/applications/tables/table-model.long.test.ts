@@ -227,7 +227,7 @@ function describeRow(row: ModelRow | undefined): string | undefined {
 it('rows, indexes, counters and checks match the model, and restarts keep the hash', async () => {
   const outcomes = new Set<string | undefined>()
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 30, maxLength: 60 }), async steps => {
+    fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), async steps => {
       const run = new Run()
       for (const each of steps) {
         outcomes.add(await run.take(each))

@@ -27,9 +27,9 @@ const mutated = fc
     return bytes.subarray(0, bytes.length - missing)
   })
 
-it('counts the operations of exactly the requests that apply can decode', () => {
+it('counts the operations of exactly the requests that apply can decode', async () => {
   const outcomes = new Set<string | number>()
-  fc.assert(
+  await fc.assert(
     fc.property(mutated, bytes => {
       const decoded = decodeWrite(bytes)
       const expected = decoded instanceof Failure ? decoded : decoded.operations.length

@@ -114,7 +114,7 @@ it('accepts any settings, and keeps data exactly as long as the source, or forev
   onTestFinished(() => Promise.all([connection.close(), client.close()]).then(() => broker.close()))
   let count = 0
   await fc.assert(
-    fc.asyncProperty(sourceSettings, async settings => {
+    fc.property(sourceSettings, async settings => {
       const target = new HiddenTopic(connection, 'c', `t${count++}`)
       const { config } = translateSettings(settings)
       await target.write(

@@ -39,7 +39,7 @@ function healthyNodes(
   return matrix.nodes.filter(node => conditions.get(node) === 'healthy')
 }
 
-it('with up to five nodes, each healthy majority has good links to all sequencers', () => {
+it('with up to five nodes, each healthy majority has good links to all sequencers', async () => {
   const property = fc.property(matrices(3, 4, 5), matrix => {
     const served = new Set(healthyMajorities(matrix).flat())
     fc.pre(served.size > 0)
@@ -48,10 +48,10 @@ it('with up to five nodes, each healthy majority has good links to all sequencer
     )
     expect(healthyNodes(matrix)).toEqual(expected.sort())
   })
-  fc.assert(property, { seed: 1, numRuns: 1000 })
+  await fc.assert(property, { seed: 1, numRuns: 1000 })
 })
 
-it('with a healthy majority, some nodes are healthy, and no link between them is broken', () => {
+it('with a healthy majority, some nodes are healthy, and no link between them is broken', async () => {
   const property = fc.property(
     matrices(1, 2, 3, 6, 7, 9),
     fc.subarray(['0', '1', '2']),
@@ -64,10 +64,10 @@ it('with a healthy majority, some nodes are healthy, and no link between them is
       ).toEqual([])
     },
   )
-  fc.assert(property, { seed: 2, numRuns: 500 })
+  await fc.assert(property, { seed: 2, numRuns: 500 })
 })
 
-it('whatever the links of a returning minority are, the others stay healthy', () => {
+it('whatever the links of a returning minority are, the others stay healthy', async () => {
   const property = fc.property(matrices(3, 5, 7, 9), ({ nodes, quality }) => {
     const returning = nodes.slice(majority(nodes.length))
     const isAffected = (...ends: readonly string[]): boolean =>
@@ -80,7 +80,7 @@ it('whatever the links of a returning minority are, the others stay healthy', ()
       expect.arrayContaining(nodes.filter(node => !isAffected(node))),
     )
   })
-  fc.assert(property, { seed: 3, numRuns: 500 })
+  await fc.assert(property, { seed: 3, numRuns: 500 })
 })
 
 it.each(['slow', 'broken'] as const)('prefers a returning node to both ends of a %s link', bad => {

@@ -32,8 +32,8 @@ describe.each([
   ['as the broker uses it', crc32c],
   ['without the native library', portableCrc32c],
 ] as const)('CRC-32C %s', (_, crc) => {
-  it('matches the reference for all lengths and alignments', () => {
-    assert(
+  it('matches the reference for all lengths and alignments', async () => {
+    await assert(
       property(nat(), lengths, nat(16), (seed, length, start) => {
         const bytes = bytesOf(seed, length + start).subarray(start)
         expect(crc(bytes)).toBe(reference(bytes))
@@ -42,8 +42,8 @@ describe.each([
     )
   })
 
-  it('continues from a previous CRC', () => {
-    assert(
+  it('continues from a previous CRC', async () => {
+    await assert(
       property(nat(), lengths, double({ min: 0, max: 1, noNaN: true }), (seed, length, at) => {
         const bytes = bytesOf(seed, length)
         const cut = Math.floor(length * at)

@@ -38,7 +38,7 @@ it.each([
   expect(declared('gzip', Buffer.concat([member, rest]))).toBeGreaterThanOrEqual(raw.length)
 })
 
-it('is exact for an LZ4 frame that declares blocks of 4 MiB', () => {
+it('is exact for an LZ4 frame that declares blocks of 4 MiB', async () => {
   const lengths = fc.tuple(fc.integer({ min: 0, max: 600 }), fc.integer({ min: 4, max: 600 }))
   const property = fc.property(
     fc.array(lengths),
@@ -56,5 +56,5 @@ it('is exact for an LZ4 frame that declares blocks of 4 MiB', () => {
       )
     },
   )
-  fc.assert(property, { seed: testSeed })
+  await fc.assert(property, { seed: testSeed })
 })

@@ -2,7 +2,7 @@
 // bombs.
 
 import { readFileSync } from 'node:fs'
-import { array, assert, asyncProperty, integer, oneof, record, uint8Array } from 'fast-check'
+import { array, assert, integer, oneof, property, record, uint8Array } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { withDecompressed } from '../../../../wire/kafka/decompressors.ts'
 import type { KafkaCodec } from '../../../../wire/kafka/kafka-batch.ts'
@@ -63,7 +63,7 @@ function plain(list: readonly Sequence[]): {
 describe('random literals and matches', () => {
   it('decode like the naive decoder in LZ4', () =>
     assert(
-      asyncProperty(sequences, async list => {
+      property(sequences, async list => {
         const { bytes, fitting } = plain(list)
         const found = await decompress('lz4', lz4Frame([lz4Block(fitting)]))
         expect(Buffer.compare(found, bytes)).toBe(0)
@@ -73,7 +73,7 @@ describe('random literals and matches', () => {
 
   it('decode like the naive decoder in Snappy', () =>
     assert(
-      asyncProperty(sequences, async list => {
+      property(sequences, async list => {
         const { bytes, fitting } = plain(list)
         const found = await decompress('snappy', snappyBlock(fitting, bytes.length))
         expect(Buffer.compare(found, bytes)).toBe(0)

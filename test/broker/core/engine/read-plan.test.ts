@@ -58,7 +58,7 @@ function logOf(
   }
 }
 
-it('consecutive plans cover each batch once, and only a lone batch exceeds a limit', () => {
+it('consecutive plans cover each batch once, and only a lone batch exceeds a limit', async () => {
   const batch = fc.tuple(fc.nat(partitionCount - 1), fc.integer({ min: 70, max: 400 }))
   const limit = fc.nat(4000)
   const property = fc.property(
@@ -100,7 +100,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
       expect(seen.sort((a, b) => a - b)).toEqual(batches.map((_, lsn) => lsn))
     },
   )
-  fc.assert(property, { seed: 227, numRuns: 80 })
+  await fc.assert(property, { seed: 227, numRuns: 80 })
 })
 
 it('a plan has a bounded number of batches, which are the oldest', () => {
@@ -117,7 +117,7 @@ it('the limit of the sorted batches leaves the rest of a plan to other partition
   expect([sorted?.size, unsorted?.size]).toEqual([10, 100])
 })
 
-it('plans end at one cut for all partitions, also where the log gets denser', () => {
+it('plans end at one cut for all partitions, also where the log gets denser', async () => {
   const large = fc.integer({ min: 70, max: 4000 })
   const property = fc.property(fc.array(large, { minLength: 4, maxLength: 4 }), lengths => {
     const batches = lengths.flatMap(length =>
@@ -132,7 +132,7 @@ it('plans end at one cut for all partitions, also where the log gets denser', ()
     }
     expect(seen).toEqual(batches.map((_, lsn) => lsn))
   })
-  fc.assert(property, { seed: 75, numRuns: 20 })
+  await fc.assert(property, { seed: 75, numRuns: 20 })
 })
 
 it('a step seeks in few partitions, also when a round is undone', () => {

@@ -6,9 +6,9 @@ const batchBytes = 700
 const batchOf = (lsn: number, index: number): Uint8Array =>
   new Uint8Array(batchBytes).fill(lsn * 3 + index)
 
-it('returns the right bytes or none, however entries and single batches are evicted', () => {
+it('returns the right bytes or none, however entries and single batches are evicted', async () => {
   const put = fc.record({ lsn: fc.nat(20), index: fc.nat(2), isWhole: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(put, { minLength: 30, maxLength: 60 }), puts => {
       const cache = new TailCache(16_384)
       for (const { lsn, index, isWhole } of puts) {

@@ -1,6 +1,6 @@
 // Timestamp lookups, checked against a list of the remaining records, with unordered timestamps, trims and compaction.
 
-import { array, assert, asyncProperty, constantFrom, integer, nat, oneof, record } from 'fast-check'
+import { array, assert, constantFrom, integer, nat, oneof, property, record } from 'fast-check'
 import { expect, it } from 'vitest'
 import { retainRecords } from '../../../../broker/core/batches/retain-records.ts'
 import { readStoredHeader } from '../../../../broker/core/batches/stored-batch.ts'
@@ -79,7 +79,7 @@ it('finds the first remaining record at or after a time, and the one with the la
     pick: integer({ min: 0, max: 1000 }),
   })
   await assert(
-    asyncProperty(array(step, { maxLength: 25, size: 'max' }), async steps => {
+    property(array(step, { maxLength: 25, size: 'max' }), async steps => {
       const { fed, find, remove, trim, write } = setUp()
       let records: TimedOffset[] = []
       for (const { action, pick, times } of steps) {

@@ -17,10 +17,10 @@ it.each([
   expect(parse(text)).toEqual({ a: [1, 2] })
 })
 
-it('leaves all strings intact', () => {
+it('leaves all strings intact', async () => {
   const part = fc.constantFrom('//', '/*', '*/', ',}', ', ]', '"', '\\', '\n', 'ws://a', '😀')
   const text = fc.array(part).map(parts => parts.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (key, value) => {
       const file = `{ ${JSON.stringify(key)}: [${JSON.stringify(value)}, /* " */ ], // "\n}`
       expect(parse(file)).toEqual({ [key]: [value] })

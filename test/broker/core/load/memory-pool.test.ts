@@ -88,24 +88,21 @@ it('completes uploads of any size and speed within its bound, and then holds not
     isDeclared: fc.boolean(),
     chunksPerRound: fc.integer({ min: 1, max: 20 }),
   })
-  const property = fc.asyncProperty(
-    fc.array(shape, { minLength: 30, maxLength: 60 }),
-    async all => {
-      const budget = new MemoryBudget(16 * mib, nodeClock)
-      const uploads = all.map(({ size, isDeclared }) => new Upload(budget, size, isDeclared))
-      const bytesMax = budget.shareBytes + budget.uploads.bytesMax + all.length * allowanceBytes
-      for (let round = 0; uploads.some(({ isDone }) => !isDone); round++) {
-        expect(round).toBeLessThan(70 * all.length)
-        for (const [i, upload] of uploads.entries())
-          for (let n = all[i]?.chunksPerRound ?? 0; n > 0 && !upload.isDone; n--) upload.step()
-        const bytes = uploads.reduce((sum, each) => sum + each.partialBytes + each.pendingBytes, 0)
-        expect(bytes).toBeLessThanOrEqual(bytesMax)
-        await tick()
-      }
-      expect([budget.heldBytes, budget.unreservedInputBytes]).toEqual([0, 0])
-      expect(budget.uploads.isAmple).toBe(true)
-    },
-  )
+  const property = fc.property(fc.array(shape, { minLength: 30, maxLength: 60 }), async all => {
+    const budget = new MemoryBudget(16 * mib, nodeClock)
+    const uploads = all.map(({ size, isDeclared }) => new Upload(budget, size, isDeclared))
+    const bytesMax = budget.shareBytes + budget.uploads.bytesMax + all.length * allowanceBytes
+    for (let round = 0; uploads.some(({ isDone }) => !isDone); round++) {
+      expect(round).toBeLessThan(70 * all.length)
+      for (const [i, upload] of uploads.entries())
+        for (let n = all[i]?.chunksPerRound ?? 0; n > 0 && !upload.isDone; n--) upload.step()
+      const bytes = uploads.reduce((sum, each) => sum + each.partialBytes + each.pendingBytes, 0)
+      expect(bytes).toBeLessThanOrEqual(bytesMax)
+      await tick()
+    }
+    expect([budget.heldBytes, budget.unreservedInputBytes]).toEqual([0, 0])
+    expect(budget.uploads.isAmple).toBe(true)
+  })
   await fc.assert(property, { seed: testSeed, numRuns: 20 })
 })
 

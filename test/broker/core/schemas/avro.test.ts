@@ -27,7 +27,7 @@ const arrayOf = (items: unknown): object => ({ type: 'array', items })
 const encode = (type: string, value: unknown): Buffer => avro.Type.forSchema(type).toBuffer(value)
 
 describe('Avro', () => {
-  it('decodes what avsc encodes', () => {
+  it('decodes what avsc encodes', async () => {
     const schema = record('a.Order', {
       ok: 'boolean',
       count: 'int',
@@ -48,14 +48,14 @@ describe('Avro', () => {
       history: fc.array(state),
       items: fc.dictionary(fc.string(), fc.record({ state })),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(orders, order => {
         expect(JSON.parse(decode(schema, type.toBuffer(order)))).toEqual(order)
       }),
     )
   })
 
-  it('keeps each long exact for JSON.parse', () => {
+  it('keeps each long exact for JSON.parse', async () => {
     const edges = [
       -(2n ** 63n),
       -(2n ** 53n),
@@ -64,7 +64,7 @@ describe('Avro', () => {
       2n ** 53n + 1n,
       2n ** 63n - 1n,
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), value => {
         const expected = Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
         expect(JSON.parse(decode('long', long(value)))).toBe(expected)
@@ -73,8 +73,8 @@ describe('Avro', () => {
     )
   })
 
-  it('writes timestamps as Date does', () => {
-    fc.assert(
+  it('writes timestamps as Date does', async () => {
+    await fc.assert(
       fc.property(fc.date({ noInvalidDate: true }), date => {
         const json = decode(logical('long', 'timestamp-millis'), long(date.getTime()))
         expect(json).toBe(JSON.stringify(date))

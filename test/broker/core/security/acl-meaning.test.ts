@@ -75,9 +75,9 @@ describe('ACLs of 0.6.0', () => {
     .filter(({ name, pattern }) => name !== '*' || pattern === 'literal')
   const narrower = ['describeConfigs', 'alterConfigs', 'clusterAction'] as const
 
-  it('allow and deny exactly what they did, from any address', () => {
+  it('allow and deny exactly what they did, from any address', async () => {
     const addresses = fc.constantFrom('10.0.0.1', '::1', '')
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(stored, { maxLength: 25, size: 'max' }),
         addresses,

@@ -97,10 +97,10 @@ const scopes = fc.option(
 const actuals = fc.constantFrom('a', 'ab', 'abc', 'abd', 'b', 'zz')
 
 describe('the authorizer', () => {
-  it('agrees with the model on first and repeated checks, before and after a change', () => {
+  it('agrees with the model on first and repeated checks, before and after a change', async () => {
     const acls = new Acls()
     const authorizer = new Authorizer(acls, ['User:root'])
-    fc.assert(
+    await fc.assert(
       fc.property(
         bindings,
         scopes,
@@ -135,10 +135,10 @@ describe('the authorizer', () => {
     )
   })
 
-  it('allows creating a topic by topic or cluster permission, unless denied on the topic', () => {
+  it('allows creating a topic by topic or cluster permission, unless denied on the topic', async () => {
     const acls = new Acls()
     const authorizer = new Authorizer(acls, [])
-    fc.assert(
+    await fc.assert(
       fc.property(bindings, scopes, actuals, (list, scope, topic) => {
         acls.set(...list)
         const principal = principalOf('User:alice', scope === undefined ? {} : { scope })
@@ -155,10 +155,10 @@ describe('the authorizer', () => {
     )
   })
 
-  it('allows a whole prefix only if every name with that prefix is allowed', () => {
+  it('allows a whole prefix only if every name with that prefix is allowed', async () => {
     const acls = new Acls()
     const authorizer = new Authorizer(acls, [])
-    fc.assert(
+    await fc.assert(
       fc.property(bindings, scopes, fc.constantFrom('', 'a', 'ab'), (list, scope, prefix) => {
         acls.set(...list)
         const principal = principalOf('User:alice', scope === undefined ? {} : { scope })
@@ -262,7 +262,7 @@ describe("a pattern's literal prefix", () => {
     expect(literalPrefix(pattern)).toBe(prefix)
   })
 
-  it('is a prefix of every matching name', () => {
+  it('is a prefix of every matching name', async () => {
     const pieces = fc.constantFrom(
       'a',
       'b',
@@ -288,7 +288,7 @@ describe("a pattern's literal prefix", () => {
     const patterns = fc.array(pieces, { minLength: 1, maxLength: 7 }).map(list => list.join(''))
     const topics = fc.stringMatching(/^[ab.-]{1,6}$/)
     let matched = 0
-    fc.assert(
+    await fc.assert(
       fc.property(patterns, fc.array(topics, { maxLength: 30 }), (pattern, candidates) => {
         try {
           checkPattern(pattern)

@@ -2,7 +2,7 @@
 
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { assert, asyncProperty, integer, nat, uint8Array } from 'fast-check'
+import { assert, integer, nat, property, uint8Array } from 'fast-check'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { listSnapshots } from '../../../../broker/cli/snapshot/snapshot-list.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
@@ -73,7 +73,7 @@ describe('an archive', () => {
 
   it('is rejected with bytes changed, truncated or appended', async () => {
     await assert(
-      asyncProperty(
+      property(
         nat(good.length - 1),
         uint8Array({ minLength: 1, maxLength: 40 }),
         async (at, bytes) => {
@@ -96,7 +96,7 @@ describe('an archive', () => {
     const start = good.subarray(0, 8)
     const end = good.subarray(-20)
     await assert(
-      asyncProperty(
+      property(
         nat(all.length - 1),
         nat(all.length - 1),
         integer({ min: 0, max: 2 }),

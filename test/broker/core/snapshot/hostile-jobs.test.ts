@@ -1,6 +1,6 @@
 // `topicState` pages with valid checksums and invalid rows. Each is rejected, or leaves a queue that still works.
 
-import { assert, asyncProperty, constantFrom, dictionary, oneof, uint8Array } from 'fast-check'
+import { assert, constantFrom, dictionary, oneof, property, uint8Array } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { jobState } from '../../../../broker/applications/jobs/state/machine.ts'
 import {
@@ -141,7 +141,7 @@ describe("a page of a topic's jobs", () => {
       maxKeys: 3,
     })
     await assert(
-      asyncProperty(key, fields, async (each, more) => {
+      property(key, fields, async (each, more) => {
         expect(await send({ items: [row(each, { ...base, ...more })] })).not.toBe('INTERNAL')
       }),
       { numRuns: 500 },

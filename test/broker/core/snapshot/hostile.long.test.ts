@@ -302,8 +302,8 @@ describe('the page and item parsers', () => {
   )
   const readers = [parseTopics, parseGroups, parseShareGroups, parseProducers, parseSecurityEntries]
 
-  it('return a value or throw a known error for any bytes', () => {
-    assert(
+  it('return a value or throw a known error for any bytes', async () => {
+    await assert(
       property(input, bytes => {
         for (const read of [...readers, (b: Uint8Array) => parseItems(b, 1 << 20)])
           try {

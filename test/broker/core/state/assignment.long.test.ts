@@ -3,7 +3,6 @@
 import {
   array,
   assert,
-  asyncProperty,
   boolean,
   constant,
   constantFrom,
@@ -136,8 +135,8 @@ function countVisits({ group }: GroupWorld): () => number {
 }
 
 describe('assignment', () => {
-  it('matches a full scan of all members and partitions', () => {
-    assert(
+  it('matches a full scan of all members and partitions', async () => {
+    await assert(
       property(array(step, { minLength: 10, maxLength: 80 }), boolean(), (steps, isUpgraded) => {
         const world = new GroupWorld()
         if (isUpgraded) world.run({ type: 'finalizeLevel', level: kafka4Level })
@@ -218,7 +217,7 @@ describe('assignment', () => {
   it('is the same after batched commands on long-running and restarted brokers', async () => {
     const entry = record({ steps: array(step, { minLength: 1, maxLength: 8 }), isOld: boolean() })
     await assert(
-      asyncProperty(array(entry, { minLength: 4, maxLength: 25 }), async entries => {
+      property(array(entry, { minLength: 4, maxLength: 25 }), async entries => {
         const [world, restarted] = [new GroupWorld(), new GroupWorld()]
         // The rebalance follows the entry's commands, so a partition that one of them released has no current owner.
         let before = currentsOf(world)

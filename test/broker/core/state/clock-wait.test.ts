@@ -71,7 +71,7 @@ const episode = fc.record({
   runMs: hours(0.1, 2, 8, 30),
 })
 
-it('no batch looks older than it is, and append times stay in order', () => {
+it('no batch looks older than it is, and append times stay in order', async () => {
   const property = fc.property(fc.array(episode, { maxLength: 6 }), episodes => {
     const machine = new Machine()
     for (const { downtimeMs, errors, runMs } of episodes) {
@@ -88,10 +88,10 @@ it('no batch looks older than it is, and append times stay in order', () => {
     machine.run(dayMs)
     return machine.log.wait.kind === 'none'
   })
-  fc.assert(property, { seed: 1, numRuns: 500 })
+  await fc.assert(property, { seed: 1, numRuns: 500 })
 })
 
-it('a wrong clock at a boot leaves no trace once it is corrected', () => {
+it('a wrong clock at a boot leaves no trace once it is corrected', async () => {
   const property = fc.property(downtime, error, (downtimeMs, errorMs) => {
     const machine = new Machine()
     machine.reboot(downtimeMs, errorMs)
@@ -100,7 +100,7 @@ it('a wrong clock at a boot leaves no trace once it is corrected', () => {
     expect(machine.appendTimes).toEqual(machine.batches.map(({ writtenAt }) => writtenAt))
     expect(machine.log.wait).toMatchObject(downtimeMs > 0 ? { ms: downtimeMs } : { kind: 'none' })
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 it('restored batches keep their time when a fast clock returns', () => {

@@ -84,9 +84,9 @@ function summarized(value: unknown): unknown {
 }
 
 describe('an entry with a head', () => {
-  it('parses to the proposed commands from its head alone, and locates each batch', () => {
+  it('parses to the proposed commands from its head alone, and locates each batch', async () => {
     const commandLists = fc.array(anyCommand, { maxLength: 5 })
-    fc.assert(
+    await fc.assert(
       fc.property(commandLists, fc.boolean(), (commands, together) => {
         const encoded = encodeEntryWithHead(together ? { ...header, together } : header, commands)
         const whole = joinBytes(encoded.buffers)
@@ -167,13 +167,13 @@ describe('an entry with a head', () => {
 })
 
 describe('the pieces of an entry for a grouped block', () => {
-  it('hold each batch whole, with at most 64 bytes before it, in any version and framing', () => {
+  it('hold each batch whole, with at most 64 bytes before it, in any version and framing', async () => {
     const flags = fc.record({
       hasHead: fc.boolean(),
       isFramed: fc.boolean(),
       isJoined: fc.boolean(),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyCommand, { maxLength: 6 }), flags, (commands, how) => {
         const { buffers, parsed } = (how.hasHead ? encodeEntryWithHead : encodeEntry)(
           header,

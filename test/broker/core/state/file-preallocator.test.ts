@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { array, assert, asyncProperty, constantFrom, integer, record } from 'fast-check'
+import { array, assert, constantFrom, integer, property, record } from 'fast-check'
 import { open, type RootDatabase } from 'lmdb'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import {
@@ -41,7 +41,7 @@ describe('the space preallocated for a commit', () => {
       { minLength: 1, maxLength: 12 },
     )
     let run = 0
-    const property = asyncProperty(commits, async steps => {
+    const check = property(commits, async steps => {
       const path = join(directory, String(run++))
       const db: RootDatabase<Uint8Array, Uint8Array> = open({
         path,
@@ -75,7 +75,7 @@ describe('the space preallocated for a commit', () => {
       await db.close()
       rmSync(path, { recursive: true })
     })
-    await assert(property, { numRuns: 40 })
+    await assert(check, { numRuns: 40 })
   })
 })
 

@@ -1,15 +1,6 @@
 // Consumer groups against a model: members join, leave, hang and are replaced, topics change, and commits may be late.
 
-import {
-  array,
-  assert,
-  asyncProperty,
-  constant,
-  constantFrom,
-  integer,
-  oneof,
-  record,
-} from 'fast-check'
+import { array, assert, constant, constantFrom, integer, oneof, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { heapUsageOf } from '../../../../broker/core/engine/space/heap-usage.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
@@ -503,7 +494,7 @@ class Model {
 describe('consumer groups', () => {
   it('have one owner per partition and generation, accept only its commits, and survive rebuilds', async () => {
     await assert(
-      asyncProperty(array(step, { minLength: 5, maxLength: 60 }), async steps => {
+      property(array(step, { minLength: 5, maxLength: 60 }), async steps => {
         const model = new Model()
         for (const topic of ['t1', 't2']) model.run({ kind: 'create', topic, partitions: 4 })
         for (const each of steps) model.run(each)

@@ -38,9 +38,9 @@ const decision = fc.oneof(
 const epochs = fc.oneof(natural, fc.constant(2 ** 53))
 const sequence = fc.nat(2 ** 31 - 1)
 
-it('both forms keep the last five decisions of any kind', () => {
+it('both forms keep the last five decisions of any kind', async () => {
   const history = fc.array(fc.tuple(sequence, sequence, decision), { maxLength: 13 })
-  fc.assert(
+  await fc.assert(
     fc.property(epochs, sequence, history, (epoch, next, requests) => {
       const lane = new Lane(7, epoch, 1, 2)
       lane.next = next

@@ -99,9 +99,9 @@ describe('retention', () => {
       })
   })
 
-  it('chooses exactly the oldest batches that exceed the limits', () => {
+  it('chooses exactly the oldest batches that exceed the limits', async () => {
     const batch = integer({ min: 1, max: 500 })
-    assert(
+    await assert(
       property(
         array(batch, { maxLength: 60 }),
         integer({ min: -1, max: 80 }),

@@ -108,51 +108,48 @@ describe.each([
   it('equal a sorted map through undone commands and unfinished commits', async () => {
     const store = await openStore(kind)
     const neighbors = [Uint8Array.of(prefix - 1, 0xff), Uint8Array.of(prefix + 1)]
-    const property = fc.asyncProperty(
-      fc.array(step, { maxLength: 12, size: 'max' }),
-      async steps => {
-        await store.clear()
-        await store.commit(neighbors.map(key => ({ type: 'put', key, value: key })))
-        const rows = rowsOver(store)
-        const model = new Model()
-        let pending: { ops: StoreOp[]; done(): void } | undefined
-        for (const { writes, command, reads, stored } of steps) {
-          const check = (): void => {
-            for (const { range, ...rest } of reads) {
-              const found = rows.get(range.from)
-              expect(found && hex(found)).toBe(model.rows.get(hex(range.from)))
-              const query = { ...range, ...rest }
-              expect(hexPairs(rows.range(query))).toEqual(model.range(query))
-            }
+    const property = fc.property(fc.array(step, { maxLength: 12, size: 'max' }), async steps => {
+      await store.clear()
+      await store.commit(neighbors.map(key => ({ type: 'put', key, value: key })))
+      const rows = rowsOver(store)
+      const model = new Model()
+      let pending: { ops: StoreOp[]; done(): void } | undefined
+      for (const { writes, command, reads, stored } of steps) {
+        const check = (): void => {
+          for (const { range, ...rest } of reads) {
+            const found = rows.get(range.from)
+            expect(found && hex(found)).toBe(model.rows.get(hex(range.from)))
+            const query = { ...range, ...rest }
+            expect(hexPairs(rows.range(query))).toEqual(model.range(query))
           }
-          const before = new Map(model.rows)
-          if (command !== 'none') rows.beginCommand()
-          for (const change of writes) model.write(rows, change)
-          check()
-          if (command !== 'none') rows.endCommand(command === 'accepted')
-          if (command === 'rejected') model.rows = before
-          if (pending === undefined) {
-            const changes = rows.takeChanges()
-            check()
-            pending = { ops: [], done: () => changes.done() }
-            runUnsliced(changes.encode(pending.ops))
-          }
-          if (stored !== 'nothing')
-            await store.commit(stored === 'all' ? pending.ops : pending.ops.slice(0, stored))
-          check()
-          if (stored !== 'all') continue
-          pending.done()
-          pending = undefined
-          check()
         }
-        expect(hexPairs(rows.range(everything))).toEqual(model.range(everything))
-        await store.commit(pending?.ops ?? [])
-        pending?.done()
-        await commit(rows, store)
-        expect(hexPairs(rowsOver(store).range(everything))).toEqual(model.range(everything))
-        expect(store.range(allKeys)).toHaveLength(model.rows.size + neighbors.length)
-      },
-    )
+        const before = new Map(model.rows)
+        if (command !== 'none') rows.beginCommand()
+        for (const change of writes) model.write(rows, change)
+        check()
+        if (command !== 'none') rows.endCommand(command === 'accepted')
+        if (command === 'rejected') model.rows = before
+        if (pending === undefined) {
+          const changes = rows.takeChanges()
+          check()
+          pending = { ops: [], done: () => changes.done() }
+          runUnsliced(changes.encode(pending.ops))
+        }
+        if (stored !== 'nothing')
+          await store.commit(stored === 'all' ? pending.ops : pending.ops.slice(0, stored))
+        check()
+        if (stored !== 'all') continue
+        pending.done()
+        pending = undefined
+        check()
+      }
+      expect(hexPairs(rows.range(everything))).toEqual(model.range(everything))
+      await store.commit(pending?.ops ?? [])
+      pending?.done()
+      await commit(rows, store)
+      expect(hexPairs(rowsOver(store).range(everything))).toEqual(model.range(everything))
+      expect(store.range(allKeys)).toHaveLength(model.rows.size + neighbors.length)
+    })
     await fc.assert(property, { numRuns })
   })
 
@@ -254,7 +251,7 @@ describe('rows', () => {
   })
 })
 
-it('a sorted map keeps its order while leaves split and disappear', () => {
+it('a sorted map keeps its order while leaves split and disappear', async () => {
   const text = (n: number): string => String(n).padStart(4, '0')
   const span = fc.tuple(fc.nat(3000), fc.nat(900))
   const change = fc.record({ span, isSet: fc.boolean(), scanned: span })
@@ -278,5 +275,5 @@ it('a sorted map keeps its order while leaves split and disappear', () => {
       expect(map.size).toBe(model.size)
     }
   })
-  fc.assert(property, { numRuns: 30 })
+  await fc.assert(property, { numRuns: 30 })
 })

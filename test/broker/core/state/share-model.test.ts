@@ -4,12 +4,12 @@
 import {
   array,
   assert,
-  asyncProperty,
   boolean,
   constant,
   constantFrom,
   integer,
   oneof,
+  property,
   record,
 } from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -292,7 +292,7 @@ const step = oneof(
 describe('a share group', () => {
   it('matches its model, and loses no unfinished record', () =>
     assert(
-      asyncProperty(array(step, { maxLength: 60 }), boolean(), async (steps, keepsDead) => {
+      property(array(step, { maxLength: 60 }), boolean(), async (steps, keepsDead) => {
         const run = new Run(keepsDead)
         for (const s of steps)
           if (s.kind === 'produce') run.produce(s.count)

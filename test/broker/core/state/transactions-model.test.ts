@@ -6,10 +6,10 @@ import {
   type Arbitrary,
   array,
   assert,
-  asyncProperty,
   constantFrom,
   integer,
   oneof,
+  property,
   record,
 } from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -256,7 +256,7 @@ const steps = array(step, { minLength: 1, maxLength: 60, size: 'max' })
 describe('transactions', () => {
   it('are visible once committed, in order, now and as of any position, on every broker', async () => {
     await assert(
-      asyncProperty(steps, integer({ min: -30, max: 60 }), async (steps, finalizedAt) => {
+      property(steps, integer({ min: -30, max: 60 }), async (steps, finalizedAt) => {
         const world = new World()
         for (const [i, each] of steps.entries()) {
           if (i === Math.max(0, finalizedAt))

@@ -17,6 +17,7 @@ import { writable } from '../../../support/broker/kafka/codec/wire.ts'
 import {
   harmlessFields,
   positional,
+  type Struct,
   significantValues,
   wireOrder,
   withFields,
@@ -37,22 +38,51 @@ interface Pair {
 
 const seeds = 5
 
-/** Versions where it disagrees with Kafka's published schemas. */
-const wrongRequests = new Set([
-  'fetchV12', // the topic's id instead of its name
-  'listGroupsV4', // changes the names of states
-  'metadataV11', // with a field that ends in version 10
+/**
+ * Its encoders take the arguments of the newest version, and convert them. They are in wire order only from these
+ * versions on; kafkajs.test.ts covers the older ones.
+ */
+const firstRequestVersions: Readonly<Record<string, number>> = {
+  AddPartitionsToTxn: 3,
+  CreateAcls: 1,
+  CreateTopics: 1,
+  DeleteAcls: 1,
+  DeleteTopics: 6,
+  DescribeAcls: 2,
+  DescribeConfigs: 1,
+  Fetch: 13,
+  FindCoordinator: 4,
+  JoinGroup: 5,
+  LeaveGroup: 3,
+  ListOffsets: 4,
+  Metadata: 4,
+  OffsetCommit: 7,
+  OffsetFetch: 8,
+  OffsetForLeaderEpoch: 3,
+  SyncGroup: 4,
+  TxnOffsetCommit: 3,
+}
+
+const skippedResponses = new Set([
+  'heartbeatV0', // only an error code
+  'leaveGroupV0', // only an error code
+  'offsetCommitV1', // it has no decoder
 ])
-const wrongResponses = new Set([
-  'fetchV12', // the topic's id instead of its name
-  'alterPartitionReassignmentsV1', // without `allowReplicationFactorChange`
-  'consumerGroupDescribeV0', // one topic name instead of a list
-  'describeConfigsV2', // with the fields of version 3
-  'listTransactionsV2', // with a message that no version has
-  'metadataV9', // shows the name as the id, too
-  'metadataV10', // one byte of `clusterAuthorizedOperations`
-  'offsetForLeaderEpochV4', // index and error are swapped
-])
+
+/** Its decoders return the shape of the newest version, with these values for the fields that a version lacks. */
+const placeholders = new Set<unknown>([-1n, -(2 ** 31), withDashes(zeroUuid)])
+
+/** Fields that a version lacks, and that its decoder gives another value than a placeholder. */
+const addedFields: Readonly<Record<string, string>> = {
+  alterPartitionReassignmentsV0: 'allowReplicationFactorChange',
+  describeClusterV0: 'endpointType',
+  listClientMetricsResourcesV0: 'resourceType',
+}
+/** Fields that are last on the wire, but not in its result. */
+const lastFields: Readonly<Record<string, string>> = {
+  DescribeTopicPartitions: 'nextCursor',
+  Metadata: 'clusterAuthorizedOperations',
+}
 
 /** Parameters that a version does not use: their position and count. */
 const unused: Readonly<Record<string, readonly [at: number, count: number]>> = {
@@ -67,7 +97,9 @@ const pairs = Object.entries(platformatic).flatMap(([name, theirs]) => {
   if (!isTheirs(theirs)) return []
   const header = headerOf(theirs)
   const ours = apiOf(header.key)
-  return ours === undefined ? [] : [{ name, header, theirs, ours }]
+  return ours === undefined || header.version < ours.versions[0]
+    ? []
+    : [{ name, header, theirs, ours }]
 })
 
 test('most schemas have a counterpart', () => {
@@ -76,9 +108,15 @@ test('most schemas have a counterpart', () => {
 
 /** These encoders choose some values themselves. */
 const testedSeparately = new Set(['Produce', 'Fetch', 'Metadata'])
-const requests = pairs.filter(({ name }) => !wrongRequests.has(name))
+const requests = pairs.filter(
+  ({ header, ours }) => header.version >= (firstRequestVersions[ours.name] ?? 0),
+)
+/** These encoders validate their arguments, so they get no random ones. */
+const validated = new Set(['deleteTopicsV6', 'listGroupsV5'])
 
-for (const pair of requests.filter(({ ours }) => !testedSeparately.has(ours.name)))
+for (const pair of requests.filter(
+  ({ name, ours }) => !testedSeparately.has(ours.name) && !validated.has(name),
+))
   test(`${pair.name}: we parse its request`, () => {
     const { name, header, ours } = pair
     for (let seed = 0; seed < seeds; seed++) {
@@ -97,21 +135,35 @@ for (const pair of requests.filter(({ ours }) => !testedSeparately.has(ours.name
     }
   })
 
-for (const pair of pairs.filter(({ name }) => !wrongResponses.has(name)))
+for (const pair of pairs.filter(({ name }) => !skippedResponses.has(name)))
   test(`${pair.name}: it parses our response`, () => {
     const { header, ours } = pair
     for (let seed = 0; seed < seeds; seed++) {
       const message = randomMessage(ours.response, header.version, isFlexible(pair), seed)
-      const response = withFields(message, harmlessFields)
+      const response = withFields(message, { ...harmlessFields, acknowledgeErrorCode: 0 })
       const sent = significantValues(wireOrder(ours.response, header.version, response)).map(
         toTheirs,
       )
       expect(sent.length).toBeGreaterThan(0)
-      expect(significantValues(parseOurs(pair, writable(ours, response))), `seed ${seed}`).toEqual(
-        sent,
-      )
+      const parsed = significantValues(inWireShape(pair, parseOurs(pair, writable(ours, response))))
+      const received = parsed.filter(value => !placeholders.has(value))
+      expect(received, `seed ${seed}`).toEqual(sent)
     }
   })
+
+test('deleteTopicsV6: we parse its request', () => {
+  const topic = { name: 'orders', topicId: '0123456789abcdef'.repeat(2) }
+  const given = [[{ ...topic, topicId: withDashes(topic.topicId) }], 100]
+  expect(readTheirs(pairOf('deleteTopicsV6'), given)).toMatchObject({
+    topics: [topic],
+    timeoutMs: 100,
+  })
+})
+
+test('listGroupsV5: we parse its request', () => {
+  const filters = [['Stable', 'Empty'], ['share']]
+  expect(Object.values(readTheirs(pairOf('listGroupsV5'), filters) as object)).toEqual(filters)
+})
 
 for (const pair of requests.filter(({ ours }) => ours.name === 'Metadata'))
   test(`${pair.name}: we parse its request`, () => {
@@ -121,9 +173,12 @@ for (const pair of requests.filter(({ ours }) => ours.name === 'Metadata'))
       topics: names.map(name => ({ topicId: zeroUuid, name })),
       allowAutoTopicCreation: true,
       includeClusterAuthorizedOperations: false,
-      includeTopicAuthorizedOperations: true,
+      includeTopicAuthorizedOperations: pair.header.version >= 8,
     })
-    expect(readTheirs(pair, [null])).toMatchObject({ topics: null, allowAutoTopicCreation: false })
+    expect(readTheirs(pair, [null, false])).toMatchObject({
+      topics: null,
+      allowAutoTopicCreation: false,
+    })
   })
 
 for (const pair of requests.filter(({ ours }) => ours.name === 'Fetch'))
@@ -186,7 +241,6 @@ for (const pair of requests.filter(({ ours }) => ours.name === 'Produce'))
     expect(topics).toMatchObject([{ name: 'orders', partitions: [{ index: 3 }] }])
 
     const records = topics[0]?.partitions[0]?.records ?? Buffer.alloc(0)
-    const fetching = pairs.find(({ name }) => name === 'fetchV17') as Pair
     const response: ResponseOf<typeof fetch> = {
       topics: [
         {
@@ -196,7 +250,7 @@ for (const pair of requests.filter(({ ours }) => ours.name === 'Produce'))
         },
       ],
     }
-    expect(parseOurs(fetching, response)).toMatchObject({
+    expect(parseOurs(pairOf('fetchV17'), response)).toMatchObject({
       responses: [
         {
           partitions: [
@@ -206,6 +260,16 @@ for (const pair of requests.filter(({ ours }) => ours.name === 'Produce'))
       ],
     })
   })
+
+function pairOf(name: string): Pair {
+  return pairs.find(pair => pair.name === name) as Pair
+}
+
+function inWireShape({ name, ours }: Pair, response: unknown): unknown {
+  const [added, last = ''] = [addedFields[name], lastFields[ours.name]]
+  const { [last]: moved, ...rest } = response as Struct
+  return [added === undefined ? rest : withFields(rest, { [added]: null }), moved]
+}
 
 function isTheirs(value: unknown): value is Theirs {
   return typeof value === 'object' && value !== null && 'createRequest' in value

@@ -61,22 +61,22 @@ const startups = fc
   )
 
 describe('detection', () => {
-  it('declines a request with any Kafka API key by its last byte', () => {
+  it('declines a request with any Kafka API key by its last byte', async () => {
     const request = fc
       .tuple(fc.oneof(fc.constant(3), fc.nat(100)), fc.nat(20), fc.uint8Array({ minLength: 6 }))
       .map(([key, version, rest]) =>
         Buffer.concat([i32(4 + rest.length), i16(key), i16(version), rest]),
       )
-    fc.assert(
+    await fc.assert(
       fc.property(request, bytes => decisionOn(bytes) === 'mismatch'),
       options,
     )
   })
 
-  it('declines Metadata requests whose ids imitate startup parameters', () => {
+  it('declines Metadata requests whose ids imitate startup parameters', async () => {
     const ids = fc.constantFrom(0, 1, 0x75736572, 0x61006200)
     const clientIds = fc.array(fc.constantFrom('user', '\0', 'x')).map(parts => parts.join(''))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(13), ids, clientIds, (version, correlationId, clientId) => {
         const header = { version, correlationId, clientId }
         const bytes = Buffer.concat(writeRequest(metadata, header, { topics: [] }))
@@ -95,10 +95,10 @@ describe('detection', () => {
     }
   })
 
-  it('matches a startup message only if no Metadata request starts with it', () => {
+  it('matches a startup message only if no Metadata request starts with it', async () => {
     const tails = [zeros, i32(-1), i32(1), i32(0x01010101)]
     const seen = { match: 0, both: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(startups, message => {
         const decision = decisionOn(message)
         const requests = tails.map(tail => Buffer.concat([message, tail])).filter(isMetadataRequest)

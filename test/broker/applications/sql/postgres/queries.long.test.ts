@@ -450,7 +450,7 @@ it('responds to mutated and reordered messages without an internal error', async
   const fuzzed = await startBroker({ loglet: 'memory', port: 0, sql: true, messageTimeoutMs: 100 })
   onTestFinished(() => fuzzed.close())
   await fc.assert(
-    fc.asyncProperty(sequence, async messages => {
+    fc.property(sequence, async messages => {
       const client = await RawPostgres.open(fuzzed.port)
       // The padding completes most messages with a wrong length, and is itself invalid, which ends the connection.
       client.send(...messages, sync, Buffer.alloc(1 << 16))

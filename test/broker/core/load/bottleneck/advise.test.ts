@@ -68,8 +68,8 @@ describe('a disk', () => {
     expect(diagnose(observe(layout, nodes, { isSaturated: false })).resource).toBe('producers')
   })
 
-  it('gains as much as the device with the most directories allows', () => {
-    fc.assert(
+  it('gains as much as the device with the most directories allows', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f'), { minLength: 1 }),
         devices => {
@@ -152,8 +152,8 @@ describe('a link', () => {
     return observe(makeLayout('native', { nodes: count, replicas }), nodes)
   }
 
-  it('of the sequencer is relieved by stripes with the same replicas', () => {
-    fc.assert(
+  it('of the sequencer is relieved by stripes with the same replicas', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 5, max: 12 }), fc.constantFrom(3, 5), (nodes, replicas) => {
         const advice = adviseOn(cluster(nodes, replicas, 0), { nodes, stripes: nodes, replicas })
         const tolerated = (replicas - 1) / 2

@@ -174,8 +174,8 @@ function clusters(links: fc.Arbitrary<number>): fc.Arbitrary<Cluster> {
     .map(args => new Cluster(...args))
 }
 
-it('on equal links, advises at most one switch, which gains what it says', () => {
-  fc.assert(
+it('on equal links, advises at most one switch, which gains what it says', async () => {
+  await fc.assert(
     fc.property(clusters(fc.constant(1e6)), cluster => {
       const [{ recommendation }, before] = [cluster.advise(), cluster.rate]
       if (recommendation === null) return
@@ -187,9 +187,9 @@ it('on equal links, advises at most one switch, which gains what it says', () =>
   )
 })
 
-it('settles if links differ, or if stripes are slower than it expects', () => {
+it('settles if links differ, or if stripes are slower than it expects', async () => {
   const links = fc.constantFrom(1e6, 1e6, 3e5, 3e6)
-  fc.assert(
+  await fc.assert(
     fc.property(clusters(links), fc.constantFrom(1, 0.7, 0.3), (cluster, efficiency) => {
       cluster.stripeEfficiency = efficiency
       const visited: string[] = []

@@ -68,8 +68,8 @@ const disks = fc.record({
   bytesPerMs: fc.integer({ min: 1000, max: 1e6 }),
 })
 
-it('tells bandwidth, latency and paced producers apart, although all keep the disk busy', () => {
-  fc.assert(
+it('tells bandwidth, latency and paced producers apart, although all keep the disk busy', async () => {
+  await fc.assert(
     fc.property(disks, fc.integer({ min: 1, max: 8 }), (disk, callers) => {
       const bytesPerLatency = Math.round((disk.bytesPerMs * disk.latencyMs) / callers)
       expect(simulate(disk, callers, 4 * bytesPerLatency)).toBe('disk-bandwidth')
@@ -80,8 +80,8 @@ it('tells bandwidth, latency and paced producers apart, although all keep the di
   )
 })
 
-it('learns a changed latency from syncs of different sizes', () => {
-  fc.assert(
+it('learns a changed latency from syncs of different sizes', async () => {
+  await fc.assert(
     fc.property(disks, ({ latencyMs, bytesPerMs }) => {
       const meter = new SyncMeter()
       meter.start(64, 0)(0.1)

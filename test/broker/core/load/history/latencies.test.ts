@@ -12,10 +12,10 @@ function histogramOf(values: readonly number[]): ReturnType<LatencyRecorder['tak
   return recorder.take()
 }
 
-it('gives quantiles within 3% of the exact ones, also after a merge', () => {
+it('gives quantiles within 3% of the exact ones, also after a merge', async () => {
   const ms = fc.integer({ min: -5900, max: 17_900 }).map(n => 2 ** (n / 1000))
   const values = fc.array(ms, { minLength: 1, maxLength: 300 })
-  fc.assert(
+  await fc.assert(
     fc.property(values, values, fc.constantFrom(0.5, 0.99), (a, b, q) => {
       const sorted = [...a, ...b].sort((x, y) => x - y)
       const exact = sorted[Math.ceil(q * sorted.length) - 1] as number

@@ -1,7 +1,7 @@
 // Key compaction with passes at random moments, on a test-driven state machine, checked against a map built from the
 // input.
 
-import { array, assert, asyncProperty, constantFrom, integer, nat, record } from 'fast-check'
+import { array, assert, constantFrom, integer, nat, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { readStoredHeader } from '../../../../../broker/core/batches/stored-batch.ts'
 import { Reader, type ReadItem } from '../../../../../broker/core/engine/read/reader.ts'
@@ -165,13 +165,9 @@ describe('compaction', () => {
 
   it('keeps only the latest value of each key below the dirty tail', async () => {
     await assert(
-      asyncProperty(
-        array(step, { maxLength: 40 }),
-        constantFrom(4096, 400),
-        async (steps, keyBytes) => {
-          await play(steps, keyBytes)
-        },
-      ),
+      property(array(step, { maxLength: 40 }), constantFrom(4096, 400), async (steps, keyBytes) => {
+        await play(steps, keyBytes)
+      }),
       { numRuns: 200 },
     )
   }, 60_000)
@@ -575,34 +571,31 @@ describe('compaction time slices', () => {
 describe('the key map', () => {
   it('returns the latest offset of each key, and reports when it is full', async () => {
     await assert(
-      asyncProperty(
-        array(record({ key: nat(50), step: integer({ min: 1, max: 9 }) })),
-        async all => {
-          const map = new KeyMap(16 * 80)
-          const hash = new KeyHash()
-          const hashOf = (key: number): Uint32Array => {
-            const words = new Uint32Array(hashWords)
-            hash.write(Buffer.from(`key ${key}`), words, 0)
-            return words
-          }
-          const model = new Map<number, number>()
-          let offset = 0
-          for (const { key, step: by } of all) {
-            map.set(hashOf(key), 0, offset)
-            model.set(key, offset)
-            offset += by
-          }
-          expect(map.size).toBe(model.size)
-          for (let key = 0; key <= 50; key++)
-            expect(map.get(hashOf(key), 0)).toBe(model.get(key) ?? -1)
-          expect(map.fits(60 - model.size)).toBe(true)
-          expect(map.fits(61 - model.size)).toBe(false)
-          for (const _ of map.clear(2 ** 40));
-          expect(map.get(hashOf(1), 0)).toBe(-1)
-          map.set(hashOf(1), 0, 2 ** 40 + 7)
-          expect(map.get(hashOf(1), 0)).toBe(2 ** 40 + 7)
-        },
-      ),
+      property(array(record({ key: nat(50), step: integer({ min: 1, max: 9 }) })), async all => {
+        const map = new KeyMap(16 * 80)
+        const hash = new KeyHash()
+        const hashOf = (key: number): Uint32Array => {
+          const words = new Uint32Array(hashWords)
+          hash.write(Buffer.from(`key ${key}`), words, 0)
+          return words
+        }
+        const model = new Map<number, number>()
+        let offset = 0
+        for (const { key, step: by } of all) {
+          map.set(hashOf(key), 0, offset)
+          model.set(key, offset)
+          offset += by
+        }
+        expect(map.size).toBe(model.size)
+        for (let key = 0; key <= 50; key++)
+          expect(map.get(hashOf(key), 0)).toBe(model.get(key) ?? -1)
+        expect(map.fits(60 - model.size)).toBe(true)
+        expect(map.fits(61 - model.size)).toBe(false)
+        for (const _ of map.clear(2 ** 40));
+        expect(map.get(hashOf(1), 0)).toBe(-1)
+        map.set(hashOf(1), 0, 2 ** 40 + 7)
+        expect(map.get(hashOf(1), 0)).toBe(2 ** 40 + 7)
+      }),
     )
   })
 })

@@ -1,6 +1,6 @@
 // Relocation changes only a batch's log location, and the search for live batches never misses one.
 
-import { array, assert, asyncProperty, constantFrom, nat, record } from 'fast-check'
+import { array, assert, constantFrom, nat, property, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { LiveBatches } from '../../../../../broker/core/engine/read/live-batches.ts'
 import { Reader } from '../../../../../broker/core/engine/read/reader.ts'
@@ -465,6 +465,6 @@ function lowestIn(model: Model): number {
 
 describe('the batch index and the location index', () => {
   it('match a model, with commits at any time and after a rebuild', async () => {
-    await assert(asyncProperty(array(step, { maxLength: 60 }), play), { numRuns: 300 })
+    await assert(property(array(step, { maxLength: 60 }), play), { numRuns: 300 })
   })
 })

@@ -1,13 +1,13 @@
 // Producers against a model, while the log loses random suffixes, responses are lost, and clients fence each other.
 
-import { assert, asyncProperty, nat, noShrink } from 'fast-check'
+import { assert, nat, noShrink, property } from 'fast-check'
 import { it } from 'vitest'
 import { Rng } from '../../../../simulation/world.ts'
 import { idempotentClient, nativeClient, TransactionalClient } from './model-clients.ts'
 import { ProducerModel, type Requests } from './producer-model.ts'
 
 it('keeps transactions atomic, identities unique and zombies fenced through recoveries', async () => {
-  await assert(asyncProperty(noShrink(nat()), run), { numRuns: 100 })
+  await assert(property(noShrink(nat()), run), { numRuns: 100 })
 })
 
 async function run(seed: number): Promise<void> {

@@ -53,6 +53,7 @@ export function positional(value: unknown, convert: Convert): unknown {
   return new Proxy(
     {},
     {
+      has: () => true,
       get: (_, name) => {
         if (!given.has(name)) given.set(name, positional(value.values[given.size], convert))
         return given.get(name)
