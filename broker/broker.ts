@@ -11,7 +11,7 @@ import type { LevelGate } from './core/engine/level-gate.ts'
 import type { LogDescription, SwitchResult } from './core/engine/log-operations.ts'
 import type { MirrorChange } from './core/engine/mirror/mirror-admin.ts'
 import type { MirrorDescription } from './core/engine/mirror/mirror-status.ts'
-import type { ProposalOutcome, ProposalResult } from './core/engine/proposal.ts'
+import { type ProposalOutcome, type ProposalResult, proposeOne } from './core/engine/proposal.ts'
 import type { MovedSegment, MoveOptions } from './core/engine/segment-moves.ts'
 import type { ClockGuard } from './core/engine/time/clock-guard.ts'
 import type { VerifyResult } from './core/engine/verify-log.ts'
@@ -84,11 +84,11 @@ export class Broker extends StateView implements BrokerCore {
   }
 
   propose(command: Command): Promise<ProposalResult> {
-    return this.engine.propose(command)
+    return proposeOne(this.engine, command)
   }
 
   proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]> {
-    return this.engine.proposeBatches(commands)
+    return new Promise(resolve => this.engine.propose(commands, resolve))
   }
 
   get isLeader(): boolean {

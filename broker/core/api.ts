@@ -1,6 +1,7 @@
 // What the layers above see of the core. A module takes the narrowest of these interfaces that serves it.
 
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
+import { type ProposalOutcome, type ProposalResult } from './engine/proposal.ts'
 import type { ReadBarrier } from './engine/read-barrier.ts'
 import type { HeapGate } from './engine/space/heap-gate.ts'
 import type { Engine } from './engine.ts'
@@ -9,6 +10,7 @@ import type { Lifecycle } from './lifecycle.ts'
 import type { LogAdmin } from './log-admin.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
+import { type BatchCommand, type Command } from './state/commands.ts'
 import type { StateView } from './state-view.ts'
 import type { UndoAdmin } from './undo-admin.ts'
 
@@ -16,12 +18,13 @@ export type { StateView }
 
 /** Proposals, read barriers and time. A write's result comes from apply. */
 export interface EngineApi
-  extends Pick<
-      Engine,
-      'settings' | 'levels' | 'clockGuard' | 'propose' | 'proposeBatches' | 'isLeader'
-    >,
+  extends Pick<Engine, 'settings' | 'levels' | 'clockGuard' | 'isLeader'>,
     Pick<ReadBarrier, 'sync' | 'fresh'>,
     Pick<Lifecycle, 'setWithdrawal' | 'endSessions' | 'startTask'> {
+  /** Proposes synchronously, and resolves with apply's decision. @throws if the command does not reach apply */
+  propose(command: Command): Promise<ProposalResult>
+  /** Proposes the batches of a send, in order. Never rejects: an error is its batch's outcome. */
+  proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]>
   readonly isReadOnly: boolean
   /** Applications use this clock and {@link random}, so that they can be simulated. */
   readonly clock: Clock

@@ -28,7 +28,7 @@ import { createMirrorContext, type MirrorContext } from './engine/mirror/mirror-
 import { limitTrim } from './engine/mirror/mirror-trim.ts'
 import { Mirroring } from './engine/mirror/mirroring.ts'
 import { Persister } from './engine/persister.ts'
-import type { ProposalOutcome, ProposalResult } from './engine/proposal.ts'
+import { type OnOutcomes, proposeOne } from './engine/proposal.ts'
 import { Proposer } from './engine/proposer.ts'
 import { LiveBatches } from './engine/read/live-batches.ts'
 import { Reader } from './engine/read/reader.ts'
@@ -56,6 +56,7 @@ import {
   lowestLevel,
   scaleOutLevel,
 } from './state/feature-level.ts'
+import type { HeapGrowth } from './state/heap-size.ts'
 import type { Session } from './state/sessions.ts'
 import type { HashSample } from './state/state-hash.ts'
 import type { ApplyResult, StateMachine } from './state/state-machine.ts'
@@ -144,7 +145,7 @@ export class Engine {
       source: clockSource,
       reachableLevel: () => this.levels.reachable,
       session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
-      propose: command => this.propose(command),
+      propose: command => proposeOne(this, command),
     })
     this.checkClock = clockTask(this.clockGuard, options)
     this.timelines = new TimelineStarter(options, settings, machine)
@@ -278,7 +279,7 @@ export class Engine {
       sync: () => this.barrier.sync(),
       liveBatches: this.liveBatches,
       backlogBytes: () => this.proposer.backlogBytes,
-      propose: (command: Command) => this.propose(command),
+      propose: (command: Command) => proposeOne(this, command),
     }
     this.window = new HistoryWindow({
       ...options,
@@ -365,48 +366,41 @@ export class Engine {
   }
 
   /**
-   * Appends a command to the log, and resolves with its decision once it is applied.
-   * @throws THROTTLED, STORAGE_FULL, LIMIT_EXCEEDED, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect);
-   * OUTCOME_UNKNOWN
+   * Appends commands to the log, in order. Each outcome is apply's decision, or one of these errors: THROTTLED,
+   * STORAGE_FULL, LIMIT_EXCEEDED, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN.
    */
-  propose(command: Command): Promise<ProposalResult> {
-    try {
-      this.beginProposal(command)
-      const growth = this.heapGate.admit(command)
-      const proposal = this.proposer.propose(this.admit(command))
-      if (growth !== undefined) this.heapGate.reserve(growth, proposal)
-      return proposal
-    } catch (error) {
-      return Promise.reject(error)
+  propose(commands: readonly [Command] | readonly BatchCommand[], onOutcomes: OnOutcomes): void {
+    const rejection = commands[0] && this.beginProposal(commands[0])
+    if (rejection !== undefined) {
+      onOutcomes(commands.map(() => rejection))
+      return
     }
+    const reserved: HeapGrowth[] = []
+    this.proposer.propose(
+      commands,
+      outcomes => {
+        for (const growth of reserved) this.heapGate.release(growth)
+        onOutcomes(outcomes)
+      },
+      (command, now) => {
+        const growth = this.heapGate.admit(command)
+        if (growth !== undefined) reserved.push(growth)
+        return this.admit(command, now)
+      },
+    )
   }
 
-  /** Like {@link propose} for each command, with one promise. It never rejects: an error is its command's outcome. */
-  proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]> {
-    try {
-      // These checks treat all `produce` commands alike.
-      if (commands[0] !== undefined) this.beginProposal(commands[0])
-    } catch (error) {
-      return Promise.resolve(commands.map(() => error as Error))
-    }
-    return this.proposer.proposeAll(commands, this.admitBatch)
-  }
-
-  private beginProposal(command: Command): void {
+  /** These checks treat all commands of a list alike. @returns the error that rejects them */
+  private beginProposal(command: Command): LogloomError | undefined {
     const { readOnly } = this.options
-    if (readOnly?.allows(command) === false) throw readOnly.writeError()
+    if (readOnly?.allows(command) === false) return readOnly.writeError()
     const overload = storeBackpressure(this.persister, command)
-    if (overload !== undefined) throw overload
-    this.logOperations.onProposal()
-  }
-
-  private readonly admitBatch = (command: Command, now?: number): Command => {
-    this.heapGate.admit(command)
-    return this.admit(command, now)
+    if (overload === undefined) this.logOperations.onProposal()
+    return overload
   }
 
   /** @returns the command in the form in which it is appended */
-  private admit(command: Command, now?: number): Command {
+  private admit(command: Command, now: number): Command {
     const marked = this.machine.applications.markInline(command)
     const noSpace = this.space.gate.admit(marked, now)
     if (noSpace !== undefined) throw noSpace

@@ -9,6 +9,7 @@ import { firstScrubMs, scrubIntervalMs } from './engine/checkpoints/checkpointer
 import { loadState, restoreEmptyStore } from './engine/checkpoints/load-state.ts'
 import { createHeartbeat } from './engine/heartbeats.ts'
 import { finalizeCheckMs } from './engine/level-gate.ts'
+import { proposeOne } from './engine/proposal.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { clockCheckMs, skewMsMax } from './engine/time/clock-guard.ts'
 import { loadClockState } from './engine/time/clock-task.ts'
@@ -111,7 +112,8 @@ export class Lifecycle {
   async endSessions(hasStopped: (node: string, session: number) => boolean): Promise<void> {
     const { engine } = this
     for (const { id, next, node } of engine.peers())
-      if (hasStopped(node, id)) await engine.proposer.propose({ type: 'expire', session: id, next })
+      if (hasStopped(node, id))
+        await proposeOne(engine.proposer, { type: 'expire', session: id, next })
   }
 
   /**
@@ -148,7 +150,7 @@ export class Lifecycle {
     const { levels, options, proposer, timelines } = this.engine
     if (!options.readOnly) await timelines.inspect(levels)
     await proposer.open()
-    await Promise.all(timelines.finishStart().map(command => proposer.propose(command)))
+    await Promise.all(timelines.finishStart().map(command => proposeOne(proposer, command)))
   }
 
   /** @throws NODE_FENCED if the mirror was promoted while this broker was down */
@@ -211,7 +213,7 @@ export class Lifecycle {
       machine,
       clock,
       ownSession: () => proposer.sessionId,
-      propose: command => engine.propose(command),
+      propose: command => proposeOne(engine, command),
       lastSample: () => engine.hashes.last,
       stampEveryMs,
       sessionTimeoutMs,
@@ -223,9 +225,9 @@ export class Lifecycle {
       tasks.every('session-watch', stampEveryMs, heartbeat),
       tasks.every('leader-check', stampEveryMs, () => abortable(this.resignIfUnfit(), signal)),
       tasks.every('feature-level', finalizeCheckMs, async () => {
-        for (const command of engine.levels.finalizeCommands()) await proposer.propose(command)
+        for (const command of engine.levels.finalizeCommands()) await proposeOne(proposer, command)
         const isFinal = engine.levels.has(featureLevel)
-        await engine.timelines.beginAfterUpgrade(command => proposer.propose(command))
+        await engine.timelines.beginAfterUpgrade(command => proposeOne(proposer, command))
         return isFinal ? taskDone : undefined
       }),
     )
@@ -292,9 +294,9 @@ export class Lifecycle {
     if (!engine.settings.shared || own === undefined || live.size === 1) return
     const command = { type: 'expire', session: own.id, next: own.next } as const
     // If this fails, the session times out instead.
-    await engine.proposer
-      .propose(command)
-      .catch(logUnexpected(engine.options.logger, 'end the session', unavailableCodes))
+    await proposeOne(engine.proposer, command).catch(
+      logUnexpected(engine.options.logger, 'end the session', unavailableCodes),
+    )
   }
 
   private async shutDown(drainMs: number, hopeless?: AbortSignal): Promise<void> {

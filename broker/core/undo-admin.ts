@@ -8,6 +8,7 @@ import type { HistoryDescription } from '../../wire/responses/history.ts'
 import { formatDuration } from '../../wire/text/units.ts'
 import type { AsOf } from './config/as-of.ts'
 import { type MirrorReader, openMirrorReader } from './engine/mirror/mirror-reader.ts'
+import { proposeOne } from './engine/proposal.ts'
 import { heapUsageOf } from './engine/space/heap-usage.ts'
 import { asUnavailable } from './engine/unavailable.ts'
 import { windowMsMax } from './engine/undo/history-window.ts'
@@ -123,7 +124,7 @@ export class UndoAdmin {
         { hint: 'choose a shorter window, or raise --log-erase-interval-ms' },
       )
     }
-    await engine.propose({ type: 'setWindow', ...windows, event })
+    await proposeOne(engine, { type: 'setWindow', ...windows, event })
     await engine.window.ensurePoint()
     if (engine.window.windowMs('mirror') > 0) await engine.mirroring.catchUp()
     engine.maintenance.scheduleCheck()

@@ -83,7 +83,9 @@ export interface AnyOperation extends Omit<FrameOperation<never>, 'parse'> {
 
 /** The services of all applications together. `operations` includes the built-in ones. */
 export interface Services
-  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'transaction' | keyof Restorer>> {
+  extends Required<
+    Omit<ApplicationService, 'operations' | 'topics' | 'rules' | 'transaction' | keyof Restorer>
+  > {
   /** By the name of the state. */
   readonly restorers: ReadonlyMap<string | undefined, Restorer>
   readonly topics: readonly TopicServiceHooks[]

@@ -34,7 +34,7 @@ import { InboundFlow, type MessageHandler } from './inbound.ts'
 import type { SessionOperation } from './operations.ts'
 import { Output } from './output.ts'
 import { preserveByteStrings } from './parse/byte-strings.ts'
-import { runProduceMany } from './produce-many.ts'
+import { runSend } from './produce-many.ts'
 import { Session, type SessionConnection } from './session.ts'
 import { SocketMonitor } from './socket-monitor.ts'
 import { credit } from './subscribe.ts'
@@ -428,9 +428,10 @@ export class Connection
       if (sent === undefined) finish()
       return sent?.then(finish)
     }
-    const request = { op: String(op), operation, parse, bytes }
-    if (op === 'produceMany') runProduceMany(pipeline, this.inbound, request, respond)
-    else pipeline.run(request, respond)
+    const name = String(op)
+    if ('combine' in operation)
+      runSend(pipeline, this.inbound, { op: name, operation, parse, bytes }, respond)
+    else pipeline.run({ op: name, operation, parse, bytes }, respond)
     this.inbound.pauseIfFull()
   }
 

@@ -9,7 +9,7 @@ import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
 import { credentialOf } from './hello.ts'
 import { hasFilter } from './parse/fields.ts'
 import { parsers } from './parse/parsers.ts'
-import { parseProduceMany } from './produce-many.ts'
+import { type SendOperation, sendOperations } from './produce-many.ts'
 import type { Session } from './session.ts'
 import {
   parseSubscribe,
@@ -32,12 +32,13 @@ export interface FrameOperation<R, C extends Caller = Session, Context = Service
 }
 
 /** The request type is erased; only the operation's own parser and handler know it. */
-export type SessionOperation = FrameOperation<unknown>
+export type SessionOperation =
+  FrameOperation<unknown> | (SendOperation & Omit<FrameOperation<unknown>, 'rule' | 'handle'>)
 
 const withParser = <R>(
   parse: (frame: Frame) => R,
   operation: Operation<R, Session>,
-): SessionOperation => ({ parse, ...operation }) as SessionOperation
+): FrameOperation<unknown> => ({ parse, ...operation }) as FrameOperation<unknown>
 
 /** The service operations that a control connection may send. */
 const controlOperations: ReadonlySet<string> = new Set<keyof typeof serviceOperations>([
@@ -63,8 +64,7 @@ const sessionOperations: Record<string, SessionOperation> = {
     ...withParser(parsers.searchRecords, serviceOperations.searchRecords),
     hasByteStrings: ({ key }) => key !== undefined,
   },
-  // The parser returns one `produce` request per batch, which `runProduceMany` runs.
-  produceMany: { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation,
+  ...sendOperations,
   subscribe: {
     ...withParser(parseSubscribe, { api: 'fetch', rule: mayRead, handle: subscribe }),
     hasByteStrings: hasFilter,

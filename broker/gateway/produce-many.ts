@@ -1,6 +1,6 @@
-// `produceMany`: several `produce` requests in one frame (protocol.md 4.3).
+// The frames of a send: `produceMany` has a list of batches (protocol.md 4.3), and `produce` is a list of one.
 //
-// Permissions, admission control, lanes, quotas, metrics and the log treat each batch like a `produce`, so one batch
+// Permissions, admission control, lanes, quotas, metrics and the log treat each batch by itself, so one batch
 // can fail while the others succeed. A malformed request is rejected before any batch runs.
 
 import { batchHeaderBytes } from '../../wire/batches/batch.ts'
@@ -14,6 +14,27 @@ import type { IncomingRequest, Outcome, RequestPipeline } from '../service/reque
 import type { ProduceRequest } from '../service/requests.ts'
 import type { InboundFlow } from './inbound.ts'
 import { invalid, rows } from './parse/fields.ts'
+import { parsers } from './parse/parsers.ts'
+
+export interface SendOperation {
+  readonly api: 'produce'
+  readonly parse: (frame: Frame) => readonly ProduceRequest[]
+  /** Builds the response from the outcomes of the batches. */
+  readonly combine: (outcomes: readonly Outcome[]) => Outcome
+}
+
+interface IncomingSend extends Omit<IncomingRequest<unknown, Caller>, 'operation'> {
+  readonly operation: SendOperation
+}
+
+export const sendOperations: Readonly<Record<string, SendOperation>> = {
+  produce: {
+    api: 'produce',
+    parse: frame => [parsers.produce(frame)],
+    combine: outcomes => outcomes[0] as Outcome,
+  },
+  produceMany: { api: 'produce', parse: parseProduceMany, combine },
+}
 
 /** The position of `bodyLength` in a batch header. */
 const bodyLengthAt = 12
@@ -61,30 +82,25 @@ function tooManyBatches(): LogloomError {
   )
 }
 
-/**
- * Like `RequestPipeline.run`, for a request that is parsed by {@link parseProduceMany}. Each batch counts as a
- * request in flight on the connection.
- */
-export function runProduceMany<C extends Caller>(
+/** Runs a send. Each of its batches counts as a request in flight on the connection. */
+export function runSend<C extends Caller>(
   pipeline: RequestPipeline<C>,
   inbound: Pick<InboundFlow, 'onRequestStart' | 'onRequestEnd'>,
-  { op, operation, parse, bytes }: IncomingRequest<unknown, C>,
+  { op, operation, parse, bytes }: IncomingSend,
   respond: (outcome: Outcome) => Promise<void> | void,
 ): void {
   let requests: readonly ProduceRequest[]
   try {
     requests = parse() as readonly ProduceRequest[]
   } catch (error) {
-    const rethrow = (): never => {
-      throw error
-    }
-    pipeline.run({ op, operation, parse: rethrow, bytes }, respond)
+    pipeline.reject({ op, api: 'produce', bytes }, error, respond)
     return
   }
-  inbound.onRequestStart(0, requests.length - 1)
-  pipeline.runProduces(op, requests, bytes, outcomes => {
-    inbound.onRequestEnd(0, requests.length - 1)
-    return respond(combine(outcomes))
+  const more = requests.length - 1
+  if (more > 0) inbound.onRequestStart(0, more)
+  pipeline.produce(op, requests, bytes, outcomes => {
+    if (more > 0) inbound.onRequestEnd(0, more)
+    return respond(operation.combine(outcomes))
   })
 }
 

@@ -11,11 +11,10 @@ import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { evictOldest } from '../../wire/lru.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
-import type { ProposalOutcome } from '../core/engine/proposal.ts'
-import type { Decision } from '../core/state/commands.ts'
+import { isDecision, type ProposalOutcome } from '../core/engine/proposal.ts'
 import { isSequenceAfter } from '../core/state/producers/lane.ts'
 import type { ServiceContext } from '../service/context.ts'
-import { type ProduceCommand, proposeBatches, proposeRecords } from '../service/write/append.ts'
+import { type ProduceCommand, proposeBatches } from '../service/write/append.ts'
 
 interface Batch {
   readonly topic: string
@@ -24,7 +23,7 @@ interface Batch {
 
 interface FailedBatch {
   readonly sequence: number
-  readonly error: unknown
+  readonly error: Error
   /** How many more batches the client may have sent before it saw the error. */
   pipelined: number
 }
@@ -36,7 +35,7 @@ const missingCodes: readonly string[] = ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION']
 
 export class FirstBatches {
   /** By lane. */
-  private readonly inFlight = new Map<string, Promise<Decision>>()
+  private readonly inFlight = new Map<string, Promise<readonly ProposalOutcome[]>>()
   /** By lane, the earliest batch that the client has to resend. */
   private readonly failed = new Map<string, FailedBatch>()
 
@@ -44,52 +43,52 @@ export class FirstBatches {
     return this.inFlight.size === 0
   }
 
-  /** Resolves once the batches can be passed to {@link proposeAll}. */
+  /** Resolves once the batches can be passed to {@link propose}. */
   async waitBefore(batches: readonly Batch[]): Promise<void> {
-    await Promise.allSettled(batches.flatMap(batch => this.inFlight.get(batchLane(batch)) ?? []))
+    await Promise.all(batches.flatMap(batch => this.inFlight.get(batchLane(batch)) ?? []))
   }
 
   /** Proposes the batches in order. Never rejects: an error is its batch's outcome. */
-  proposeAll(
-    context: ServiceContext,
-    batches: readonly Batch[],
-  ): Promise<readonly ProposalOutcome[]> {
+  propose(context: ServiceContext, batches: readonly Batch[]): Promise<readonly ProposalOutcome[]> {
     const commands = batches.map(({ command }) => command)
     if (!commands.some(command => mayBeFirst(context, command))) {
       if (this.failed.size > 0) for (const batch of batches) this.failed.delete(batchLane(batch))
       return proposeBatches(context, commands)
     }
-    return Promise.all(
-      batches.map(batch => this.propose(context, batch).catch((error: Error) => error)),
+    const outcomes = batches.map(batch =>
+      mayBeFirst(context, batch.command)
+        ? this.guardFirst(context, batch)
+        : this.propose(context, [batch]),
     )
+    return Promise.all(outcomes).then(all => all.flat())
   }
 
-  private propose(context: ServiceContext, batch: Batch): Promise<Decision> {
+  /** Proposes a batch that may be the first of its lane, unless an earlier one has failed. */
+  private guardFirst(context: ServiceContext, batch: Batch): Promise<readonly ProposalOutcome[]> {
     const { command } = batch
     const lane = batchLane(batch)
-    if (!mayBeFirst(context, command)) {
-      this.failed.delete(lane)
-      return proposeRecords(context, command)
-    }
     // This happens only if both batches are in one request.
     const earlier = this.inFlight.get(lane)
-    if (earlier !== undefined) return earlier.then(() => this.propose(context, batch))
+    if (earlier !== undefined)
+      return earlier.then(outcomes =>
+        outcomes.every(isDecision) ? this.propose(context, [batch]) : outcomes,
+      )
     const { baseSequence } = command.header
     const failed = this.failed.get(lane)
     if (failed?.sequence === baseSequence) this.failed.delete(lane)
     else if (failed !== undefined && isSequenceAfter(baseSequence, failed.sequence)) {
       // The client may resend the first batch to another broker, so the error must not last.
       if (--failed.pipelined === 0) this.failed.delete(lane)
-      return Promise.reject(failed.error)
+      return Promise.resolve([failed.error])
     }
-    const decision = proposeRecords(context, command)
-      .catch((error: unknown) => {
-        this.fail(lane, baseSequence, error)
-        throw error
-      })
-      .finally(() => this.inFlight.delete(lane))
-    this.inFlight.set(lane, decision)
-    return decision
+    const proposed = proposeBatches(context, [command]).then(outcomes => {
+      const outcome = outcomes[0] as ProposalOutcome
+      if (!isDecision(outcome)) this.fail(lane, baseSequence, outcome)
+      this.inFlight.delete(lane)
+      return outcomes
+    })
+    this.inFlight.set(lane, proposed)
+    return proposed
   }
 
   /** Call for a batch that fails before it is proposed. `records` is as the client sent it, and may be malformed. */
@@ -108,7 +107,7 @@ export class FirstBatches {
     this.fail(laneKey(producer, topic, partition), view.getInt32(at.baseSequence), error)
   }
 
-  private fail(lane: string, sequence: number, error: unknown): void {
+  private fail(lane: string, sequence: number, error: Error): void {
     const { failed } = this
     if (isSequenceAfter(sequence, failed.get(lane)?.sequence ?? sequence)) return
     failed.set(lane, { sequence, error, pipelined: wireLimits.producerInFlightMax - 1 })

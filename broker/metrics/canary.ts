@@ -4,12 +4,13 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { decodeBatch, encodeBatch, readBatchHeader } from '../../wire/batches/batch.ts'
 import type { BrokerCore } from '../core/api.ts'
+import { isDecision, type ProposalOutcome } from '../core/engine/proposal.ts'
 import { readPage } from '../core/engine/read/read-range.ts'
 import { logUnexpected } from '../core/host/background-proposals.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { Histogram } from '../core/load/stats.ts'
 import { rejectionError } from '../service/propose.ts'
-import { produceCommand, proposeRecords } from '../service/write/append.ts'
+import { produceCommand, proposeBatches } from '../service/write/append.ts'
 
 /** Has a ten-minute retention: the records are not needed once they have been read back. */
 export const canaryTopic = '__canary'
@@ -62,7 +63,8 @@ async function probe(
   const batch = encodeBatch([{ key: nodeId, value }], { now: broker.now })
   const startedMs = clock.now()
   const command = produceCommand(topicId, 0, batch, readBatchHeader(batch))
-  const decision = await proposeRecords({ broker }, command)
+  const decision = (await proposeBatches({ broker }, [command]))[0] as ProposalOutcome
+  if (!isDecision(decision)) throw decision
   if (!decision.ok) throw rejectionError(decision)
   const offset = decision.offsets?.[0]?.offset ?? 0
   const range = { topicId, partition: 0, from: offset, bytesMax: readBytesMax }

@@ -28,17 +28,13 @@ export interface Call extends Reservation {
   reportsDenials?: boolean
 }
 
-/**
- * Gets the reply or the error for one of several writes that share a {@link Call}. `now` is the monotonic time, and
- * `isDecided` says whether the state machine has applied the write.
- */
-export type OnResult = (
-  index: number,
-  reply: Frame | undefined,
-  error: unknown,
-  now: number,
-  isDecided: boolean,
-) => void
+/** How a request has ended. It has failed if there is a `cause`. */
+export interface Result {
+  readonly reply: Frame | undefined
+  readonly cause: unknown
+  /** The monotonic time. */
+  readonly now: number
+}
 
 export interface Caller {
   readonly principal: Principal

@@ -31,7 +31,6 @@ import {
   mayCommit,
   mayFetch,
   mayJoin,
-  mayProduce,
   mayPublish,
   mayReset,
   mayShareConsume,
@@ -51,7 +50,6 @@ import { describeHistory, setHistory } from './undo/history.ts'
 import { openPastSnapshot, readPastBatches } from './undo/past-snapshots.ts'
 import { restoreOffsets } from './undo/restore-offsets.ts'
 import { publishIdempotent } from './write/idempotent-publisher.ts'
-import { produce } from './write/produce.ts'
 import { publish } from './write/publish.ts'
 import { abortTransaction, listTransactions } from './write/transactions.ts'
 
@@ -78,11 +76,14 @@ export interface Operation<R, C extends Caller = Caller, T = Frame, Context = Se
 /** Operations that register the caller as a member of a group. */
 type MemberOperation = 'joinGroup' | 'leaveGroup'
 
+/** `produce` has no handler, because it takes a list: see `RequestPipeline.produce`. */
+type HandledOperation = Exclude<keyof Requests, 'produce'>
+
 /** Operations for any caller. */
-export type GeneralOperation = Exclude<keyof Requests, MemberOperation>
+export type GeneralOperation = Exclude<HandledOperation, MemberOperation>
 
 type Operations = {
-  readonly [Op in keyof Requests]: Operation<
+  readonly [Op in HandledOperation]: Operation<
     Requests[Op],
     Op extends MemberOperation ? MemberCaller : Caller,
     Frame & HandlerResponse<Op>
@@ -117,8 +118,7 @@ const ofGroup = (context: ServiceContext, request: { readonly group: string }): 
   rows.memberRows(context, request.group) + rows.offsetRows(context, request.group)
 
 export const operations: Operations = {
-  // Both auto-create topics only with the create permission (topic-directory.ts).
-  produce: { api: 'produce', rule: mayProduce, handle: produce },
+  // It auto-creates topics only with the create permission (topic-directory.ts).
   publish: {
     api: 'produce',
     rule: mayPublish,

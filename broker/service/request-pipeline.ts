@@ -17,13 +17,13 @@ import { clusterName } from '../core/security/grant.ts'
 import { identityOf } from '../core/security/principal.ts'
 import type { ApplicationContext } from './application-context.ts'
 import { auditLine, isAudited, type Subject } from './audit.ts'
-import type { Call, Caller, OnResult } from './caller.ts'
+import type { Call, Caller, Result } from './caller.ts'
 import type { ServiceContext } from './context.ts'
 import type { Operation } from './operations.ts'
 import { mayProduce } from './permissions.ts'
 import type { ProduceRequest } from './requests.ts'
 import { reserveRows } from './response-rows.ts'
-import { produceAll } from './write/produce.ts'
+import { produce } from './write/produce.ts'
 
 export interface IncomingRequest<R, C extends Caller> {
   /** Name of the operation, for logs. */
@@ -41,6 +41,21 @@ export interface Outcome {
   /** The throttle time that the caller's quotas impose. */
   readonly throttleMs: number
 }
+
+/** A request, or one batch of a send, from its arrival until its outcome is known. */
+interface InFlight {
+  readonly op: string
+  readonly api: Api
+  readonly call: Call
+  readonly bytes: number
+  /** Its arrival, on the monotonic clock. */
+  readonly start: number
+  /** Whether admission control has accepted it as a write. */
+  isAdmitted: boolean
+}
+
+/** A topic is created automatically only with the create permission (topic-directory.ts). */
+const produceRules = { rule: mayProduce }
 
 export class RequestPipeline<C extends Caller> {
   private readonly context: ServiceContext
@@ -68,23 +83,11 @@ export class RequestPipeline<C extends Caller> {
     const { api } = operation
     const { context, caller } = this
     const call = this.newCall()
-    this.hold(api, bytes)
     const { clock } = context.broker
-    const start = clock.now()
-    let isAdmitted = false
+    const inFlight = this.hold({ op, api, call, bytes, start: clock.now(), isAdmitted: false })
     let audit: ReturnType<typeof this.auditOf>
     const done = (reply: Frame | undefined, cause: unknown): void => {
-      const outcome = this.complete(
-        op,
-        api,
-        call,
-        bytes,
-        isAdmitted,
-        start + call.parkedMs,
-        clock.now(),
-        reply,
-        cause,
-      )
+      const outcome = this.complete(inFlight, { reply, cause, now: clock.now() })
       if (outcome.error?.code !== 'AUTHORIZATION_FAILED') audit?.(outcome.error, reply)
       const sent = this.deliver(op, respond, outcome)
       if (call.decidedAt !== undefined)
@@ -101,11 +104,7 @@ export class RequestPipeline<C extends Caller> {
         caller.access?.require('cluster', clusterName, clusterPermission)
       const request = parse()
       if (api === 'admin') audit = this.auditOf(op, request ?? {})
-      if (caller.access !== undefined) operation.rule(caller.access, request)
-      if (api === 'produce' && operation.hasRecords?.(request) !== false) {
-        this.admit(request as LaneBatch, bytes, start)
-        isAdmitted = true
-      }
+      this.accept(inFlight, operation, request)
       const reserving = reserveRows(caller, call, operation.responseRows?.(context, request) ?? 0)
       reply =
         reserving === undefined
@@ -124,10 +123,10 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /**
-   * Like {@link run} with the `produce` operation for each request, except that they share one response. Each is
-   * admitted, charged and counted by itself. `bytes` is their total size as received.
+   * Runs a send, which is a list of one or more batches with one response. Each batch is authorized, admitted, charged
+   * and counted by itself. `bytes` is their total size as received. `respond` is called as by {@link run}.
    */
-  runProduces(
+  produce(
     op: string,
     requests: readonly ProduceRequest[],
     bytes: number,
@@ -138,50 +137,53 @@ export class RequestPipeline<C extends Caller> {
     const call = this.newCall()
     const start = clock.now()
     const outcomes: Outcome[] = []
-    // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
-    const restBytes = requests.reduce((rest, { batch }) => rest - batch.length, bytes)
-    const bytesAt = (i: number): number =>
-      (requests[i] as ProduceRequest).batch.length + (i === 0 ? restBytes : 0)
     const admitted: ProduceRequest[] = []
-    const indexes: number[] = []
-    let authorizedTopic: string | undefined
-    requests.forEach((request, i) => {
-      this.hold('produce', bytesAt(i))
+    const pending: { readonly inFlight: InFlight; readonly at: number }[] = []
+    // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
+    let restBytes = bytes
+    for (const { batch } of requests) restBytes -= batch.length
+    for (let at = 0; at < requests.length; at++) {
+      const request = requests[at] as ProduceRequest
+      const bytes = request.batch.length + (at === 0 ? restBytes : 0)
+      const inFlight = this.hold({ op, api: 'produce', call, bytes, start, isAdmitted: false })
       try {
         if (caller.isClosing) throw shuttingDown()
-        if (caller.access !== undefined && request.topic !== authorizedTopic)
-          mayProduce(caller.access, request)
-        authorizedTopic = request.topic
-        this.admit(request, bytesAt(i), start)
+        this.accept(inFlight, produceRules, request, request.topic === admitted.at(-1)?.topic)
         admitted.push(request)
-        indexes.push(i)
-      } catch (error) {
-        outcomes[i] = this.complete(
-          op,
-          'produce',
-          call,
-          bytesAt(i),
-          false,
-          start,
-          start,
-          undefined,
-          error,
-        )
+        pending.push({ inFlight, at })
+      } catch (cause) {
+        outcomes[at] = this.complete(inFlight, { reply: undefined, cause, now: start })
       }
-    })
-    let pending = admitted.length
-    let decided = 0
-    const onResult: OnResult = (index, reply, error, now, isDecided) => {
-      const i = indexes[index] as number
-      outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), true, start, now, reply, error)
-      if (isDecided) decided++
-      if (--pending > 0) return
-      void this.deliver(op, respond, outcomes)
-      if (call.decidedAt !== undefined)
-        context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000, decided)
     }
-    if (pending === 0) void this.deliver(op, respond, outcomes)
-    else produceAll(context, admitted, caller, call, onResult)
+    let remaining = admitted.length
+    let decided = 0
+    if (remaining === 0) void this.deliver(op, respond, outcomes)
+    produce(context, admitted, caller, result => {
+      const { inFlight, at } = pending[result.index] as (typeof pending)[number]
+      outcomes[at] = this.complete(inFlight, result)
+      if (result.isDecided) decided++
+      if (--remaining > 0) return
+      void this.deliver(op, respond, outcomes)
+      if (decided > 0) context.stats.stage('reply', (clock.now() - result.now) / 1000, decided)
+    })
+  }
+
+  /** Counts and answers a request that cannot be parsed. */
+  reject(
+    { op, api, bytes }: Pick<InFlight, 'op' | 'api' | 'bytes'>,
+    cause: unknown,
+    respond: (outcome: Outcome) => Promise<void> | void,
+  ): void {
+    const now = this.context.broker.clock.now()
+    const inFlight = this.hold({
+      op,
+      api,
+      call: this.newCall(),
+      bytes,
+      start: now,
+      isAdmitted: false,
+    })
+    void this.deliver(op, respond, this.complete(inFlight, { reply: undefined, cause, now }))
   }
 
   /**
@@ -212,23 +214,43 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Counts a request's memory until {@link complete}. */
-  private hold(api: Api, bytes: number): void {
-    this.account.acquire(bytes)
-    this.context.load.budget.addRequest(api, bytes + requestOverheadBytes)
+  private hold(inFlight: InFlight): InFlight {
+    this.account.acquire(inFlight.bytes)
+    this.context.load.budget.addRequest(inFlight.api, inFlight.bytes + requestOverheadBytes)
+    return inFlight
   }
 
-  /** Releases what a request holds, charges it and counts it. It has failed if there is a `cause`. */
-  private complete(
-    op: string,
-    api: Api,
-    call: Call,
-    bytes: number,
-    isAdmitted: boolean,
-    start: number,
-    now: number,
-    reply: Frame | undefined,
-    cause: unknown,
-  ): Outcome {
+  /**
+   * Authorizes a request, and admits it if it is a write. A rejected request has had no effect.
+   * @throws AUTHORIZATION_FAILED, THROTTLED, OUT_OF_ORDER_SEQUENCE
+   */
+  private accept<R>(
+    inFlight: InFlight,
+    operation: Pick<Operation<R, C>, 'rule' | 'hasRecords'>,
+    request: R,
+    isAuthorized = false,
+  ): void {
+    const { access } = this.caller
+    if (access !== undefined && !isAuthorized) operation.rule(access, request)
+    if (inFlight.api !== 'produce' || operation.hasRecords?.(request) === false) return
+    const { bytes, start } = inFlight
+    const batch = request as LaneBatch
+    const missing = this.shedLanes?.missingSequence(batch)
+    if (missing !== undefined) throw withoutStack(() => missingSequence(missing))
+    const rejection =
+      this.checkControlBytes(start) ?? beginWrite(this.context, this.account, bytes, start)
+    inFlight.isAdmitted = rejection === undefined
+    if (rejection === undefined) return
+    this.shedLanes ??= new ShedLanes()
+    this.shedLanes.add(batch)
+    this.onShed()
+    throw rejection
+  }
+
+  /** Releases what a request holds, charges it and counts it. */
+  private complete(inFlight: InFlight, { reply, cause, now }: Result): Outcome {
+    const { op, api, call, bytes, isAdmitted } = inFlight
+    const start = inFlight.start + call.parkedMs
     const { context, account } = this
     account.release(bytes)
     context.load.budget.addRequest(api, -(bytes + requestOverheadBytes))
@@ -242,27 +264,6 @@ export class RequestPipeline<C extends Caller> {
     const hasFailed = error !== undefined || call.hasFailed === true
     if (isAdmitted) endWrite(context, account, bytes, start, now, hasFailed)
     return { reply, error, throttleMs }
-  }
-
-  /** Admits a write, or rejects it before it has any effect. @throws THROTTLED, OUT_OF_ORDER_SEQUENCE */
-  private admit(request: LaneBatch, bytes: number, now: number): void {
-    const missing = this.shedLanes?.missingSequence(request)
-    if (missing !== undefined)
-      throw withoutStack(
-        () =>
-          new LogloomError(
-            'OUT_OF_ORDER_SEQUENCE',
-            `sequence ${missing} of this lane was rejected (THROTTLED): resend it first`,
-            { expected: missing },
-          ),
-      )
-    const rejection =
-      this.checkControlBytes(now) ?? beginWrite(this.context, this.account, bytes, now)
-    if (rejection === undefined) return
-    this.shedLanes ??= new ShedLanes()
-    this.shedLanes.add(request)
-    this.onShed()
-    throw rejection
   }
 
   /** Charges the principal's quotas. @returns the longest resulting throttle time in ms */
@@ -318,6 +319,13 @@ export class RequestPipeline<C extends Caller> {
 
 const shuttingDown = (): LogloomError =>
   new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
+
+const missingSequence = (expected: number): LogloomError =>
+  new LogloomError(
+    'OUT_OF_ORDER_SEQUENCE',
+    `sequence ${expected} of this lane was rejected (THROTTLED): resend it first`,
+    { expected },
+  )
 
 /** Charges an amount to a quota. @returns the throttle time in ms */
 export function chargeQuota(

@@ -13,20 +13,12 @@ it.each([/\btype: '(produce|publish)'/, /\.produced\(/])('only append.ts has %s'
   expect(filesWith(pattern)).toEqual(['broker/service/write/append.ts'])
 })
 
-it('only the paths of write-rules.test.ts and the canary propose single batches', () => {
-  expect(filesWith(/\bproposeRecords\(/)).toEqual([
-    'broker/kafka/first-batches.ts',
-    'broker/metrics/canary.ts',
-    'broker/service/write/append.ts',
-    'broker/service/write/produce.ts',
-  ])
-})
-
-it('only the same paths propose several batches at once', () => {
+it('only the paths of write-rules.test.ts and the canary propose batches', () => {
   expect(filesWith(/\bproposeBatches\(/)).toEqual([
     'broker/broker.ts',
-    'broker/core/engine.ts',
+    'broker/core/api.ts',
     'broker/kafka/first-batches.ts',
+    'broker/metrics/canary.ts',
     'broker/service/write/append.ts',
     'broker/service/write/produce.ts',
   ])

@@ -31,14 +31,7 @@ import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
 import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
-import {
-  isDecision,
-  type OutcomeListener,
-  Proposal,
-  ProposalGroup,
-  type ProposalOutcome,
-  type ProposalResult,
-} from './proposal.ts'
+import { type OnOutcomes, Proposal, ProposalGroup, type ProposalResult } from './proposal.ts'
 import { ResultQueue } from './result-queue.ts'
 import { isBacklog } from './unavailable.ts'
 
@@ -177,33 +170,25 @@ export class Proposer {
     return this.session
   }
 
-  propose(command: Command): Promise<ProposalResult> {
-    return new Promise((resolve, reject) => {
-      this.enqueue(command, this.options.clock.now(), {
-        settle: outcome => (isDecision(outcome) ? resolve(outcome) : reject(outcome)),
-      })
-    })
-  }
-
   /**
-   * Proposes commands in order, and resolves when each has its own outcome. Never rejects. `admit` is called once the
-   * earlier commands are queued. It returns the command to propose, or throws the error to reject it with.
+   * Proposes commands in order. Each has its own outcome. `admit` is called once the earlier commands are queued. It
+   * returns the command to propose, or throws the error to reject it with.
    */
-  proposeAll(
+  propose(
     commands: readonly Command[],
-    admit: (command: Command, now: number) => Command,
-  ): Promise<readonly ProposalOutcome[]> {
-    return new Promise(resolve => {
-      const group = new ProposalGroup(commands.length, resolve)
-      const now = this.options.clock.now()
-      for (let i = 0; i < commands.length; i++) {
-        try {
-          this.enqueue(admit(commands[i] as Command, now), now, group, i)
-        } catch (error) {
-          group.settle(error as Error, i)
-        }
+    onOutcomes: OnOutcomes,
+    admit?: (command: Command, now: number) => Command,
+  ): void {
+    const group = new ProposalGroup(commands.length, onOutcomes)
+    const now = this.options.clock.now()
+    for (let i = 0; i < commands.length; i++) {
+      const command = commands[i] as Command
+      try {
+        this.enqueue(admit?.(command, now) ?? command, now, group, i)
+      } catch (error) {
+        group.settle(error as Error, i)
       }
-    })
+    }
   }
 
   /** Opens a session for this incarnation. Resolves when the opening entry is applied. */
@@ -309,7 +294,7 @@ export class Proposer {
   }
 
   /** @throws if the proposal is rejected without having been queued */
-  private enqueue(command: Command, at: number, listener: OutcomeListener, index = 0): void {
+  private enqueue(command: Command, at: number, group: ProposalGroup, index: number): void {
     const error = this.ended ?? this.rejectingWith
     if (error !== undefined) throw error
     const bytes = commandBytes(command)
@@ -321,7 +306,7 @@ export class Proposer {
         { limit, actual: this.backlogBytes + bytes },
       )
     }
-    this.queue.push(new Proposal(command, bytes, at, listener, index))
+    this.queue.push(new Proposal(command, bytes, at, group, index))
     this.queueBytes += bytes
     this.scheduleFlush()
   }

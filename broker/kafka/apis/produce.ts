@@ -225,7 +225,7 @@ function proposeTopic(
 ): ProposedTopic | Promise<ProposedTopic> {
   const batches = prepared.filter(isValid)
   if (batches.some(({ hooks }) => hooks !== undefined)) return proposeOwned(ctx, prepared, batches)
-  return { prepared, outcomes: ctx.caller.firstBatches.proposeAll(ctx.context, batches) }
+  return { prepared, outcomes: ctx.caller.firstBatches.propose(ctx.context, batches) }
 }
 
 /**
@@ -242,7 +242,7 @@ async function proposeOwned(
     try {
       await yieldIfNeeded()
       const batch = { topic, command: hooks ? await prepareBatch(hooks, command) : command }
-      proposed.push(firstBatches.proposeAll(context, [batch]))
+      proposed.push(firstBatches.propose(context, [batch]))
     } catch (error) {
       firstBatches.refuse(topic, command.partition, command.batch.subarray(wrapperBytes), error)
       proposed.push(Promise.resolve([error as Error]))

@@ -2,6 +2,7 @@
 // The records of a client MUST have passed its `WritePolicy`.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
+import type { EngineApi } from '../../core/api.ts'
 import {
   isDecision,
   type ProposalOutcome,
@@ -15,7 +16,6 @@ import type {
 } from '../../core/state/commands.ts'
 import type { Rejection } from '../../core/state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
-import type { ServiceContext } from '../context.ts'
 import { confirmDuplicate } from './lost-duplicates.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
@@ -54,7 +54,10 @@ export function produceCommand(
 }
 
 /** Appends batches atomically. A rejection by apply is returned. @throws like `Broker.propose` */
-export function appendRecords(target: Target, write: AtomicWrite): Promise<ProposalResult> {
+export function appendRecords(
+  { broker, stats }: Target,
+  write: AtomicWrite,
+): Promise<ProposalResult> {
   const { batches = [], expect = [], action, isMaintenance, ...fields } = write
   const command: Mutable<PublishCommand> = { type: 'publish', batches, expect, ...fields }
   if (action !== undefined) {
@@ -62,29 +65,22 @@ export function appendRecords(target: Target, write: AtomicWrite): Promise<Propo
     command.action = { ...action.command, batches: action.batches.length }
   }
   if (isMaintenance === true) command.usesHeadroom = true
-  return proposeRecords(target, command, write)
-}
-
-/** Proposes synchronously, and counts the records unless the command is rejected or a duplicate. */
-export function proposeRecords(
-  { broker, stats }: Target,
-  command: ProduceCommand | PublishCommand,
-  write?: AtomicWrite,
-): Promise<ProposalResult> {
   return broker.propose(command).then(decision => {
     if (!decision.ok) return decision
     if (decision.duplicate === true) return confirmDuplicate(broker, decision)
-    if (stats === undefined || write?.isMaintenance === true) return decision
-    const all = command.type === 'produce' ? [command] : command.batches
-    const appended = write?.action?.appended?.(decision.result ?? {}).concat(write.batches ?? [])
-    for (const batch of appended ?? all) countBatch(broker, stats, batch)
+    if (stats === undefined || isMaintenance === true) return decision
+    const appended = action?.appended?.(decision.result ?? {}).concat(batches)
+    for (const batch of appended ?? command.batches) countBatch(broker, stats, batch)
     return decision
   })
 }
 
-/** Like {@link proposeRecords} for each command, with one promise. An error is its command's outcome. */
+/**
+ * Appends batches independently of each other, in order, and counts those that are neither rejected nor duplicates.
+ * It proposes synchronously, and never rejects: an error is its batch's outcome.
+ */
 export async function proposeBatches(
-  { broker, stats }: ServiceContext,
+  { broker, stats }: Target & { readonly broker: Pick<EngineApi, 'proposeBatches'> },
   commands: readonly ProduceCommand[],
 ): Promise<readonly ProposalOutcome[]> {
   const outcomes = await broker.proposeBatches(commands)
@@ -94,7 +90,7 @@ export async function proposeBatches(
     if (outcome.duplicate === true) {
       confirmed ??= outcomes.map(each => Promise.resolve(each))
       confirmed[i] = confirmDuplicate(broker, outcome)
-    } else countBatch(broker, stats, commands[i] as ProduceCommand)
+    } else if (stats !== undefined) countBatch(broker, stats, commands[i] as ProduceCommand)
   })
   return confirmed === undefined ? outcomes : Promise.all(confirmed)
 }

@@ -8,18 +8,12 @@ import {
   type ProposalResult,
 } from '../../core/engine/proposal.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
-import type { Call, Caller, OnResult } from '../caller.ts'
+import type { Caller, Result } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
-import { acceptedOrThrow, rejectionError } from '../propose.ts'
+import { rejectionError } from '../propose.ts'
 import type { ProduceRequest } from '../requests.ts'
 import { prepareBatch } from '../topic-hooks.ts'
-import {
-  type Mutable,
-  type ProduceCommand,
-  produceCommand,
-  proposeBatches,
-  proposeRecords,
-} from './append.ts'
+import { type Mutable, type ProduceCommand, produceCommand, proposeBatches } from './append.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { WritePolicy } from './write-policy.ts'
@@ -27,59 +21,77 @@ import { WritePolicy } from './write-policy.ts'
 type ProduceResponse = ServiceResponse<'produce'>
 type Prepared = ProduceCommand | Promise<ProduceCommand>
 
-export function produce(
-  context: ServiceContext,
-  request: ProduceRequest,
-  caller: Caller,
-  call: Call,
-): Promise<ProduceResponse> {
-  const write = new BatchWrite(context, caller, request)
-  return write.propose(write.prepare(), call)
+export interface BatchResult extends Result {
+  /** The batch's position in the list of requests. */
+  readonly index: number
+  /** Whether the state machine has applied the batch. */
+  readonly isDecided: boolean
 }
 
 /**
- * Like {@link produce} for each request, in order. Consecutive batches for a topic share its policy, and those whose
- * checks do not have to wait share a promise.
+ * Writes the batches in order, and calls `onResult` once for each, asynchronously. Consecutive batches for a topic
+ * share its policy, and those whose checks do not have to wait are proposed together.
  */
-export function produceAll(
+export function produce(
   context: ServiceContext,
   requests: readonly ProduceRequest[],
   caller: Caller,
-  call: Call,
-  onResult: OnResult,
+  onResult: (result: BatchResult) => void,
 ): void {
-  const { clock } = context.broker
-  const ready: { readonly write: BatchWrite; readonly index: number }[] = []
+  const writes: BatchWrite[] = []
   const commands: ProduceCommand[] = []
   let policy: WritePolicy | undefined
-  requests.forEach((request, index) => {
-    const write = new BatchWrite(context, caller, request)
+  for (let index = 0; index < requests.length; index++) {
+    const write = new BatchWrite(context, caller, requests[index] as ProduceRequest, index)
     const prepared = write.prepare(policy)
     policy = write.policy
-    if (prepared instanceof Promise) {
-      write.propose(prepared, call).then(
-        response => onResult(index, response, undefined, clock.now(), write.isDecided),
-        error =>
-          onResult(index, undefined, error ?? new Error('unknown'), clock.now(), write.isDecided),
+    // The batches that `markProposed` unblocks continue in a later microtask, and so are proposed after this one.
+    if (prepared instanceof Promise)
+      prepared.then(
+        command => {
+          write.slot.markProposed()
+          propose(context, [write], [command], onResult)
+        },
+        error => {
+          write.slot.release()
+          const now = context.broker.clock.now()
+          onResult({
+            index,
+            now,
+            reply: undefined,
+            cause: error ?? new Error('unknown'),
+            isDecided: false,
+          })
+        },
       )
-      return
+    else {
+      write.slot.markProposed()
+      writes.push(write)
+      commands.push(prepared)
     }
-    // The batches that this unblocks continue in a later microtask, and so are proposed after it.
-    write.slot.markProposed()
-    ready.push({ write, index })
-    commands.push(prepared)
-  })
-  if (commands.length === 0) return
+  }
+  if (commands.length > 0) propose(context, writes, commands, onResult)
+}
+
+function propose(
+  context: ServiceContext,
+  writes: readonly BatchWrite[],
+  commands: readonly ProduceCommand[],
+  onResult: (result: BatchResult) => void,
+): void {
   void proposeBatches(context, commands).then(outcomes => {
-    const now = clock.now()
-    call.decidedAt = now
-    ready.forEach(({ write, index }, i) => {
+    const now = context.broker.clock.now()
+    for (let i = 0; i < writes.length; i++) {
+      const { slot, index } = writes[i] as BatchWrite
       const outcome = outcomes[i] as ProposalOutcome
-      write.slot.release()
-      if (!isDecision(outcome)) onResult(index, undefined, outcome, now, false)
-      else if (outcome.ok) onResult(index, toResponse(outcome), undefined, now, true)
-      else onResult(index, undefined, rejectionError(outcome), now, true)
-    })
+      slot.release()
+      if (!isDecision(outcome))
+        onResult({ index, now, reply: undefined, cause: outcome, isDecided: false })
+      else if (outcome.ok)
+        onResult({ index, now, reply: toResponse(outcome), cause: undefined, isDecided: true })
+      else
+        onResult({ index, now, reply: undefined, cause: rejectionError(outcome), isDecided: true })
+    }
   })
 }
 
@@ -87,12 +99,13 @@ export function produceAll(
 class BatchWrite {
   policy: WritePolicy | undefined
   slot: LaneSlot = noLane
-  isDecided = false
+  readonly index: number
   private readonly context: ServiceContext
   private readonly caller: Caller
   private readonly request: ProduceRequest
 
-  constructor(context: ServiceContext, caller: Caller, request: ProduceRequest) {
+  constructor(context: ServiceContext, caller: Caller, request: ProduceRequest, index: number) {
+    this.index = index
     this.context = context
     this.caller = caller
     this.request = request
@@ -111,21 +124,6 @@ class BatchWrite {
       this.slot.release()
       this.slot = noLane
       return Promise.reject(error)
-    }
-  }
-
-  /** Proposes the batch by itself. */
-  async propose(prepared: Prepared, call: Call): Promise<ProduceResponse> {
-    try {
-      const command = prepared instanceof Promise ? await prepared : prepared
-      const proposed = proposeRecords(this.context, command)
-      this.slot.markProposed()
-      const decision = await proposed
-      this.isDecided = true
-      call.decidedAt = this.context.broker.clock.now()
-      return toResponse(acceptedOrThrow(decision))
-    } finally {
-      this.slot.release()
     }
   }
 

@@ -47,7 +47,7 @@ it.each([
     const spy =
       by === 'admission'
         ? vi.spyOn(Admission.prototype, 'admit').mockReturnValueOnce(error)
-        : vi.spyOn(server.broker.broker, 'propose').mockRejectedValueOnce(error)
+        : vi.spyOn(server.broker.broker, 'proposeBatches').mockResolvedValueOnce([error])
     onTestFinished(() => spy.mockRestore())
     const sequences = [0, 1, 2, 3, 4]
     expect(await send(side, sequences)).toEqual([-1, -1, -1, -1, -1])

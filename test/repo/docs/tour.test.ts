@@ -52,7 +52,7 @@ it.each([
   ['a private method without its #', '[`Producer.accept`](../../client/producer/producer.ts)'],
   ['a method that is only called', '[`Producer.pump`](../../client/producer/producer.ts)'],
   ['a method of another class in the file', '[`Link.route`](../../client/connection/link.ts)'],
-  ['a function that is only imported', '[`proposeRecords`](../../broker/service/write/produce.ts)'],
+  ['a function that is only imported', '[`proposeBatches`](../../broker/service/write/produce.ts)'],
   ['a missing file', '[`Producer.send`](../../client/producer.ts)'],
   ['a line number', '[`Producer.send`](../../client/producer/producer.ts#L10)'],
   ['a text that is no name', '[the producer](../../client/producer/producer.ts)'],

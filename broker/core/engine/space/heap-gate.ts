@@ -117,7 +117,8 @@ export class HeapGate {
   }
 
   /**
-   * @returns what the command would add, for {@link reserve}
+   * Counts what the command would add as used.
+   * @returns that growth, which must be passed to {@link release} once the proposal has settled
    * @throws LIMIT_EXCEEDED; THROTTLED if it fits only without the pending commands, which apply may yet reject
    */
   admit(command: Command): HeapGrowth | undefined {
@@ -127,7 +128,11 @@ export class HeapGate {
     const { shared, ...rest } = growth
     const isDuplicate = shared !== undefined && this.pendingKeys.has(shared.key)
     const added = isDuplicate ? { ...rest, bytes: growth.bytes - shared.bytes } : growth
-    if (added.bytes + this.pendingBytes <= headroom) return added
+    if (added.bytes + this.pendingBytes <= headroom) {
+      this.pendingBytes += added.bytes
+      if (shared !== undefined) this.pendingKeys.add(shared.key)
+      return added
+    }
     const message = `pending requests may bring the state to its limit of ${this.limit.bytes} bytes (stateBytesMax)`
     throw new LogloomError('THROTTLED', message, { retryAfterMs })
   }
@@ -149,15 +154,9 @@ export class HeapGate {
     throw error
   }
 
-  /** Counts the growth as used until the proposal has settled. */
-  reserve({ bytes, shared }: HeapGrowth, proposal: Promise<unknown>): void {
-    this.pendingBytes += bytes
-    if (shared !== undefined) this.pendingKeys.add(shared.key)
-    const release = (): void => {
-      this.pendingBytes -= bytes
-      if (shared !== undefined) this.pendingKeys.delete(shared.key)
-    }
-    proposal.then(release, release)
+  release({ bytes, shared }: HeapGrowth): void {
+    this.pendingBytes -= bytes
+    if (shared !== undefined) this.pendingKeys.delete(shared.key)
   }
 
   findings(): readonly Finding[] {

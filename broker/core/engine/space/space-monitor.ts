@@ -12,6 +12,7 @@ import type { Command } from '../../state/commands.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions } from '../broker-options.ts'
 import { isDiskFull } from '../persister.ts'
+import { proposeOne } from '../proposal.ts'
 import type { Proposer } from '../proposer.ts'
 import { BucketSpace, type BucketSpaceOptions } from './bucket-space.ts'
 import { SpaceGate } from './space-gate.ts'
@@ -154,6 +155,6 @@ export class SpaceMonitor {
 
   private propose(operation: string, command: Command): void {
     const { logger, proposer } = this.options
-    proposer.propose(command).catch(logUnexpected(logger, operation, unavailableCodes))
+    proposeOne(proposer, command).catch(logUnexpected(logger, operation, unavailableCodes))
   }
 }

@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { nextEntryBytes, pacingMs } from '../../../../broker/core/engine/append-window.ts'
 import { defaultBrokerSettings } from '../../../../broker/core/engine/broker-options.ts'
+import { proposeOne } from '../../../../broker/core/engine/proposal.ts'
 import { Proposer } from '../../../../broker/core/engine/proposer.ts'
 import type { Entry } from '../../../../loglets/contract.ts'
 import { entryBytes } from '../../../../loglets/entry-size.ts'
@@ -47,7 +48,7 @@ function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () =
   const produce = (bytes: number): Promise<unknown> => {
     const batch = encodeBatch([{ value: new Uint8Array(bytes) }], { now: 0 })
     const header = readBatchHeader(batch)
-    return proposer.propose({ type: 'produce', topicId: 1, partition: 0, batch, header })
+    return proposeOne(proposer, { type: 'produce', topicId: 1, partition: 0, batch, header })
   }
   return { sizes, acks, produce }
 }

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { Checkpointer } from '../../../../broker/core/engine/checkpoints/checkpointer.ts'
 import { LogTrimmer } from '../../../../broker/core/engine/checkpoints/log-trimmer.ts'
 import { Persister } from '../../../../broker/core/engine/persister.ts'
+import { proposeOne } from '../../../../broker/core/engine/proposal.ts'
 import { Proposer } from '../../../../broker/core/engine/proposer.ts'
 import { LiveBatches } from '../../../../broker/core/engine/read/live-batches.ts'
 import { ephemeralDisk } from '../../../../broker/core/host/ephemeral-disk.ts'
@@ -106,7 +107,7 @@ async function setUpProposer(clock: Clock = nodeClock) {
     onUnavailable: async () => {},
   })
   await proposer.open()
-  await proposer.propose(createTopic)
+  await proposeOne(proposer, createTopic)
   const expireSession = (): void => {
     for (const session of machine.sessions.live.values()) machine.sessions.close(session)
     proposer.onSessionLost()
@@ -121,12 +122,12 @@ describe('a proposer', () => {
     plan.push('late')
     disk.otherwise = 'refuse'
     const command = produce('A')
-    const a = proposer.propose(command)
+    const a = proposeOne(proposer, command)
     const session = proposer.sessionId as number
     sent.push({ entry: encodeEntry({ session, sequence: 1, stamp: 0 }, [command]).parsed })
     while (disk.refused < 2) await nodeClock.sleep(5)
     // New proposals are rejected immediately and leave no trace.
-    await expect(proposer.propose(produce('B'))).rejects.toMatchObject({ code: 'STORAGE_FULL' })
+    await expect(proposeOne(proposer, produce('B'))).rejects.toMatchObject({ code: 'STORAGE_FULL' })
     for (const release of late) release()
     disk.otherwise = 'take'
     expect(await a).toMatchObject({ ok: true, offsets: [{ offset: 0 }] })
@@ -134,7 +135,7 @@ describe('a proposer', () => {
     const whenThereIsSpace = async (): Promise<unknown> => {
       for (;;)
         try {
-          return await proposer.propose(produce('C'))
+          return await proposeOne(proposer, produce('C'))
         } catch (error) {
           expect(error).toMatchObject({ code: 'STORAGE_FULL' })
           await turn()
@@ -154,7 +155,7 @@ describe('a proposer', () => {
     await opening
     await turn()
     expect(proposer.sessionId).toBeDefined()
-    expect(await proposer.propose(produce('A'))).toMatchObject({ ok: true })
+    expect(await proposeOne(proposer, produce('A'))).toMatchObject({ ok: true })
   })
 
   it('waits for space to replace a session that had no entries', async () => {
@@ -171,9 +172,9 @@ describe('a proposer', () => {
     const { proposer, machine, plan, disk, expireSession } = await setUpProposer()
     plan.push('late')
     disk.otherwise = 'refuse'
-    const uncertain = proposer.propose(produce('A'))
+    const uncertain = proposeOne(proposer, produce('A'))
     await turn()
-    await expect(proposer.propose(produce('B'))).rejects.toMatchObject({ code: 'STORAGE_FULL' })
+    await expect(proposeOne(proposer, produce('B'))).rejects.toMatchObject({ code: 'STORAGE_FULL' })
     disk.otherwise = 'take'
     expireSession()
     await uncertain
@@ -197,9 +198,9 @@ describe('a proposer', () => {
     disk.refusing = () => refused.opened
     plan.push('refuse')
     const before = disk.tried
-    const a = proposer.propose(produce('A'))
+    const a = proposeOne(proposer, produce('A'))
     while (disk.tried === before) await turn()
-    const b = proposer.propose(produce('B'))
+    const b = proposeOne(proposer, produce('B'))
     while (disk.tried === before + 1) await turn()
     refused.open()
     // A was refused, B is held back, and filling the hole is scheduled. Now another broker expires the session.
@@ -215,7 +216,7 @@ describe('a proposer', () => {
     // A filler for the old session's hole would now collide with these proposals' sequence.
     const all = [
       ...first,
-      ...(await Promise.all(['C', 'D', 'E'].map(v => proposer.propose(produce(v))))),
+      ...(await Promise.all(['C', 'D', 'E'].map(v => proposeOne(proposer, produce(v))))),
     ]
     expect(all.map(decision => decision.ok)).toEqual([true, true, true, true, true])
     expect(machine.topics.partition(1, 0)?.next).toBe(5)

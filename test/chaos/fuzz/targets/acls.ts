@@ -16,7 +16,7 @@ import { SecurityMachine } from '../../../../broker/core/state/security/security
 import { SecurityRegistry } from '../../../../broker/core/state/security/security-registry.ts'
 import { StateHash } from '../../../../broker/core/state/state-hash.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
-import { operations, type SessionOperation } from '../../../../broker/gateway/operations.ts'
+import { type FrameOperation, operations } from '../../../../broker/gateway/operations.ts'
 import type { Session } from '../../../../broker/gateway/session.ts'
 import type { ServiceContext } from '../../../../broker/service/context.ts'
 import { noLane } from '../../../../broker/service/write/lanes.ts'
@@ -166,7 +166,7 @@ class Fixture {
       frame = unpackFrame(Uint8Array.from(input))
       const { op } = frame
       if (!names.includes(op as Operation)) return false
-      const { parse, handle } = operations.get(op as Operation) as SessionOperation
+      const { parse, handle } = operations.get(op as Operation) as FrameOperation<unknown>
       const session = sessionOf(frame['limited'] === true)
       const call = { parkedMs: 0, reservedBytes: 0, readBytes: 0 }
       const reply = await handle(context, parse(frame), session, call)
