@@ -181,7 +181,7 @@ function structured(value: unknown): CloudEvent {
   if (encoded === undefined) return eventOf(attributes, found['data'])
   if (typeof encoded !== 'string') throw malformed('data_base64 is not a string')
   try {
-    const bytes = Uint8Array.from(atob(encoded), character => character.charCodeAt(0))
+    const bytes = Uint8Array.fromBase64(encoded)
     return eventOf(attributes, dataOf(bytes, attributes.get('datacontenttype')))
   } catch (cause) {
     throw cause instanceof LogloomError ? cause : malformed('data_base64 is not base64', cause)

@@ -1,8 +1,6 @@
 // Executes each request once, even if the network duplicates it or the client retries. A client numbers its requests
 // and reports the number below which all are settled.
 
-import { getOrInsert } from '../wire/get-or-insert.ts'
-
 interface Client<T> {
   /** The client has settled all requests below this number, and will not retry them. */
   settled: number
@@ -24,11 +22,14 @@ export class RequestDeduplicator<T> {
     { client: name, request, settled }: NumberedRequest,
     run: () => Promise<T>,
   ): Promise<T> | undefined {
-    const client = getOrInsert(this.clients, name, () => ({ settled: 0, requests: new Map() }))
+    const client = this.clients.getOrInsertComputed(name, () => ({
+      settled: 0,
+      requests: new Map(),
+    }))
     const { requests } = client
     client.settled = Math.max(client.settled, settled)
     for (const old of requests.keys()) if (old < client.settled) requests.delete(old)
     if (request < client.settled) return undefined
-    return getOrInsert(requests, request, run)
+    return requests.getOrInsertComputed(request, run)
   }
 }

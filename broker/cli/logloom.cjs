@@ -51,7 +51,7 @@ if (process.pid === 1) {
 
 process.env.UV_THREADPOOL_SIZE ||= '64'
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
-require('node:module').enableCompileCache?.()
+require('node:module').enableCompileCache()
 
 const bundle = path.join(__dirname, '../../dist/broker/bundle')
 const inputs = path.join(bundle, 'inputs.cjs')

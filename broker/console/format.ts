@@ -68,17 +68,15 @@ export function utf8Of(bytes: Uint8Array, isTruncated = false): string | undefin
   }
 }
 
-const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
-
-export const hexOf = (bytes: Uint8Array, separator = ''): string =>
-  Array.from(bytes, byte => hexDigits[byte]).join(separator)
+/** As `0a 1b 2c`. */
+export const spacedHex = (bytes: Uint8Array): string => bytes.toHex().replace(/..\B/g, '$& ')
 
 /** Tab, line feed and carriage return count as text. */
 const isControl = (byte: number): boolean => byte < 32 && ![9, 10, 13].includes(byte)
 
 /** Formats bytes as text if they are printable UTF-8, otherwise as hex. */
 export const displayBytes = (value: Uint8Array): string =>
-  (value.some(isControl) ? undefined : utf8Of(value)) ?? `0x${hexOf(value)}`
+  (value.some(isControl) ? undefined : utf8Of(value)) ?? `0x${value.toHex()}`
 
 /**
  * Indents JSON without changing its numbers; other text is returned as is. The output may be cut off after `length`

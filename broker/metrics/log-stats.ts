@@ -1,7 +1,6 @@
 // Log counters, kept as plain numbers and converted to metrics at scrape time.
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { count } from '../core/load/count.ts'
 import { Histogram, latencyBuckets } from '../core/load/stats.ts'
 
@@ -30,18 +29,18 @@ export class LogStats {
 
   appended(spec: string, bytes: number, records: number, ms: number): void {
     const create = () => ({ bytes: 0, records: 0, seconds: new Histogram() })
-    const stats = getOrInsert(this.appends, spec, create)
+    const stats = this.appends.getOrInsertComputed(spec, create)
     stats.bytes += bytes
     stats.records += records
     stats.seconds.observe(ms / 1000)
   }
 
   synced(kind: string, ms: number): void {
-    getOrInsert(this.syncs, kind, () => new Histogram(syncBuckets)).observe(ms / 1000)
+    this.syncs.getOrInsertComputed(kind, () => new Histogram(syncBuckets)).observe(ms / 1000)
   }
 
   replicated(kind: string, ms: number): void {
-    getOrInsert(this.replications, kind, () => new Histogram()).observe(ms / 1000)
+    this.replications.getOrInsertComputed(kind, () => new Histogram()).observe(ms / 1000)
   }
 
   event(event: VirtualLogEvent): void {

@@ -3,7 +3,6 @@
 // creation.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { checkTopicName, isReplayTopicName, isReservedTopicName } from '../../wire/topic-name.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { Settings } from '../core/config/settings.ts'
@@ -142,7 +141,7 @@ export class TopicDirectory {
   }
 
   private create(name: string, principal: Principal): Promise<TopicState> {
-    return getOrInsert(this.creating, name, () =>
+    return this.creating.getOrInsertComputed(name, () =>
       this.createNow(name, principal).finally(() => this.creating.delete(name)),
     )
   }

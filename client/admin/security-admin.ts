@@ -128,7 +128,9 @@ export async function createToken(
   o: AdminOptions,
 ): Promise<CreatedToken> {
   const tokenId = randomKeyId()
-  const secret = base64url(crypto.getRandomValues(new Uint8Array(secretBytes)))
+  const secret = crypto
+    .getRandomValues(new Uint8Array(secretBytes))
+    .toBase64({ alphabet: 'base64url', omitPadding: true })
   const hash = await sha256(new TextEncoder().encode(secret))
   const { principal, description, expiresAt, ttlMs } = token
   const apiKey = formatApiKey({ id: tokenId, secret })
@@ -221,13 +223,6 @@ function randomKeyId(): string {
     for (const byte of crypto.getRandomValues(new Uint8Array(idLength)))
       if (byte < 252 && id.length < idLength) id += idAlphabet[byte % idAlphabet.length]
   return id
-}
-
-function base64url(bytes: Uint8Array): string {
-  return btoa(String.fromCharCode(...bytes))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_')
-    .replaceAll('=', '')
 }
 
 async function sha256(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {

@@ -112,8 +112,7 @@ export class WriteWait {
   error: LogloomError | undefined
   #flushes: Set<Flush> | undefined
   #left = 0
-  #ended: Promise<LogloomError | undefined> | undefined
-  #resolve: ((error: LogloomError | undefined) => void) | undefined
+  #ended: PromiseWithResolvers<LogloomError | undefined> | undefined
 
   /** True while more writes may be added, which would otherwise keep {@link flush} from resolving. */
   get isOpen(): boolean {
@@ -124,8 +123,8 @@ export class WriteWait {
   flush(): Promise<LogloomError | undefined> {
     if (this.#left === 0) return Promise.resolve(this.error)
     for (const flush of this.#flushes ?? []) flush()
-    this.#ended ??= new Promise(resolve => (this.#resolve = resolve))
-    return this.#ended
+    this.#ended ??= Promise.withResolvers()
+    return this.#ended.promise
   }
 
   add(counter: WriteCounter): void {
@@ -147,7 +146,7 @@ export class WriteWait {
   onCounterEnded(): void {
     if (--this.#left > 0) return
     this.onEnded?.()
-    this.#resolve?.(this.error)
+    this.#ended?.resolve(this.error)
   }
 }
 

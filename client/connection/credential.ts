@@ -153,8 +153,10 @@ export class Credential {
 /** The subject of a scoped token or a JWT, which the handshake's response does not name. Empty if it has none. */
 function subjectOf(token = ''): string {
   const payload = /^(?:llt_|[\w-]+\.)([\w-]+)\./.exec(token)?.[1]
+  if (payload === undefined) return ''
   try {
-    const claims = payload && JSON.parse(atob(payload.replace(/-/g, '+').replace(/_/g, '/')))
+    const json = Uint8Array.fromBase64(payload, { alphabet: 'base64url' })
+    const claims = JSON.parse(new TextDecoder().decode(json))
     return String(claims?.[token.startsWith('llt_') ? 'u' : 'sub'] ?? '')
   } catch {
     // The broker rejects a malformed token, and says why.

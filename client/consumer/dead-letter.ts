@@ -14,7 +14,6 @@ import {
   failureHeadersBytesMax,
 } from '../../wire/dead-letters.ts'
 import { hasCode, invalidRequest } from '../../wire/errors.ts'
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { checkTopicName, type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { failureHeaderPrefix } from '../../wire/jobs.ts'
 import { isTooLarge, isTransient } from '../base/failures.ts'
@@ -151,13 +150,14 @@ export class DeadLetters {
   #openOnce(topic: string, group: string, source: string): Promise<void> {
     const nowMs = this.#connection.clock.nowMs()
     for (const [name, { untilMs }] of this.#opened) if (untilMs <= nowMs) this.#opened.delete(name)
-    return getOrInsert(this.#opened, topic, () => ({
-      untilMs: nowMs + openedMs,
-      done: this.#open(topic, group, source).catch((error: unknown) => {
-        this.#opened.delete(topic)
-        throw error
-      }),
-    })).done
+    const opened = this.#opened.get(topic)
+    if (opened !== undefined) return opened.done
+    const done = this.#open(topic, group, source).catch((error: unknown) => {
+      this.#opened.delete(topic)
+      throw error
+    })
+    this.#opened.set(topic, { untilMs: nowMs + openedMs, done })
+    return done
   }
 }
 

@@ -3,7 +3,6 @@
 // If such a write times out, the commits that wait for it fail, and the partition is read again from its record. If it
 // is rejected and nobody observes that, the consumer also stops, because the next attempt would fail again.
 
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { callHandler, hasAsyncContext, type LogloomError } from '../../wire/index.ts'
 import {
   isUndelivered,
@@ -176,11 +175,12 @@ export class RecordWrites {
   }
 
   #stateOf(held: HeldPartition): PartitionWrites {
-    return getOrInsert(this.#partitions, held, () => ({
-      waits: new Set(),
-      delivered: 0,
-      requested: 0,
-    }))
+    let writes = this.#partitions.get(held)
+    if (writes === undefined) {
+      writes = { waits: new Set(), delivered: 0, requested: 0 }
+      this.#partitions.set(held, writes)
+    }
+    return writes
   }
 }
 

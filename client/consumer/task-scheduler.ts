@@ -7,7 +7,6 @@
 // long then, and records that are decoded early would survive minor GCs, which nearly doubles their CPU time.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import type { TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
@@ -84,13 +83,14 @@ export class TaskScheduler {
     if (!held.hasBuffered) return
     let tasks = this.#partitions.get(held.key)
     if (tasks?.held !== held) {
-      const topic = getOrInsert(this.#topics, held.topic, () => ({
+      const topic = this.#topics.get(held.topic) ?? {
         failing: 0,
         inRow: 0,
         blocked: new Set<PartitionTasks>(),
         isProbing: false,
         hasProbe: false,
-      }))
+      }
+      this.#topics.set(held.topic, topic)
       tasks ??= new PartitionTasks(held, this.#options.ordering, this.usage, topic)
       tasks.dropStale()
       tasks.held = held

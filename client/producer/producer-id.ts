@@ -6,7 +6,6 @@
 // The broker keeps an ID long after its last use. So an ID that is no longer needed serves the connection's next
 // source, in the next epoch, whose sequence numbers start at 0 again.
 
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Route } from '../connection/link.ts'
@@ -71,7 +70,8 @@ export class ProducerIdSource {
   recycle(): void {
     const id = this.#latest
     this.#shared = this.#latest = undefined
-    const spares = getOrInsert(spareIds, this.#connection, () => [])
+    const spares = spareIds.get(this.#connection) ?? []
+    spareIds.set(this.#connection, spares)
     if (id && id.producerEpoch < epochMax && spares.length < spareIdsMax)
       spares.push({ id, divergence: this.#issuedAfter })
   }

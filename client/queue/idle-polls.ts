@@ -3,7 +3,6 @@
 // A waiting fetch gets new records at once, however long it may wait. Only notices, such as of a crashed worker or a
 // recreated topic, need a fetch to end, and one member handles those for all.
 
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import type { Connection } from '../connection/connection.ts'
 
 export const pollMs = 1000
@@ -18,7 +17,8 @@ export function beginIdlePoll(
   connection: Connection,
   queue: string,
 ): { readonly maxWaitMs: number; readonly end?: () => void } {
-  const counts = getOrInsert(shortPolls, connection, () => new Map<string, number>())
+  const counts = shortPolls.get(connection) ?? new Map<string, number>()
+  shortPolls.set(connection, counts)
   const count = counts.get(queue) ?? 0
   if (count >= shortPollsMax) {
     const waitMs = Math.min(longPollMs, Math.floor(connection.requestTimeoutMs / 3))

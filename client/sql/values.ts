@@ -68,7 +68,7 @@ const decoders: Readonly<Record<CellKind, (cell: string) => unknown>> = {
   decimal: String,
   text: String,
   json: parseCell,
-  bytes: cell => Uint8Array.from(atob(cell), character => character.charCodeAt(0)),
+  bytes: cell => Uint8Array.fromBase64(cell),
 }
 
 /** The columns must have unique names. */

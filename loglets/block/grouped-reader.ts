@@ -5,7 +5,6 @@
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { setRecent } from '../../wire/lru.ts'
 import type { Runs, Slice, SliceResult, SliceTable } from '../contract.ts'
 import { compactRuns, noRuns, sliceField, sliceFields } from '../runs.ts'
@@ -123,7 +122,7 @@ export class GroupedReader {
         const run = piece < 0 ? -1 : directory.runOf(piece)
         if (run < 0 || directory.keyOf(run) !== slices[at + sliceField.key]) continue
         const to = directory.endInRun(piece)
-        const part = getOrInsert(parts, run, () => ({ from: to, to, shift: 0 }))
+        const part = parts.getOrInsertComputed(run, () => ({ from: to, to, shift: 0 }))
         part.from = Math.min(part.from, to - length)
         part.to = Math.max(part.to, to)
         runOf[i] = run

@@ -41,10 +41,7 @@ export const headRules: Rules = rule => {
   rule('pushes committed tails until the seal, and peeks at the right heads', async loglet => {
     const samples = range(0, 30).map(n => sampleOf(n, 0))
     const peeked = new Map<number, ReturnType<NonNullable<Loglet['peekHead']>>>()
-    let reachEnd = (): void => {}
-    const reachedEnd = new Promise<void>(resolve => {
-      reachEnd = resolve
-    })
+    const { promise: reachedEnd, resolve: reachEnd } = Promise.withResolvers<void>()
     const onTail = (tail: number): void => {
       for (let at = peeked.size; at < tail; at++) peeked.set(at, loglet.peekHead?.(position(at), 0))
       if (tail >= samples.length) reachEnd()

@@ -1,6 +1,5 @@
 // Finds the modules of test/ that a target loads.
 
-import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { importsOf } from '../repo/sources.ts'
 import type { Target } from './target.ts'
 
@@ -8,7 +7,7 @@ import type { Target } from './target.ts'
 export function indexOwnCode(): (target: Target) => ReadonlySet<string> {
   const imports = new Map<string, string[]>()
   for (const { file, target } of importsOf('test')) {
-    if (target.startsWith('test/')) getOrInsert(imports, file, () => []).push(target)
+    if (target.startsWith('test/')) imports.getOrInsertComputed(file, () => []).push(target)
   }
   return ({ file, action }) => {
     const code = new Set([file])

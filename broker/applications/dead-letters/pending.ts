@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto'
 import { invalidField } from '../../../wire/errors.ts'
 import { optArray, optBin, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isGroupName } from '../../../wire/group-name.ts'
 import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { isTopicName } from '../../../wire/topic-name.ts'
@@ -113,7 +112,7 @@ export async function readPending(
       if (matches(record, selection)) letters.push({ record, origin, extendsRange: false })
       continue
     }
-    const target = getOrInsert(targets, JSON.stringify(origin.target), () => ({
+    const target = targets.getOrInsertComputed(JSON.stringify(origin.target), () => ({
       replayed: machine.replayed(topic.id, selection.partition, targetIdOf(origin.target)),
     }))
     const { previous, replayed } = target

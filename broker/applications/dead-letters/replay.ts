@@ -3,7 +3,6 @@
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { type ReplayPage, replayOffsetHeader } from '../../../wire/dead-letters.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { commandOf } from '../../core/state/application.ts'
 import { consumerFailuresLevel } from '../../core/state/feature-level.ts'
@@ -63,7 +62,9 @@ export async function replayDeadLetters(
   for (const letter of letters) {
     const { origin } = letter
     if (origin === undefined || letter.record.omitted) continue
-    getOrInsert(byTarget, JSON.stringify(origin.target), () => []).push({ ...letter, origin })
+    byTarget
+      .getOrInsertComputed(JSON.stringify(origin.target), () => [])
+      .push({ ...letter, origin })
   }
   let replayed = 0
   const warnings: string[] = []

@@ -3,7 +3,6 @@
 // Apply cannot split a batch. If such an id exists by then, it rejects the command without using up its sequence
 // number, and the request is proposed again with a batch per job.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { PartitionBatch } from '../../core/state/commands.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -48,7 +47,7 @@ export class RequestBatches {
   }
 
   private checkRecord(job: Schedule, topic: TopicState): WritePolicy {
-    const policy = getOrInsert(this.policies, topic, () => {
+    const policy = this.policies.getOrInsertComputed(topic, () => {
       requireJobTopic(topic)
       return new WritePolicy(this.context, topic, this.caller.access)
     })

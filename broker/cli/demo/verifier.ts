@@ -9,7 +9,6 @@
 //
 // Memory is bounded by the number of keys plus the records that have not been consumed yet.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { StoredOrder } from './read-back.ts'
 
 export interface OffsetRange {
@@ -61,7 +60,7 @@ export class Verifier {
   }
 
   onConsume(key: string, { id, partition, offset }: StoredOrder): void {
-    const progress = getOrInsert(this.progress, partition, () => ({ next: 0, skipped: [] }))
+    const progress = this.progress.getOrInsertComputed(partition, () => ({ next: 0, skipped: [] }))
     const { next, skipped } = progress
     if (offset > next) skipped.push({ startOffset: next, endOffset: offset })
     progress.next = Math.max(next, offset + 1)

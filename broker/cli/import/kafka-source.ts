@@ -15,7 +15,6 @@ import {
 import type { Connection } from '../../../loglets/kafka/port.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { hasCode } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import {
   fetch,
   listOffsets,
@@ -228,7 +227,7 @@ export async function readRanges<Range extends ReadRange>(
   const cursors = ranges.flatMap(range =>
     range.from < range.to ? { range, from: range.from } : [],
   )
-  const byLeader = groupBy(cursors, ({ range }) => leaderIdOf(range.partition))
+  const byLeader = Map.groupBy(cursors, ({ range }) => leaderIdOf(range.partition))
   await forEachConcurrentDrained([...byLeader], leadersReadMax, async ([leaderId, own]) => {
     /** Consecutive responses without a batch for the first partition, which is sure to get one if there is one. */
     let emptyFetches = 0
@@ -349,7 +348,7 @@ async function askLeaders<R extends Result>(
   ) => Promise<{ readonly topics: readonly TopicResults<R>[] }>,
 ): Promise<(leader: Leader) => R> {
   const responses = await Promise.all(
-    [...groupBy(leaders, leaderIdOf)].map(async ([id, own]) =>
+    [...Map.groupBy(leaders, leaderIdOf)].map(async ([id, own]) =>
       ask(cluster.connectionTo(id, 'offsets'), own),
     ),
   )
@@ -377,13 +376,7 @@ function byTopic<Item, Row>(
   leaderOf: (item: Item) => Leader,
   rowOf: (item: Item) => Row,
 ): { name: string; topicId: string; partitions: Row[] }[] {
-  return [...groupBy(items, item => leaderOf(item).topic)].map(([name, own]) => {
+  return [...Map.groupBy(items, item => leaderOf(item).topic)].map(([name, own]) => {
     return { name, topicId: leaderOf(own[0] as Item).topicId, partitions: own.map(rowOf) }
   })
-}
-
-function groupBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>()
-  for (const item of items) getOrInsert(groups, keyOf(item), () => []).push(item)
-  return groups
 }

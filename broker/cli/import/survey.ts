@@ -2,7 +2,6 @@
 
 import { checked, hasErrorName, KafkaError } from '../../../loglets/kafka/errors.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { describeLogDirs } from '../../../wire/kafka/messages/brokers.ts'
 import {
   describeAcls,
@@ -75,7 +74,7 @@ export function listKnownOmissions({ importer, groupListGap }: Migration): reado
   const assumed = new Map<string, string[]>()
   for (const [name, { settings }] of copies)
     if (settings.assumed.length > 0)
-      getOrInsert(assumed, settings.assumed.join(', '), () => []).push(name)
+      assumed.getOrInsertComputed(settings.assumed.join(', '), () => []).push(name)
   return [
     ...(skipped.length > 0
       ? [

@@ -51,11 +51,8 @@ export async function start(
     }
     return
   }
-  let onRemoved = (): void => {}
-  const stopped = new Promise<void>(resolve => {
-    onRemoved = resolve
-    onStopSignal(() => resolve())
-  })
+  const { promise: stopped, resolve: onRemoved } = Promise.withResolvers<void>()
+  onStopSignal(() => onRemoved())
   const onFatal = (error: Error): void => {
     printStderr(formatFailure(error, format))
     process.exit(exitCodes.error)

@@ -30,19 +30,16 @@ export async function sendRemovalNotice(
 
 /** The receiving side. */
 export class RemovalListener {
+  private readonly removal = Promise.withResolvers<void>()
   /** Resolves when the node should stop. */
-  readonly removed: Promise<void>
-  private onRemoved = (): void => {}
+  readonly removed = this.removal.promise
   private isAnnounced = false
 
   constructor(net: Net, incarnation: string, availability: () => Availability | undefined) {
-    this.removed = new Promise(resolve => {
-      this.onRemoved = resolve
-    })
     net.handle(verb, async (_, request) => {
       if (request.incarnation !== incarnation) return {}
       this.isAnnounced = request.stage !== 'rejected'
-      if (request.stage === 'removed') this.onRemoved()
+      if (request.stage === 'removed') this.removal.resolve()
       else if (request.stage === 'rejected') availability()?.cancelRemoval()
       else await availability()?.withdrawForRemoval()
       return {}
@@ -51,6 +48,6 @@ export class RemovalListener {
 
   /** The connections may close before the second notice arrives. Without the first, the others may be mistaken. */
   onNotMember(): void {
-    if (this.isAnnounced) this.onRemoved()
+    if (this.isAnnounced) this.removal.resolve()
   }
 }

@@ -9,7 +9,6 @@ import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import { countField } from '../../../loglets/native/messages.ts'
 import type { Message, NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { type DiskCondition, diskConditions } from '../../../wire/responses/links.ts'
 import type { BrokerLogger } from '../../core/host/logger.ts'
 import type { MonitoredNet } from '../links/link-monitor.ts'
@@ -89,7 +88,7 @@ export class DiskMonitor {
 
   private monitorOf(dir: LogDir): DirMonitor {
     const { clock, net } = this.options
-    return getOrInsert(this.monitors, dir, () => {
+    return this.monitors.getOrInsertComputed(dir, () => {
       const monitor = new DirMonitor(dir, {
         clock,
         eventLoopDelayMs: () => net.eventLoopDelayMs(),

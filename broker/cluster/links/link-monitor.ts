@@ -12,7 +12,6 @@
 import { majority } from '../../../loglets/majority.ts'
 import { type Message, NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
 import type { PeerReport } from '../../core/load/bottleneck/usage.ts'
 import type { PeerNetwork } from '../node-ports.ts'
@@ -127,7 +126,7 @@ export class LinkMonitor {
   }
 
   private meterOf(node: NodeId): LinkMeter {
-    return getOrInsert(this.meters, node, () => new LinkMeter())
+    return this.meters.getOrInsertComputed(node, () => new LinkMeter())
   }
 
   private measureLink(

@@ -5,7 +5,6 @@
 // nodes therefore agree within a heartbeat. It is only a hint: a wrong view costs a reconfiguration, never a record.
 
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type {
   DiskCondition,
   LinkState,
@@ -190,7 +189,7 @@ export class LinkView {
   }
 
   private stateOf(node: NodeId): NodeState {
-    return getOrInsert(this.states, node, () => ({
+    return this.states.getOrInsertComputed(node, () => ({
       condition: 'down',
       affectedSince: undefined,
       unhealthySince: undefined,

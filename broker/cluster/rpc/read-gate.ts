@@ -5,7 +5,6 @@ import { verbs } from '../../../loglets/native/messages.ts'
 import { runRequestBytes } from '../../../loglets/native/run-reads.ts'
 import type { Message } from '../../../loglets/ports/net.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { readingBytesMax } from './peer-limits.ts'
 
 export class ReadGate {
@@ -15,8 +14,7 @@ export class ReadGate {
     { reads: number; readonly memory: WeightedSemaphore }
   >()
   /** Set while the peer's unsent replies exceed their limit. */
-  private blocked: Promise<void> | undefined
-  private unblock: () => void = () => {}
+  private blocked: PromiseWithResolvers<void> | undefined
   private isEnded = false
 
   /** Calls `serve` immediately unless the request is a read. A read is dropped if the connection ends first. */
@@ -30,13 +28,10 @@ export class ReadGate {
   }
 
   setBlocked(isBlocked: boolean): void {
-    if (isBlocked && !this.isEnded)
-      this.blocked ??= new Promise(resolve => {
-        this.unblock = resolve
-      })
-    else if (this.blocked !== undefined) {
+    if (isBlocked && !this.isEnded) this.blocked ??= Promise.withResolvers()
+    else {
+      this.blocked?.resolve()
       this.blocked = undefined
-      this.unblock()
     }
   }
 
@@ -46,13 +41,13 @@ export class ReadGate {
   }
 
   private async read(id: unknown, bytes: number, serve: () => Promise<void>): Promise<void> {
-    const loglet = getOrInsert(this.loglets, id, () => ({
+    const loglet = this.loglets.getOrInsertComputed(id, () => ({
       reads: 0,
       memory: new WeightedSemaphore(readingBytesMax),
     }))
     loglet.reads++
     await loglet.memory.run(bytes, async () => {
-      while (this.blocked !== undefined) await this.blocked
+      while (this.blocked !== undefined) await this.blocked.promise
       if (!this.isEnded) await serve()
     })
     if (--loglet.reads === 0) this.loglets.delete(id)

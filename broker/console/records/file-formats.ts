@@ -4,7 +4,7 @@
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
 import { csvField } from '../../../wire/text/csv.ts'
-import { hexOf, utf8Of } from '../format.ts'
+import { utf8Of } from '../format.ts'
 import { textOf, timeOf } from './content.ts'
 
 export interface FileFormat {
@@ -47,15 +47,12 @@ function jsonBytes(bytes: Uint8Array | null): string | { base64: string } | null
   if (bytes === null) return null
   const text = utf8Of(bytes)
   if (text !== undefined) return text
-  let binary = ''
-  for (let at = 0; at < bytes.length; at += 8192)
-    binary += String.fromCharCode(...bytes.subarray(at, at + 8192))
-  return { base64: btoa(binary) }
+  return { base64: bytes.toBase64() }
 }
 
 function csvLine(_topic: string, record: FoundRecord): string {
   const text = (bytes: Uint8Array | null, decoded?: Decoded): string =>
-    bytes === null ? '' : (textOf(bytes, decoded) ?? `0x${hexOf(bytes)}`)
+    bytes === null ? '' : (textOf(bytes, decoded) ?? `0x${bytes.toHex()}`)
   const contents = [
     text(record.key, record.decodedKey),
     text(record.value, record.decodedValue),

@@ -5,7 +5,7 @@ import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
 import { copyText } from '../clipboard.ts'
 import { escapeCharacter, fill, h } from '../dom.ts'
-import { bytes, count, hexOf, pretty, truncate } from '../format.ts'
+import { bytes, count, pretty, spacedHex, truncate } from '../format.ts'
 import { showError } from '../view.ts'
 import { textOf, timeOf } from './content.ts'
 import { urlOf } from './query.ts'
@@ -35,7 +35,7 @@ export interface RowOptions {
 
 export function recordRow(record: FoundRecord, options: RowOptions): HTMLElement {
   const { offset, partition, timestamp, truncated } = record
-  const escaped = options.text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&').replace(/":\s*/g, '": ?')
+  const escaped = options.text.split(/":\s*/).map(RegExp.escape).join('": ?')
   const pattern = escaped === '' ? undefined : new RegExp(`(${escaped})`, 'iu')
   let details: HTMLElement | undefined
   const toggle = (event: Event): void => {
@@ -59,10 +59,7 @@ export function recordRow(record: FoundRecord, options: RowOptions): HTMLElement
     if (content.length === 0 && decoded === undefined) return [tag(truncated ? '…' : 'empty')]
     const text = textOf(content, decoded, truncated)
     if (text === undefined)
-      return [
-        tag(decoded ? 'not decoded' : 'binary'),
-        new Text(hexOf(content.subarray(0, 64), ' ')),
-      ]
+      return [tag(decoded ? 'not decoded' : 'binary'), new Text(spacedHex(content.subarray(0, 64)))]
     const matchAt = pattern === undefined ? 0 : text.search(pattern)
     // A match that would be out of view moves to the middle.
     const visible = Math.min(80, innerWidth / pixelsPerCharacter)
@@ -103,7 +100,7 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
         ? hexDump(content.subarray(0, detailLengthMax / 4))
         : pretty(text, detailLengthMax).slice(0, detailLengthMax)
     const copy = async (): Promise<void> => {
-      await copyText(text ?? hexOf(content))
+      await copyText(text ?? content.toHex())
       fill(outcome, h('span', { class: 'good' }, `Copied the ${name}.`))
     }
     const size = content.length === 0 ? 'empty' : bytes(content.length)
@@ -136,7 +133,7 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
   }
 
   const headerRows = headers.slice(0, headersShownMax).flatMap(([name, content]) => {
-    const text = textOf(content, undefined, truncated) ?? `0x${hexOf(content)}`
+    const text = textOf(content, undefined, truncated) ?? `0x${content.toHex()}`
     const part = (whole: string): Node =>
       whole === '' ? tag('empty') : visibleText(truncate(whole, headerLengthMax), pattern)
     return [h('dt', {}, part(name)), h('dd', {}, part(text))]
@@ -201,7 +198,7 @@ function hexDump(content: Uint8Array): string {
   for (let at = 0; at < content.length; at += 16) {
     const line = content.subarray(at, at + 16)
     const ascii = String.fromCharCode(...line).replace(/[^ -~]/g, '.')
-    lines.push(`${at.toString(16).padStart(4, '0')}  ${hexOf(line, ' ').padEnd(47)}  ${ascii}`)
+    lines.push(`${at.toString(16).padStart(4, '0')}  ${spacedHex(line).padEnd(47)}  ${ascii}`)
   }
   return lines.join('\n')
 }

@@ -2,7 +2,7 @@
 
 import type { StreamDescription } from '../../../client/index.ts'
 import { badge, card, fill, h, heading, note, notice, refill, tiles } from '../dom.ts'
-import { bytes, count, dateTime, hexOf, seconds, truncate } from '../format.ts'
+import { bytes, count, dateTime, seconds, spacedHex, truncate } from '../format.ts'
 import { repeat, showError, type View, type ViewContext } from '../view.ts'
 
 /** About how much of an existing stream is loaded. */
@@ -84,7 +84,7 @@ function formatterFor(contentType: string): (value: Uint8Array) => string {
   if (/^text\//i.test(contentType)) return value => decoder.decode(value, { stream: true })
   const isJson = /^application\/json *(;|$)/i.test(contentType)
   return value => {
-    const line = isJson ? decoder.decode(value) : hexOf(value.subarray(0, valueLengthMax), ' ')
+    const line = isJson ? decoder.decode(value) : spacedHex(value.subarray(0, valueLengthMax))
     return `${truncate(line, valueLengthMax)}\n`
   }
 }

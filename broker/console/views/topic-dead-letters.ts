@@ -2,7 +2,6 @@
 
 import type { DeadLetter } from '../../../client/index.ts'
 import { hasCode } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
 import { type Child, field, fill, form, h, note, panel, refill } from '../dom.ts'
 import { count, counted, dateTime, displayBytes, truncate } from '../format.ts'
@@ -98,7 +97,8 @@ function replayAllAction(context: TopicContext, selection: Selection): DialogAct
       .admin()
       .listDeadLetters(topic, { ...selection, signal })) {
       if (!what.isConnected) return
-      getOrInsert(offsets, partition, () => []).push(offset)
+      if (!offsets.has(partition)) offsets.set(partition, [])
+      offsets.get(partition)?.push(offset)
       if (++total === replayedMax) break
     }
     const filters = Object.entries(selection).map(([name, value]) => `the ${name} "${value}"`)

@@ -112,10 +112,7 @@ export class Applier {
 
   /** Pauses apply until the returned function is called, for asynchronous work that needs a stable state. */
   pause(): () => void {
-    let resume = (): void => {}
-    const resumed = new Promise<void>(resolve => {
-      resume = resolve
-    })
+    const { promise: resumed, resolve: resume } = Promise.withResolvers<void>()
     this.pauses.add(resumed)
     return () => {
       this.pauses.delete(resumed)

@@ -11,7 +11,6 @@
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { evictOldest } from '../../../wire/lru.ts'
 import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
@@ -174,7 +173,7 @@ export class ConnectionLimiter {
   }
 
   private addressOf(key: string): Address {
-    return getOrInsert(this.addresses, key, () => {
+    return this.addresses.getOrInsertComputed(key, () => {
       const rate = Math.max(1, this.settings.handshakesPerSecondMax * addressShare)
       return {
         sockets: 0,

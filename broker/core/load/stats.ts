@@ -1,7 +1,6 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
 import type { ErrorCode } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isManagedTopicName } from '../../../wire/topic-name.ts'
 import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
@@ -164,7 +163,7 @@ export class GatewayStats {
 
   /** Records a completed Kafka request. */
   kafkaRequest(api: string, seconds: number): void {
-    getOrInsert(this.kafka, api, () => new Histogram()).observe(seconds)
+    this.kafka.getOrInsertComputed(api, () => new Histogram()).observe(seconds)
   }
 
   throttled(kind: ThrottleKind, seconds: number): void {

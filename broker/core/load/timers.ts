@@ -3,7 +3,6 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 
 /** After a longer pause of the process, it visits only the ticks that have callbacks. */
 const catchUpTicksMax = 1000
@@ -25,7 +24,7 @@ export class Timers {
   /** Runs `fn` once, after `ms` or slightly later. Returns a function that cancels it. */
   after(ms: number, fn: () => void): () => void {
     const at = Math.max(this.lastTick + 1, this.tickAt(this.clock.now() + ms) + 1)
-    const bucket = getOrInsert(this.buckets, at, () => new Set())
+    const bucket = this.buckets.getOrInsertComputed(at, () => new Set())
     bucket.add(fn)
     return () => bucket.delete(fn)
   }

@@ -10,7 +10,6 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { requireRead } from '../../core/security/record-key.ts'
 import {
@@ -166,7 +165,7 @@ class EventStream {
   private cursorOf(partition: number): FilterCursor | undefined {
     const { filter, http, position, topic } = this
     if (filter === undefined) return undefined
-    return getOrInsert(this.cursors, partition, () => {
+    return this.cursors.getOrInsertComputed(partition, () => {
       const state = topic.partitions[partition] as PartitionState
       const start = { state, filter, next: position.offsets.get(partition) ?? 0 }
       return http.context.filtered.open(topic, start, () => this.onCursorChange?.())

@@ -2,7 +2,6 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import {
   alterConfigs as alterApi,
   configSources,
@@ -69,7 +68,7 @@ export const describeConfigs = defineHandler({
       ctx.caller.access?.require('topic', name, 'describeConfigs')
       await ctx.topics.fresh()
       const { config } = await ctx.topics.find(name)
-      return getOrInsert(shared, JSON.stringify(config), () =>
+      return shared.getOrInsertComputed(JSON.stringify(config), () =>
         format(describeTopicConfigs(ctx.context, config, replication)),
       )
     }

@@ -84,10 +84,7 @@ export const produce = defineHandler({
 async function proposeInOrder(ctx: RequestContext, request: Request) {
   const { caller } = ctx
   const previous = caller.lastProduce
-  let release = (): void => {}
-  const proposed = new Promise<void>(resolve => {
-    release = resolve
-  })
+  const { promise: proposed, resolve: release } = Promise.withResolvers<void>()
   caller.lastProduce = proposed
   let topics: readonly ProposedTopic[]
   const scope: Scope = { validator: new BatchValidator(request.topics), policy: undefined }

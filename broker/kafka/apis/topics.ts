@@ -2,7 +2,6 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import {
@@ -90,7 +89,7 @@ async function createTopic(
     errorCode: 0,
     numPartitions: Number(result['partitions']),
     replicationFactor: replication.replicationFactor,
-    configs: getOrInsert(shared, JSON.stringify(stored), () =>
+    configs: shared.getOrInsertComputed(JSON.stringify(stored), () =>
       describeTopicConfigs(ctx.context, stored, replication),
     ),
   }

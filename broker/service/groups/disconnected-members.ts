@@ -4,7 +4,6 @@
 // member on the same machine can tell (wire/transport/process-tag.ts), and removes it. If none does, the members get a
 // warning. A check takes time linear in the size of the group, however many members have disconnected.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Timers } from '../../core/load/timers.ts'
@@ -49,7 +48,7 @@ export class DisconnectedMembers {
 
   /** @returns a function that stops the notices */
   watch(name: string, memberId: string, notify: Listener['notify']): () => void {
-    const { checks, listeners } = getOrInsert(this.groups, name, () => {
+    const { checks, listeners } = this.groups.getOrInsertComputed(name, () => {
       const watched: WatchedGroup = { listeners: new Set(), checks: 0, disconnects: new Map() }
       this.timers.after(checkMs, () => this.check(name, watched))
       return watched
@@ -94,7 +93,7 @@ function notifySameMachine(group: Group, { disconnects, listeners }: WatchedGrou
     // A static member's partitions are reserved for its restart.
     if (member.instanceId !== undefined) continue
     const machine = identifyMachine(member.id, member.client?.host)
-    if (machine !== undefined) getOrInsert(byMachine, machine, () => []).push(member.id)
+    if (machine !== undefined) byMachine.getOrInsertComputed(machine, () => []).push(member.id)
   }
   for (const { memberId, notify } of [...listeners].reverse()) {
     const machine = identifyMachine(memberId, group.members.get(memberId)?.client?.host)

@@ -5,7 +5,6 @@
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { evictOldest } from '../../../wire/lru.ts'
@@ -161,7 +160,7 @@ export class BatchConverter {
       this.cache.set(key, cached)
       return Promise.resolve(cached as T)
     }
-    return getOrInsert(this.inProgress, key, () =>
+    return this.inProgress.getOrInsertComputed(key, () =>
       convert()
         .then(converted => this.store(key, converted))
         .finally(() => this.inProgress.delete(key)),

@@ -2,7 +2,6 @@
 // all brokers. The disconnects of one event loop iteration are checked together, with one pass over a group's locks.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { parseProcessTag } from '../../../wire/transport/process-tag.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
@@ -52,7 +51,7 @@ export class DisconnectReporter implements WorkerListener {
 
   onDisconnect({ group, memberId }: WorkerRef, origin: WorkerOrigin): void {
     if (this.pending.size === 0) runSoon(this.dependencies.broker.clock, () => this.reportPending())
-    getOrInsert(this.pending, group, () => new Map()).set(memberId, origin)
+    this.pending.getOrInsertComputed(group, () => new Map()).set(memberId, origin)
   }
 
   /** See {@link DisconnectedWorkers.notify}. */

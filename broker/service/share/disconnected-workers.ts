@@ -5,7 +5,6 @@
 // can prove it (wire/transport/process-tag.ts), and the others get a warning. Connections are not in the log, so the
 // brokers send each other their changes. If one is lost, a worker waits without a warning, or gets a needless one.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
@@ -49,7 +48,7 @@ export class DisconnectedWorkers {
 
   add({ group, memberId }: WorkerRef, origin: WorkerOrigin): void {
     const at = this.broker.clock.now()
-    const { disconnects } = getOrInsert(this.groups, group, () => ({
+    const { disconnects } = this.groups.getOrInsertComputed(group, () => ({
       disconnects: new Map(),
       prunedAt: at,
     }))

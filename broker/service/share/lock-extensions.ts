@@ -3,7 +3,6 @@
 // The log only ever has the worker's own lock duration. So nothing must be undone after a disconnect, or after a crash
 // of the broker: the renewals stop, and the lock expires as usual. A worker that reconnects repeats its extensions.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import {
   logUnexpected,
@@ -65,7 +64,7 @@ export class LockExtensions {
   /** Call this once the renewals have been applied. It ignores the records that the worker does not hold. */
   add({ group, memberId }: WorkerRef, requests: readonly ExtensionRequest[]): void {
     const now = this.dependencies.broker.clock.now()
-    const worker = getOrInsert(this.workers, memberKey(group, memberId), () => ({
+    const worker = this.workers.getOrInsertComputed(memberKey(group, memberId), () => ({
       group,
       memberId,
       extensions: new Map(),

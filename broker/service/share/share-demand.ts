@@ -1,7 +1,6 @@
 // Tracks how many records the in-flight acquisitions of each share group may take. Otherwise, a single new record would
 // make every waiting member append a log entry.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { GroupWatch } from '../../core/engine/group-watch.ts'
 
@@ -34,5 +33,5 @@ export class ShareDemand {
 const demands = new WeakMap<BrokerCore, ShareDemand>()
 
 export function demandOf(broker: BrokerCore): ShareDemand {
-  return getOrInsert(demands, broker, () => new ShareDemand())
+  return demands.getOrInsertComputed(broker, () => new ShareDemand())
 }

@@ -4,7 +4,6 @@
 // that poll finds nothing, neither would the others. If it leaves the queue, to acquire or for any other reason, it
 // wakes the next one. So no wake-up is lost, and a burst spreads over the members in the order in which they came.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
 
 type Stop = () => void
@@ -28,7 +27,7 @@ export class ShareWaiter {
   private isSignaled = false
 
   constructor(broker: BrokerCore) {
-    this.queues = getOrInsert(queuesByBroker, broker, () => new Map())
+    this.queues = queuesByBroker.getOrInsertComputed(broker, () => new Map())
   }
 
   /**
@@ -38,7 +37,7 @@ export class ShareWaiter {
    */
   sleep(key: string, wake: () => void, subscribe: (signal: () => void) => readonly Stop[]): Stop {
     if (this.queue?.key !== key) this.leave()
-    const queue = getOrInsert(this.queues, key, () => ({
+    const queue = this.queues.getOrInsertComputed(key, () => ({
       key,
       waiters: new Set<ShareWaiter>(),
       stops: [],

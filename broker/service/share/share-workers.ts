@@ -2,7 +2,6 @@
 // and lists crashed ones until their locks are taken over. Each broker therefore tracks the members on its own
 // connections. The counts are for display only.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn } from '../../core/state/share/share-group.ts'
 import type { Caller } from '../caller.ts'
@@ -67,11 +66,11 @@ export class ShareWorkers {
     replayedTopics?: readonly string[],
   ): void {
     if (caller.isClosing) return
-    const ofCaller = getOrInsert(this.byCaller, caller, () => {
+    const ofCaller = this.byCaller.getOrInsertComputed(caller, () => {
       caller.onClosing(() => this.onClose(caller))
       return new Set<Worker>()
     })
-    const worker = getOrInsert(this.workers, memberKey(group, memberId), () => ({
+    const worker = this.workers.getOrInsertComputed(memberKey(group, memberId), () => ({
       group,
       memberId,
       isPersistent,
@@ -114,7 +113,7 @@ export class ShareWorkers {
     )
     const members = new Map<string, Set<string>>()
     for (const [group, memberIds] of [...this.localMembers(), ...remote]) {
-      const known = getOrInsert(members, group, () => new Set<string>())
+      const known = members.getOrInsertComputed(group, () => new Set<string>())
       for (const memberId of memberIds) known.add(memberId)
     }
     const isComplete = responses.every(({ status }) => status === 'fulfilled')
@@ -166,8 +165,8 @@ export class ShareWorkers {
       const group = broker.shareGroup(name)
       if (group === undefined) continue
       const isActive = [...idleAt.values()].some(time => now < time)
-      if (isActive || getOrInsert(holders, name, () => holdersIn(group)).has(memberId)) {
-        getOrInsert(members, name, () => []).push(memberId)
+      if (isActive || holders.getOrInsertComputed(name, () => holdersIn(group)).has(memberId)) {
+        members.getOrInsertComputed(name, () => []).push(memberId)
       }
     }
     return [...members]

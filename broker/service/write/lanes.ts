@@ -3,7 +3,6 @@
 // and be rejected as out of order.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 
 /** A request's slot in its lane. */
@@ -44,7 +43,7 @@ export class Lanes {
   enter(producerId: number, target?: LaneTarget): LaneSlot {
     // A long-lived Map would keep finished requests alive until the next major GC (in-flight-map.ts).
     if (this.index.size === 0) this.index = new Map()
-    const lanes = getOrInsert(this.index, producerId, newLanes)
+    const lanes = this.index.getOrInsertComputed(producerId, newLanes)
     let lane = lanes.get(target)
     const limit = wireLimits.producerInFlightMax
     // Batches without a producer ID are only kept in order.

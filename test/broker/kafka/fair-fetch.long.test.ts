@@ -4,7 +4,6 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
 import { RawClient, rawBatch } from '../../support/broker/gateway/raw-client.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
@@ -29,7 +28,7 @@ const ticks = 24
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const kafkaBatches = new Map<number, Uint8Array>()
 const kafkaBatch = (count: number): Uint8Array =>
-  getOrInsert(kafkaBatches, count, () => batchOf({ count }))
+  kafkaBatches.getOrInsertComputed(count, () => batchOf({ count }))
 const nativeBatch = (count: number): Uint8Array =>
   rawBatch(range(count).map(i => ({ key: `key ${i}`, value: `value ${i}` })))
 

@@ -1,6 +1,5 @@
 // A raw consumer of several topics, which checks that it gets each partition's batches in order and without a gap.
 
-import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { fetch } from '../../../wire/kafka/messages/records.ts'
 import { describeBatches } from '../../support/kafka/batches.ts'
 import type { Side } from '../../support/kafka/side.ts'
@@ -69,7 +68,7 @@ export class RawConsumer {
     const byTopic = new Map<string, { index: number; fetchOffset: number; maxBytes: number }[]>()
     for (const { index, next, topic } of listed) {
       const partition = { index, fetchOffset: next, maxBytes: partitionBytes }
-      getOrInsert(byTopic, topic, () => []).push(partition)
+      byTopic.getOrInsertComputed(topic, () => []).push(partition)
     }
     const topics = [...byTopic].map(([name, partitions]) => ({ name, partitions }))
     const session = { sessionId, sessionEpoch: order === 'session' ? epoch : -1 }

@@ -556,7 +556,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'native: a duplicated request is appended twice',
     file: 'loglets/request-deduplicator.ts',
-    find: `return getOrInsert(requests, request, run)`,
+    find: `return requests.getOrInsertComputed(request, run)`,
     replace: `return run()`,
     scenario: 'cluster',
   },
@@ -862,7 +862,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'blocks: a request that the network repeats is written twice',
     file: 'loglets/request-deduplicator.ts',
-    find: `return getOrInsert(requests, request, run)`,
+    find: `return requests.getOrInsertComputed(request, run)`,
     replace: `return run()`,
     scenario: 'block-loglet',
   },

@@ -85,7 +85,7 @@ export class KafkaReader {
 
   /** 32 hexadecimal digits. */
   uuid(): string {
-    return hexOf(this.take(16))
+    return this.take(16).toHex()
   }
 
   string(): string | null {
@@ -162,10 +162,4 @@ export class KafkaReader {
       `expected ${length} bytes or elements, but only ${this.remaining} bytes remain`,
     )
   }
-}
-
-export function hexOf(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += byte.toString(16).padStart(2, '0')
-  return text
 }

@@ -4,7 +4,6 @@
 // A request waits until its predecessor was proposed by this broker, or applied. Its body is not read until then. Apply
 // still checks each sequence number, so a request that stops waiting is rejected, and never appended out of order.
 
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import type { ApplicationRequest } from '../../../gateway/application.ts'
 import { appendOrTimeout } from '../../../service/read/fetch.ts'
 import type { Writer } from '../state/commands.ts'
@@ -40,7 +39,7 @@ export class ProducerOrder {
   ): Promise<T> {
     const { id, epoch, sequence } = request.writer
     const key = `${id} ${epoch} ${request.topic}`
-    const requests = getOrInsert(this.inFlight, key, () => new Set<InFlight>())
+    const requests = this.inFlight.getOrInsertComputed(key, () => new Set<InFlight>())
     const own: InFlight = { sequence, isProposed: false }
     const wakeSuccessor = (): void => {
       for (const each of requests) if (each.sequence === sequence + 1) each.wake?.()

@@ -4,7 +4,6 @@
 import { lastSegment } from '../../../../loglets/chain.ts'
 import { type Net, type NodeId } from '../../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import { median, sumBy } from '../../../../wire/statistics.ts'
 import type { ClusterSecond } from '../history/compare.ts'
 import { mergeLatencies, quantileMs } from '../history/latencies.ts'
@@ -145,7 +144,7 @@ export class BottleneckMonitor {
 
   private async fetch(node: NodeId): Promise<void> {
     const { round, options } = this
-    const known = getOrInsert(this.nodes, node, (): NodeReports => ({ reports: [] }))
+    const known = this.nodes.getOrInsertComputed(node, (): NodeReports => ({ reports: [] }))
     const timeoutMs = 1000 * silentSecondsMax
     try {
       const report =

@@ -1,7 +1,6 @@
 // Measures and encodes commands; command-format.ts defines the layout.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import type { Command } from '../commands.ts'
 import { removedLength } from '../restore/commands.ts'
 import { type BatchSummary, summaryBytes, writeSummary } from './batch-summary.ts'
@@ -111,7 +110,7 @@ const packedMaps = new WeakMap<Command, Uint8Array>()
 
 /** Packs a control command as a msgpack map. Call it in advance to spread the cost of proposing many commands. */
 export function packControl(command: Command): Uint8Array {
-  return getOrInsert(packedMaps, command, () => packFrame(controlFields(command)))
+  return packedMaps.getOrInsertComputed(command, () => packFrame(controlFields(command)))
 }
 
 /**

@@ -2,7 +2,6 @@
 // as much as the partitions that it moves, with no scan of all members and partitions. After a change that cannot be
 // handled incrementally, the state is rebuilt, with the same result.
 
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import { kafka4Level } from '../feature-level.ts'
 import type { Weighed } from '../heap-size.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
@@ -198,7 +197,7 @@ export class Balance implements Assignment {
   assigneesOf(topicId: number): readonly Assignee[] {
     const heaps = this.byTopic.get(topicId) ?? []
     if (heaps.length === this.heaps.size) return this.assignees
-    return getOrInsert(this.merged, heaps, () =>
+    return this.merged.getOrInsertComputed(heaps, () =>
       heaps.flatMap(heap => [...heap.assignees()]).sort((a, b) => a.rank - b.rank),
     )
   }

@@ -1,6 +1,5 @@
 // The heap that the parts of a consumer group take (heap-size.ts).
 
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import { heapWeights, sizeOf } from '../heap-size.ts'
 import type { ClassicArrangement, ClassicMemberRow } from './classic.ts'
 import { rowOf } from './classic.ts'
@@ -31,7 +30,9 @@ export function classicMembersBytes(rows: readonly ClassicMemberRow[]): number {
 export function assignmentBytes({ claims, classic, history }: Group): number {
   const classicBytes =
     classic &&
-    getOrInsert(sizes, classic, () => classicMembersBytes([...classic.members.values()].map(rowOf)))
-  const historyBytes = history && getOrInsert(sizes, history, () => sizeOf(history))
+    sizes.getOrInsertComputed(classic, () =>
+      classicMembersBytes([...classic.members.values()].map(rowOf)),
+    )
+  const historyBytes = history && sizes.getOrInsertComputed(history, () => sizeOf(history))
   return claims.size * heapWeights.claim + (classicBytes ?? 0) + (historyBytes ?? 0)
 }

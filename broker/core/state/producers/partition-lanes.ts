@@ -7,7 +7,6 @@ import { Knob } from '../../../../loglets/knob.ts'
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { laneKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
@@ -206,5 +205,5 @@ function keyOf({ producerId, topicId, partition }: Lane): Uint8Array {
 
 /** The map at `key`, which is created if it is missing. */
 function childOf<V>(parent: Map<number, Map<number, V>>, key: number): Map<number, V> {
-  return getOrInsert(parent, key, () => new Map())
+  return parent.getOrInsertComputed(key, () => new Map())
 }

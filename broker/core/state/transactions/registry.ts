@@ -2,7 +2,6 @@
 
 import { getU32, readU64 } from '../../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import type { ClassicOffset } from '../groups/commands.ts'
 import { heapWeights, reweigh, sizeOf } from '../heap-size.ts'
 import { addTo } from '../set-map.ts'
@@ -145,7 +144,7 @@ export class TransactionRegistry {
 
   /** Registers the transaction's first batch, which holds back the partition's last stable offset. */
   enter(partition: PartitionState, producerId: number, first: number): void {
-    const open = getOrInsert(this.openIn, partition, () => new Map())
+    const open = this.openIn.getOrInsertComputed(partition, () => new Map())
     open.set(producerId, first)
     this.updateUnstable(partition, open)
   }

@@ -4,7 +4,6 @@
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { walkPart } from '../../../core/batches/batch-part.ts'
 import { readStoredHeader } from '../../../core/batches/stored-batch.ts'
@@ -76,7 +75,7 @@ export class DecodedBatches {
 
   private decodeOnce(key: string, item: BatchItem, from: number): Promise<DecodedBatch> {
     const flightKey = `${key}/${from}`
-    return getOrInsert(this.inFlight, flightKey, () =>
+    return this.inFlight.getOrInsertComputed(flightKey, () =>
       this.decodeAndStore(key, item, from).finally(() => this.inFlight.delete(flightKey)),
     )
   }

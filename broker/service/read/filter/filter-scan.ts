@@ -229,8 +229,8 @@ class FilterScan implements ScanResult {
   /** Other scans with this key wait for its results, instead of reading the same batches. */
   private async readForAll(key: string, to: number): Promise<void> {
     const { scans } = this.sources
-    let onDone = (): void => {}
-    scans.set(key, new Promise(resolve => (onDone = resolve)))
+    const { promise: done, resolve: onDone } = Promise.withResolvers<void>()
+    scans.set(key, done)
     try {
       await this.read(to)
     } finally {

@@ -51,11 +51,6 @@ interface Loading {
   readonly read: PlannedRead
 }
 
-interface Waiter {
-  readonly promise: Promise<void>
-  readonly resolve: () => void
-}
-
 export class Replay implements Scanner {
   readonly broker: Context['broker']
   readonly sortedReaders = new Set<ReplayReader>()
@@ -63,7 +58,7 @@ export class Replay implements Scanner {
   private readonly partitions: () => number
   /** The readers that are behind. */
   private readonly readers = new Set<ReplayReader>()
-  private readonly waiters = new Map<ReplayReader, Waiter>()
+  private readonly waiters = new Map<ReplayReader, PromiseWithResolvers<void>>()
   /** The readers whose part of the current scan is in flight. */
   private readonly loading = new Map<ReplayReader, Loading>()
   /** The index positions of the readers that are behind. */
@@ -110,7 +105,7 @@ export class Replay implements Scanner {
   request(reader: ReplayReader): Promise<void> {
     this.readers.add(reader)
     this.scheduleCheck()
-    const waiter = this.waiters.get(reader) ?? newWaiter()
+    const waiter = this.waiters.get(reader) ?? Promise.withResolvers()
     this.waiters.set(reader, waiter)
     this.scanIfLow()
     if (this.isStalled && !this.loading.has(reader)) this.release(reader)
@@ -256,12 +251,4 @@ export class Replay implements Scanner {
       if (reader.isUsed || this.waiters.has(reader)) reader.isUsed = false
       else reader.evict()
   }
-}
-
-function newWaiter(): Waiter {
-  let resolve = (): void => {}
-  const promise = new Promise<void>(settle => {
-    resolve = settle
-  })
-  return { promise, resolve }
 }

@@ -14,7 +14,6 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { getOrInsert } from '../../../../wire/get-or-insert.ts'
 import { rootDirectory } from '../../../repo/sources.ts'
 import { toolsDirectory } from '../../../support/tools-directory.ts'
 import { java } from '../../kafka/programs.ts'
@@ -45,7 +44,7 @@ export class Driver {
   static shared(library: Library, { defer, urls }: ClientContext): Driver {
     const bootstrap = urls.map(url => new URL(url).host).join()
     const key = `${library} ${bootstrap}`
-    return getOrInsert(running, key, () => {
+    return running.getOrInsertComputed(key, () => {
       const driver = new Driver(commandLine(library, bootstrap))
       defer(() => {
         running.delete(key)
@@ -78,7 +77,7 @@ export class Driver {
 
   /** The values that a consumer has received. The array keeps growing. */
   received(name: string): string[] {
-    return getOrInsert(this.records, name, () => [])
+    return this.records.getOrInsertComputed(name, () => [])
   }
 
   /** Runs the commands in order. Resolves with the first failure, if there is one. */

@@ -5,7 +5,6 @@
 // of a decimal or a time in a string. Nothing from JSON or from a file is rounded.
 
 import type { DuckDBType } from '@duckdb/node-api'
-import { getOrInsert } from '../../../../../wire/get-or-insert.ts'
 import { cellKindOf } from '../../../../../wire/sql.ts'
 import { elementsOf, entriesOf, isJsonContainer } from '../../../../../wire/text/json-text.ts'
 import { sqlError } from '../../session/errors.ts'
@@ -200,7 +199,7 @@ export class Converter {
 
 /** A `CellKind`, or `JSON` or `VARCHAR`. So `json` is a nested type, and `text` is a time, a UUID or the like. */
 export function kindOf(type: DuckDBType): string {
-  return getOrInsert(kinds, type, () => {
+  return kinds.getOrInsertComputed(type, () => {
     const name = typeName(type)
     return /^(JSON|VARIANT)$/.test(name) ? 'JSON' : name === 'VARCHAR' ? name : cellKindOf(name)
   })
