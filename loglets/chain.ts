@@ -22,7 +22,6 @@ import {
   type MirrorNotice,
   type Promotion,
 } from './mirror-record.ts'
-import type { NodeTopology } from './native/topology.ts'
 
 export interface Segment {
   /** Increases by one per reconfiguration; never reused. */
@@ -79,6 +78,7 @@ export interface Hole {
   readonly to: Lsn
 }
 
+/** The stored value may have more fields, which each transition keeps: see chain-annotation.ts. */
 export interface Chain {
   /** Metastore version of this value. */
   readonly version: number
@@ -96,18 +96,10 @@ export interface Chain {
   readonly copyId?: string
   /** Present once a loss was accepted: the loglets that had continued the log, but are not in the chain. */
   readonly abandoned?: readonly string[]
-  /** The ids by which Kafka clients know the nodes. */
-  readonly kafkaNodeIds?: readonly (readonly [node: string, id: number])[]
-  /** The Kafka cluster id that the log had before it moved to a bucket. */
-  readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
-  /** The nodes that an operator has added, until they are members of the metastore. */
-  readonly learners?: readonly Learner[]
   /** The last restore from a backup that each node has recovered from, or has detected. */
   readonly recoveries?: readonly NodeRecovery[]
-  /** The nodes that have a rack or labels, as they last announced them. */
-  readonly topology?: readonly NodeTopology[]
   /** Present while this log has a mirror. */
   readonly mirror?: MirrorConfig
   readonly mirrorNotices?: readonly MirrorNotice[]
@@ -119,12 +111,6 @@ export interface Chain {
    */
   readonly historyEnd?: Lsn
   readonly promotion?: Promotion
-}
-
-export interface Learner {
-  readonly node: string
-  /** The URL of its peer listener. */
-  readonly url: string
 }
 
 export interface NodeRecovery {
@@ -430,17 +416,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of notes')
   if (!isListOf(chain.draining, node => typeof node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
-  if (
-    !isListOf(
-      chain.learners,
-      each => typeof each?.node === 'string' && typeof each.url === 'string',
-    )
-  )
-    throw new ChainInvalidError('the chain has an invalid list of joining nodes')
   if (!isListOf(chain.recoveries, each => typeof each?.id === 'string' && isCount(each.index)))
     throw new ChainInvalidError('the chain has an invalid list of recoveries')
-  if (!isListOf(chain.topology, each => typeof each?.node === 'string'))
-    throw new ChainInvalidError('the chain has an invalid list of racks and labels')
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
   if (chain.mirror !== undefined && !isMirrorConfig(chain.mirror))
@@ -494,7 +471,7 @@ function isRange(range: LsnRange | null): boolean {
 }
 
 /** An absent list is valid. */
-function isListOf<T>(
+export function isListOf<T>(
   list: readonly T[] | undefined,
   isValid: (item: T | null) => boolean,
 ): boolean {

@@ -1,12 +1,13 @@
 // Keeps this node's peers equal to the metastore's members and learners, and proposes the changes of member-changes.ts.
 // The metastore decides each change, so any node may safely propose it.
 
-import type { Chain, Learner } from '../../loglets/chain.ts'
+import { annotationOf } from '../../loglets/chain-annotation.ts'
 import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
 import { OutcomeUnknownError } from '../../loglets/metastore/paxos/paxos-metastore.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
+import { annotations, type Learner } from '../core/host/chain-annotations.ts'
 import { planMembers } from './member-changes.ts'
 import { changeLearners, type Membership } from './membership.ts'
 import type { Peer } from './rpc/handshake.ts'
@@ -23,11 +24,18 @@ export interface ReconcilerOptions {
 
 const checkIntervalMs = 1000
 
+/** What the chain of this version says about the nodes. */
+interface StoredMembership {
+  readonly version: number
+  readonly learners: readonly Learner[]
+  readonly draining: readonly string[]
+}
+
 export class MemberReconciler {
   private readonly options: ReconcilerOptions
   /** The instances that dialing nodes know, while they are later than this node's. */
   private readonly claims = new Map<NodeId, number>()
-  private stored: Pick<Chain, 'version' | 'learners' | 'draining'> = { version: 0 }
+  private stored: StoredMembership = { version: 0, learners: [], draining: [] }
   private wakeUp = new AbortController()
   /** Since when the members need a change. */
   private outdatedAt: number | undefined
@@ -112,10 +120,11 @@ export class MemberReconciler {
     this.options.onMembership(nodes.includes(config.self))
     if (metaStore.isVoted) {
       if (version !== this.stored.version) {
-        const { learners = [], draining = [] } = chainIn(value) ?? {}
-        this.stored = { version, learners, draining }
+        const chain = chainIn(value)
+        const learners = (chain && annotationOf(chain, annotations.learners)) ?? []
+        this.stored = { version, learners, draining: chain?.draining ?? [] }
       }
-      const learners = this.stored.learners?.filter(({ node }) => !nodes.includes(node)) ?? []
+      const learners = this.stored.learners.filter(({ node }) => !nodes.includes(node))
       const urlOf = ({ node, url }: Learner): string => config.peers.get(node) ?? url
       peers.setJoining(new Map(learners.map(each => [each.node, urlOf(each)])))
     }
@@ -128,7 +137,7 @@ export class MemberReconciler {
     const { cluster, clock } = this.options
     const { config, members, metaStore, peers, logger } = cluster
     const { isVoted } = metaStore
-    const { draining = [], learners: listed = [] } = this.stored
+    const { draining, learners: listed } = this.stored
     const up = members()
     const learners = [...peers.joining].filter(node => !draining.includes(node))
     const desired = planMembers({ members: current, up, learners, isVoted })

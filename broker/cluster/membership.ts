@@ -1,11 +1,12 @@
 // The operator's changes of the cluster's membership. member-reconciler.ts turns a node that was added into a member.
 
-import type { Learner } from '../../loglets/chain.ts'
+import { annotationOf, replaceList } from '../../loglets/chain-annotation.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
+import { annotations, type Learner } from '../core/host/chain-annotations.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { recoverySection } from './cluster-health.ts'
 import { type ClusterConfig, isPeerUrl } from './cluster-settings.ts'
@@ -67,10 +68,10 @@ export async function changeLearners(
   step: (learners: readonly Learner[]) => readonly Learner[],
 ): Promise<void> {
   const version = await annotateChain(cluster.metaStore, chain => {
-    const { learners: before = [], ...rest } = chain
+    const before = annotationOf(chain, annotations.learners) ?? []
     const learners = step(before)
     if (JSON.stringify(learners) === JSON.stringify(before)) return chain
-    return { ...rest, ...(learners.length > 0 && { learners }) }
+    return replaceList(chain, annotations.learners, learners)
   })
   if (version !== undefined) await cluster.onChainChanged(version)
 }

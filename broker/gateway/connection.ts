@@ -9,6 +9,7 @@
 // It does not interpret operations. A closed connection neither receives nor sends, but counts toward the connection
 // limit until its socket is destroyed.
 
+import { count } from '../../wire/count.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
 import { lastFrameElements } from '../../wire/frames/guard.ts'
@@ -19,7 +20,6 @@ import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { writeFrameBytesMax } from '../core/config/settings.ts'
 import type { Account } from '../core/load/account.ts'
-import { count } from '../core/load/count.ts'
 import { InFlightMemory } from '../core/load/in-flight-memory.ts'
 import { describePrincipal, type Principal } from '../core/security/principal.ts'
 import type { BalancedClient } from '../service/balance/balanced-client.ts'

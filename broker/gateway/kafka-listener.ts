@@ -2,7 +2,7 @@
 // first client, or when this broker coordinates a group whose sessions must be timed out.
 
 import type { Server, Socket } from 'node:net'
-import { count } from '../core/load/count.ts'
+import { count } from '../../wire/count.ts'
 import { deferRequest } from '../core/load/request-scheduler.ts'
 import { type Certificate } from '../core/security/certificate.ts'
 import type { ServiceContext } from '../service/context.ts'

@@ -9,7 +9,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { runAfter } from '../../loglets/ports/timers.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { nextSlice } from '../../wire/async/time-slice.ts'
-import type { MetricsPage, RenderMetrics } from '../core/load/metric-registry.ts'
+import type { MetricsPage, RenderMetrics } from '../core/stats/metric-registry.ts'
 import { writeHead } from './http/request.ts'
 
 /** Pages that are being sent. One more disconnects the scrapers of the oldest. */

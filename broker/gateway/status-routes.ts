@@ -2,10 +2,10 @@
 
 import { type IncomingMessage, type ServerResponse } from 'node:http'
 import type { LogloomError } from '../../wire/errors.ts'
-import type { RenderMetrics } from '../core/load/metric-registry.ts'
 import type { Access } from '../core/security/authorizer.ts'
 import { clusterName } from '../core/security/grant.ts'
 import { identityOf } from '../core/security/principal.ts'
+import type { RenderMetrics } from '../core/stats/metric-registry.ts'
 import { healthFor } from '../service/admin/log-admin.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { eventSubprotocol, isEventPath } from './cloud-events/event-request.ts'

@@ -2,12 +2,12 @@
 
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { count } from '../../wire/count.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { OffsetSpec } from '../core/engine/read/reader.ts'
-import { count } from '../core/load/count.ts'
 import { readDenial } from '../core/security/record-key.ts'
 import type { TimelineToken } from '../core/state/history/timeline-token.ts'
 import { beginningOf } from '../core/state/topics/managed-topics.ts'

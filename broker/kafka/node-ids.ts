@@ -3,8 +3,8 @@
 
 import { createHash } from 'node:crypto'
 import type { Chain } from '../../loglets/chain.ts'
-
-export type StoredNodeIds = NonNullable<Chain['kafkaNodeIds']>
+import { annotationOf, withAnnotation } from '../../loglets/chain-annotation.ts'
+import { annotations, type StoredNodeIds } from '../core/host/chain-annotations.ts'
 
 /** A node that has left keeps its id until this many newer ones have left too. */
 const formerNodesMax = 64
@@ -31,12 +31,15 @@ export function assignNodeIds(
 
 /** Returns the same chain if it has the ids of all these nodes. */
 export function withNodeIds(chain: Chain, nodes: readonly string[]): Chain {
-  const { kafkaNodeIds: stored = [] } = chain
+  const stored = annotationOf(chain, annotations.kafkaNodeIds) ?? []
   const known = new Map(stored)
   if (nodes.every(node => known.has(node))) return chain
   const ids = assignNodeIds(nodes, stored)
   const former = stored.filter(([node]) => !ids.has(node)).slice(-formerNodesMax)
-  return { ...chain, version: chain.version + 1, kafkaNodeIds: [...former, ...ids] }
+  return withAnnotation({ ...chain, version: chain.version + 1 }, annotations.kafkaNodeIds, [
+    ...former,
+    ...ids,
+  ])
 }
 
 export function hashNodeId(node: string): number {

@@ -15,7 +15,7 @@ import {
 } from '../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
 import { setMaxTimestamp, wrapInPlace } from '../core/batches/stored-batch.ts'
-import { withoutStack } from '../core/load/without-stack.ts'
+import { withoutStack } from '../core/host/without-stack.ts'
 import { copyBelowBytes as entryCopyBelowBytes } from '../core/state/entry/entry-writer.ts'
 import type { WritePolicy } from '../service/write/write-policy.ts'
 import { ApiError, kafkaError } from './errors.ts'

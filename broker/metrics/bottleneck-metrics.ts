@@ -1,7 +1,7 @@
 // The bottleneck is that of the whole cluster, so only the maintenance leader exports it.
 
 import type { BrokerCore } from '../core/api.ts'
-import type { GatewayStats } from '../core/load/stats.ts'
+import type { GatewayStats } from '../core/stats/stats.ts'
 import type { Families } from './families.ts'
 
 export function bottleneckMetrics(

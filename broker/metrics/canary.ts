@@ -8,7 +8,7 @@ import { isDecision, type ProposalOutcome } from '../core/engine/proposal.ts'
 import { readPage } from '../core/engine/read/read-range.ts'
 import { logUnexpected } from '../core/host/background-proposals.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { Histogram } from '../core/load/stats.ts'
+import { Histogram } from '../core/stats/stats.ts'
 import { rejectionError } from '../service/propose.ts'
 import { produceCommand, proposeBatches } from '../service/write/append.ts'
 

@@ -2,9 +2,9 @@
 // series.
 
 import type { BrokerCore } from '../core/api.ts'
-import type { Counts, MetricRegistry, Series } from '../core/load/metric-registry.ts'
-import type { GatewayStats, Histogram } from '../core/load/stats.ts'
 import type { Steps } from '../core/state/steps.ts'
+import type { Counts, MetricRegistry, Series } from '../core/stats/metric-registry.ts'
+import type { GatewayStats, Histogram } from '../core/stats/stats.ts'
 import { formatLabels, type MetricType, type TextWriter } from './text-format.ts'
 
 export interface MetricDescription {

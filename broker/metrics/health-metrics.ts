@@ -2,7 +2,7 @@
 
 import type { BrokerCore } from '../core/api.ts'
 import { findingCodes } from '../core/host/finding-codes.ts'
-import type { MetricRegistry } from '../core/load/metric-registry.ts'
+import type { MetricRegistry } from '../core/stats/metric-registry.ts'
 
 /** Each code always has a series, so that a query can tell a healthy broker from one that reports no codes. */
 export function healthMetrics(registry: MetricRegistry, broker: Pick<BrokerCore, 'health'>): void {

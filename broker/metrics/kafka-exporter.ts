@@ -1,9 +1,9 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
-import { labelCap, overflowLabel } from '../core/load/metric-registry.ts'
 import { memberCount } from '../core/state/groups/classic.ts'
 import type { Steps } from '../core/state/steps.ts'
+import { labelCap, overflowLabel } from '../core/stats/metric-registry.ts'
 import type { MetricSources } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'

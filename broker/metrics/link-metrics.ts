@@ -8,7 +8,7 @@ import {
 } from '../../wire/responses/links.ts'
 import type { LinkView } from '../cluster/links/link-view.ts'
 import type { PeerStatus } from '../cluster/rpc/peer-net.ts'
-import type { Series } from '../core/load/metric-registry.ts'
+import type { Series } from '../core/stats/metric-registry.ts'
 import type { Families } from './families.ts'
 import type { LogDirSources } from './log-dir-metrics.ts'
 

@@ -4,9 +4,9 @@
 import type { RepairStats } from '../../loglets/native/backfill/repair-messages.ts'
 import type { Replication } from '../cluster/repair/replication.ts'
 import type { BrokerCore } from '../core/api.ts'
-import { latencyBuckets } from '../core/load/stats.ts'
 import type { CleaningStats } from '../core/maintenance/cleaner/cleaner.ts'
 import type { TieringState } from '../core/maintenance/tiering/tiering.ts'
+import { latencyBuckets } from '../core/stats/stats.ts'
 import type { Families } from './families.ts'
 import { type LogStats, syncBuckets } from './log-stats.ts'
 

@@ -1,8 +1,8 @@
 // Log counters, kept as plain numbers and converted to metrics at scrape time.
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
-import { count } from '../core/load/count.ts'
-import { Histogram, latencyBuckets } from '../core/load/stats.ts'
+import { count } from '../../wire/count.ts'
+import { Histogram, latencyBuckets } from '../core/stats/stats.ts'
 
 /** Bucket bounds of the fdatasync histogram, in seconds. */
 export const syncBuckets = [0.0001, 0.00025, ...latencyBuckets] as const

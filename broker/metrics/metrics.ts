@@ -2,9 +2,9 @@
 // prom-client provides only the metrics of the process.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import type { MetricRegistry, RenderMetrics } from '../core/load/metric-registry.ts'
-import { latencyBuckets } from '../core/load/stats.ts'
 import type { Steps } from '../core/state/steps.ts'
+import type { MetricRegistry, RenderMetrics } from '../core/stats/metric-registry.ts'
+import { latencyBuckets } from '../core/stats/stats.ts'
 import { type BackendSources, backendMetrics } from './backend-metrics.ts'
 import { bottleneckMetrics } from './bottleneck-metrics.ts'
 import type { CanaryStats } from './canary.ts'

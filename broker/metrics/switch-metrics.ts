@@ -3,7 +3,7 @@
 
 import type { LoadWindow, SwitchComparison } from '../../wire/load-history.ts'
 import type { BrokerCore } from '../core/api.ts'
-import type { GatewayStats } from '../core/load/stats.ts'
+import type { GatewayStats } from '../core/stats/stats.ts'
 import type { Families } from './families.ts'
 
 const switchLabels = ['segment', 'from_kind', 'to_kind'] as const

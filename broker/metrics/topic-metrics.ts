@@ -1,8 +1,8 @@
 // Topic metrics: partitions, offsets and sizes. As with groups, only one broker per cluster exports them, because all
 // brokers have the same state.
 
-import { cappedSeries, type Series } from '../core/load/metric-registry.ts'
 import type { TopicState } from '../core/state/topics/topics.ts'
+import { cappedSeries, type Series } from '../core/stats/metric-registry.ts'
 import type { Families, MetricSources } from './families.ts'
 import { exportedTopics } from './scans.ts'
 

@@ -2,14 +2,14 @@
 
 import type { LoadControl } from '../core/load/load-control.ts'
 import { heldKinds } from '../core/load/memory-budget.ts'
-import { labelCap } from '../core/load/metric-registry.ts'
+import { labelCap } from '../core/stats/metric-registry.ts'
 import {
   byteBuckets,
   type GatewayStats,
   latencyBuckets,
   recordBuckets,
   type TopicTraffic,
-} from '../core/load/stats.ts'
+} from '../core/stats/stats.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
 
 /** A client can choose any close code from 3000 to 4999. */

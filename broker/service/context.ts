@@ -1,6 +1,6 @@
 // The dependencies that all request handlers share, and the signature of a handler.
 
-import type { Chain, Segment } from '../../loglets/chain.ts'
+import type { Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
@@ -15,14 +15,15 @@ import type {
 import type { BrokerCore } from '../core/api.ts'
 import type { TopicSettings } from '../core/config/topic-settings.ts'
 import type { VerifyResult } from '../core/engine/verify-log.ts'
+import { type StoredNodeIds } from '../core/host/chain-annotations.ts'
 import type { LoadControl } from '../core/load/load-control.ts'
 import type { ReadAheadBudget } from '../core/load/read-ahead-budget.ts'
-import type { GatewayStats } from '../core/load/stats.ts'
 import type { SchemaDecoder } from '../core/schemas/schema-decoder.ts'
 import type { Authenticator } from '../core/security/authenticator.ts'
 import type { Authorizer } from '../core/security/authorizer.ts'
 import type { Denial } from '../core/security/denial-log.ts'
 import type { SnapshotImageCache } from '../core/snapshot/image-cache.ts'
+import type { GatewayStats } from '../core/stats/stats.ts'
 import type { ApplicationContext } from './application-context.ts'
 import type { ClientBalancer } from './balance/client-balancer.ts'
 import type { Call, Caller } from './caller.ts'
@@ -172,7 +173,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly kafkaClusterId?: string | undefined
   /** See `Chain.copyId`. */
   readonly storageCopyId?: string | undefined
-  readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
+  readonly kafkaNodeIds?: (() => StoredNodeIds | undefined) | undefined
   /** Monotonic time in ms. */
   readonly startedAt: number
   /** Oldest first. */

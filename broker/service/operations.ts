@@ -2,7 +2,7 @@
 // requests to these; protocol.md describes them.
 
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { Api } from '../core/load/stats.ts'
+import type { Api } from '../core/load/apis.ts'
 import type { AclOperation } from '../core/security/grant.ts'
 import {
   closeConnection,

@@ -7,7 +7,7 @@ import { checkTopicName, isReplayTopicName, isReservedTopicName } from '../../wi
 import type { BrokerCore } from '../core/api.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { partitionOf } from '../core/engine/read/reader.ts'
-import { withoutStack } from '../core/load/without-stack.ts'
+import { withoutStack } from '../core/host/without-stack.ts'
 import type { Access } from '../core/security/authorizer.ts'
 import type { Principal } from '../core/security/principal.ts'
 import type { PartitionState, TopicState } from '../core/state/topics/topics.ts'

@@ -2,7 +2,7 @@
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import type { GatewayStats } from '../core/load/stats.ts'
+import type { GatewayStats } from '../core/stats/stats.ts'
 import type { LogStats } from '../metrics/log-stats.ts'
 
 export interface LogObserver {

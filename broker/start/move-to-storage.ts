@@ -9,6 +9,7 @@
 // chain (forwarding-metastore.ts), and when they are restarted, only step 6 is left.
 
 import { type Chain, decodeChain, logletsOf } from '../../loglets/chain.ts'
+import { withAnnotation } from '../../loglets/chain-annotation.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
@@ -25,6 +26,7 @@ import { ownChainOf } from '../cluster/standalone-log.ts'
 import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
 import { type OpenBackends, openBackends } from '../core/backends/open-backends.ts'
 import type { Settings } from '../core/config/settings.ts'
+import { annotations } from '../core/host/chain-annotations.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
 import { nodeSteps, standaloneSteps } from './core-steps.ts'
 import {
@@ -115,7 +117,11 @@ class Move {
         old.kind === 'standalone' ? withoutLocalSegments(decodeChain(value)) : decodeChain(value)
       // An operator may have switched the log through another node.
       requireMovedSegments(chain, storage)
-      return { ...chain, location: locationOf(storage), kafkaClusterId: old.kafkaClusterId }
+      return withAnnotation(
+        { ...chain, location: locationOf(storage) },
+        annotations.kafkaClusterId,
+        old.kafkaClusterId,
+      )
     }
     const identity = { name: storage, node: directory.nodeId, store: old.logId }
     await this.retry(() => handOver({ ...identity, from, to: this.openBucket(), prepare }))

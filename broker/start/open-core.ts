@@ -3,6 +3,7 @@
 import { randomInt } from 'node:crypto'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { Chain } from '../../loglets/chain.ts'
+import { annotationOf } from '../../loglets/chain-annotation.ts'
 import type { FileSorter } from '../../loglets/file/sorted/file-sorter.ts'
 import { isUnusable } from '../../loglets/native/faulty-disks.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
@@ -26,6 +27,7 @@ import type { Settings } from '../core/config/settings.ts'
 import type { BrokerOptions } from '../core/engine/broker-options.ts'
 import type { Task } from '../core/host/background-tasks.ts'
 import { BootClock } from '../core/host/boot-clock.ts'
+import { annotations } from '../core/host/chain-annotations.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import { diskFindings } from '../core/host/disk-space.ts'
 import { ephemeralDisk } from '../core/host/ephemeral-disk.ts'
@@ -35,12 +37,12 @@ import { describeLogDirs, logDirFindings } from '../core/host/log-dir-status.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { packageVersion } from '../core/host/package-version.ts'
 import type { MemoryBudget } from '../core/load/memory-budget.ts'
-import { GatewayStats } from '../core/load/stats.ts'
 import { createSorter } from '../core/maintenance/sorting/create-sorter.ts'
 import { type AdminToken, reconcileNewToken } from '../core/security/admin-token.ts'
 import type { StateApplication } from '../core/state/application.ts'
 import { MemoryStore } from '../core/state/store/memory-store.ts'
 import type { StateStore } from '../core/state/store/store.ts'
+import { GatewayStats } from '../core/stats/stats.ts'
 import type { Application } from '../gateway/application.ts'
 import { LogStats } from '../metrics/log-stats.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
@@ -352,7 +354,8 @@ function createBrokerOptions(
         ...(directory === undefined ? [] : [directory.store]),
         ...(cluster?.metaStore.members ?? []).flatMap(member => member.split('@').slice(1)),
       ],
-      kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId ?? nodeId,
+      kafkaClusterId:
+        annotationOf(log.chain, annotations.kafkaClusterId) ?? config?.clusterId ?? nodeId,
       cluster: cluster && mirrorPeersOf(cluster),
     },
     prove: async spec => {

@@ -1,11 +1,13 @@
 // Creates the part of a broker that clients reach, with its authenticator and its metrics.
 
 import { randomBytes } from 'node:crypto'
+import { annotationOf } from '../../loglets/chain-annotation.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import type { OpenBackends } from '../core/backends/open-backends.ts'
 import { inheritRetention } from '../core/config/retention-defaults.ts'
 import type { Settings } from '../core/config/settings.ts'
+import { annotations } from '../core/host/chain-annotations.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { packageCommit, packageVersion } from '../core/host/package-version.ts'
@@ -59,9 +61,9 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
     directory: directory && { path: directory.path, copyId: directory.origin.copyId },
     disk: directory && nodeDisk(directory.path),
     logDirs: logDirStatus,
-    kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
+    kafkaClusterId: annotationOf(log.chain, annotations.kafkaClusterId) ?? config?.clusterId,
     storageCopyId: log.chain.copyId,
-    kafkaNodeIds: () => log.chain.kafkaNodeIds,
+    kafkaNodeIds: () => annotationOf(log.chain, annotations.kafkaNodeIds),
     openKafka: async context => {
       const { KafkaAdapter } = await import('../kafka/adapter.ts')
       return new KafkaAdapter(context)

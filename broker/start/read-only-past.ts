@@ -20,6 +20,7 @@ import {
   rebuildPast,
 } from '../core/engine/undo/rebuild-past.ts'
 import { findOldest } from '../core/engine/undo/window-plan.ts'
+import { hasMovedToBucket } from '../core/host/chain-annotations.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { PastSnapshot } from '../core/snapshot/past-snapshot.ts'
 import { securityRanges } from '../core/state/store/keys.ts'
@@ -43,7 +44,7 @@ export async function loadPast(options: LoadPastOptions, asOf: AsOf): Promise<Pa
   const security = replaceSecurity(store)
   await log.refreshTrimPoint()
   if (log.chain.historyEnd !== undefined)
-    log.observeTrim(lsn((await log.checkCompleteness(tail))?.lostHistoryEnd ?? 0))
+    log.observeTrim(lsn((await log.checkCompleteness(tail, hasMovedToBucket))?.lostHistoryEnd ?? 0))
   const points = datePoints(today)
   const { corrections } = today.time
   const correctTime = (time: number, at: number): number => corrections.correct(time, at)

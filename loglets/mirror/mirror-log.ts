@@ -126,17 +126,16 @@ export class MirrorLog {
     return this.completeTail === undefined && this.tail === this.trimPoint
   }
 
-  /** Creates an empty mirror that begins at `start`, in a metastore without a value. */
+  /** Creates an empty mirror that begins at `start`, in a metastore without a value. See chain-annotation.ts. */
   async create(
     start: Lsn,
-    identity: Pick<Chain, 'kafkaClusterId'>,
+    annotate: (chain: Chain) => Chain,
     source: Pick<MirrorSource, 'hasTimelines' | 'directoryCopyIds'>,
   ): Promise<void> {
     const { id, spec } = this.options
     const first = firstChain(await this.createSegment(0))
     const chain = validate({
-      ...first,
-      ...identity,
+      ...annotate(first),
       segments: [{ ...lastSegment(first), start }],
       checkpoints: [],
       location: locationOf(spec),

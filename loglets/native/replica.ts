@@ -35,17 +35,17 @@ export interface StoreRequest {
   /** Position of the first entry. */
   readonly at: number
   readonly entries: readonly Entry[]
-  /** Bypasses the seal, which must be durable: the entries come from another server, where a checkTail found them. */
+  /** A repair bypasses the seal, which must be durable. Its entries come from a server where a checkTail found them. */
   readonly repair: boolean
 }
 
-/** Gets an error if the storage has failed. */
+/** The callback gets an error if the storage has failed. */
 export type StoreCallback = (status: StoreStatus | Error) => void
 
 export interface ReplicaOptions {
-  /** It acks before it syncs. */
+  /** Whether the replica acknowledges entries before it has synced them. */
   readonly acksEarly: boolean
-  /** A power failure may have destroyed entries past its tail. */
+  /** Whether a power failure may have destroyed entries past the replica's tail. */
   readonly cut: boolean
   /** Default: `intact`. */
   readonly standing?: () => Standing
@@ -55,11 +55,11 @@ export class Replica {
   readonly files: ReplicaFiles
   /** See {@link ReplicaState.end}. */
   end: number | undefined
-  /** The end of the last entries that it could not write, or that the sequencer has skipped. */
+  /** The end of the last entries that this replica could not write, or that the sequencer has skipped. */
   missed = 0
   private readonly loglet: FileLoglet
   private readonly incarnation: string
-  /** Kept in memory only: after a restart, only trimmed positions are known to be committed. */
+  /** The global tail is kept in memory only: after a restart, only trimmed positions are known to be committed. */
   private readonly known: TailWatch
   private readonly local: TailWatch
   private staged: number
@@ -68,7 +68,7 @@ export class Replica {
   private writeError: Error | undefined
   private sealing = false
   private isFollowing = false
-  /** Set once a reader has said where the heads start, and until the seal. */
+  /** The cache exists from the first request that says where the heads start, until the seal. */
   private heads: HeadCache | undefined
   private waiters: { readonly end: number; readonly done: StoreCallback }[] = []
 
@@ -124,7 +124,7 @@ export class Replica {
     return this.options.standing?.() ?? 'intact'
   }
 
-  /** The first position that it has not received. */
+  /** The first position that this replica has not received. */
   get next(): number {
     return this.staged
   }
@@ -139,7 +139,7 @@ export class Replica {
     const { at, entries, repair } = request
     const standing = repair ? 'intact' : this.standing
     if (standing === 'unknown') return done(restoredError())
-    // It may have forgotten its seal.
+    // A restored replica may have forgotten its seal.
     if (standing !== 'intact') return this.refuseBySeal(done)
     const refusal = this.findRefusal(request)
     if (refusal !== undefined) return done(refusal)
@@ -181,7 +181,7 @@ export class Replica {
     return this.state
   }
 
-  /** Durable once resolved. Running writes finish first. */
+  /** Resolves once the seal is durable. Running writes finish first. */
   async seal(): Promise<ReplicaState> {
     this.sealing = true
     try {
@@ -192,7 +192,7 @@ export class Replica {
     }
     const { tail } = await this.loglet.checkTail()
     this.local.merge(tail, true)
-    // Ends the waits for the global tail too.
+    // The seal ends the waits for the global tail too.
     this.known.merge(0, true)
     this.heads = undefined
     return this.state
@@ -238,7 +238,7 @@ export class Replica {
     return this.headCache(offset)?.read(from, to, maxBytes) ?? []
   }
 
-  /** Undefined after the seal. */
+  /** The cache of the heads that start at `offset`; undefined after the seal. */
   headCache(offset: number): HeadCache | undefined {
     if (this.local.sealed) return undefined
     if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
@@ -275,7 +275,7 @@ export class Replica {
   /** Starts writing the entries that are not staged yet. */
   private stage(at: number, entries: readonly Entry[], repair: boolean): void {
     if (at > this.staged) {
-      // Allowed by `knownTail`: the entries in between are committed on other servers.
+      // `knownTail` allows the skip: the entries in between are committed on other servers.
       this.files.onSkip(this.staged, at)
       this.staged = at
       this.trackWrite(this.loglet.skipTo(position(at)), at)

@@ -33,6 +33,8 @@ export interface CompletenessOptions {
   readonly applied: number
   /** See `VirtualLogOptions.isAlone`. */
   readonly isAlone: boolean
+  /** Whether the log has moved to its bucket, so that a segment may have been lost before. Default: it has not. */
+  readonly hasMoved?: ((chain: Chain) => boolean) | undefined
   /** Unless something is missing, sealed segments that no replay needs are skipped after this time. */
   readonly timeoutMs?: number | undefined
 }
@@ -153,12 +155,10 @@ class Pass {
    * gave it the bucket's spec but no objects, and it reads as lost.
    */
   private predatesMove(segment: Segment): boolean {
-    const { kafkaClusterId, location, mirrorOf, promotion } = this.chain
     return (
-      kafkaClusterId !== undefined &&
-      (mirrorOf ?? promotion) === undefined &&
+      this.options.hasMoved?.(this.chain) === true &&
       segment.placement === undefined &&
-      locationOf(segment.spec) === location
+      locationOf(segment.spec) === this.chain.location
     )
   }
 

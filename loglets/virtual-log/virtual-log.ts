@@ -40,7 +40,7 @@ import { AppendError } from './append-error.ts'
 import { type ChainUsage, measureChain } from './chain-capacity.ts'
 import { ChainView } from './chain-view.ts'
 import { CheckpointStore } from './checkpoint-store.ts'
-import { type Completeness, checkCompleteness } from './completeness.ts'
+import { type Completeness, type CompletenessOptions, checkCompleteness } from './completeness.ts'
 import { withDraining } from './draining.ts'
 import { chainAnnotated, type VirtualLogEvent } from './events.ts'
 import { Follower } from './follow.ts'
@@ -411,12 +411,15 @@ export class VirtualLog {
   }
 
   /** Looks for missing objects, given a state at `applied`; undefined if no segment is on an object store. */
-  async checkCompleteness(applied: number): Promise<Completeness | undefined> {
+  async checkCompleteness(
+    applied: number,
+    hasMoved?: CompletenessOptions['hasMoved'],
+  ): Promise<Completeness | undefined> {
     const { view, isAlone, registry } = this
     const { clock } = view.options
     if (!this.chain.segments.some(({ spec }) => registry.canInspect(spec))) return undefined
     const readChain = (): Promise<Chain> => this.refresh()
-    const checked = checkCompleteness({ readChain, registry, clock, applied, isAlone })
+    const checked = checkCompleteness({ readChain, registry, clock, applied, isAlone, hasMoved })
     return abortable(checked, view.closing.signal)
   }
 

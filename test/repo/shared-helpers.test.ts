@@ -25,8 +25,10 @@ function acceptsAndConnects(code: string): boolean {
   return accepts && connects
 }
 
-it('only temp-directory.ts calls mkdtemp', () => {
-  const callers = files.filter(file => /\bmkdtemp/.test(codeOf(file)))
+it('only temp-directory.ts calls mkdtemp, outside the harness', () => {
+  const callers = files.filter(
+    file => !file.startsWith('test/harness/') && /\bmkdtemp/.test(codeOf(file)),
+  )
   expect(callers).toEqual(['test/support/temp-directory.ts'])
 })
 

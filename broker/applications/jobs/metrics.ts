@@ -2,8 +2,8 @@
 // counts.
 
 import { type JobQueueListing, listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
-import { cappedSeries, type MetricRegistry } from '../../core/load/metric-registry.ts'
-import { latencyBuckets } from '../../core/load/stats.ts'
+import { cappedSeries, type MetricRegistry } from '../../core/stats/metric-registry.ts'
+import { latencyBuckets } from '../../core/stats/stats.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import { describeQueue, jobTopics } from './counts.ts'
 import type { Scheduler } from './scheduler.ts'

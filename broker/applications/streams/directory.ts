@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkStreamName, streamNameOf } from '../../../wire/streams.ts'
-import { withoutStack } from '../../core/load/without-stack.ts'
+import { withoutStack } from '../../core/host/without-stack.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import { streamState } from './state/stream-machine.ts'

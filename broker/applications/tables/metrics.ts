@@ -1,7 +1,7 @@
 // Table metrics (docs/reference/metrics.md). All brokers have the same rows, so only the maintenance leader reports
 // their size.
 
-import { cappedSeries, type MetricRegistry } from '../../core/load/metric-registry.ts'
+import { cappedSeries, type MetricRegistry } from '../../core/stats/metric-registry.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import { expiredRows } from './expiry.ts'
 import { usedBytes } from './size-limit.ts'

@@ -2,9 +2,9 @@
 // requests. The protocol has no error messages and no close reasons, so those go to the broker's log.
 
 import type { Socket } from 'node:net'
+import { count } from '../../../wire/count.ts'
 import type { ConnectionDescription } from '../../../wire/responses/broker.ts'
 import { JuteError } from '../../../wire/zookeeper/jute.ts'
-import { count } from '../../core/load/count.ts'
 import { type Input, InputMemory } from '../../core/load/input-memory.ts'
 import type { ResponseBudget } from '../../core/load/response-memory.ts'
 import { anonymous } from '../../core/security/principal.ts'

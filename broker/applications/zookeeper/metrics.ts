@@ -1,7 +1,7 @@
 // The counters of the ZooKeeper port, and its metrics (docs/reference/metrics.md).
 
-import { count } from '../../core/load/count.ts'
-import type { MetricRegistry } from '../../core/load/metric-registry.ts'
+import { count } from '../../../wire/count.ts'
+import type { MetricRegistry } from '../../core/stats/metric-registry.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperState } from './state/machine.ts'
 import { failures, opCodes } from './state/protocol.ts'

@@ -8,9 +8,9 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { count } from '../../../wire/count.ts'
 import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
-import { count } from '../../core/load/count.ts'
 import type { Reservation, ResponseBudget } from '../../core/load/response-memory.ts'
 import { closeCode } from '../../gateway/connection.ts'
 import type { ServiceContext } from '../../service/context.ts'

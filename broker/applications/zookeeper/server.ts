@@ -1,8 +1,8 @@
 // What the ZooKeeper connections of one broker share. It passes the machine's events and results on to them.
 
 import type { Socket } from 'node:net'
+import { count } from '../../../wire/count.ts'
 import { LogThrottle } from '../../core/host/log-throttle.ts'
-import { count } from '../../core/load/count.ts'
 import type { SharedPort } from '../../gateway/protocol-detection.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeLeaseCommand } from '../leases/propose.ts'

@@ -5,11 +5,13 @@
 // no replicas, and store nothing.
 
 import type { Chain } from '../../../loglets/chain.ts'
+import { annotationOf, replaceList } from '../../../loglets/chain-annotation.ts'
 import { type NodeTopology, pickTopology } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { annotations } from '../../core/host/chain-annotations.ts'
 import { LogThrottle } from '../../core/host/log-throttle.ts'
 import { isPlacementLeader } from '../placement-monitor.ts'
 import type { NodeMembership } from './node-membership.ts'
@@ -40,9 +42,10 @@ export class ClusterTopology {
   of(node: NodeId): NodeTopology {
     const { config, log } = this.options.membership
     if (node === config.self) return config.topology
-    const known =
-      this.options.lastSeen(node) ?? log?.chain.topology?.find(each => each.node === node)
-    return known ?? { node }
+    const seen = this.options.lastSeen(node)
+    if (seen !== undefined) return seen
+    const stored = log && annotationOf(log.chain, annotations.topology)
+    return stored?.find(each => each.node === node) ?? { node }
   }
 
   /** Brings the chain up to date in the background. Call it when the members or the chain have changed. */
@@ -101,7 +104,7 @@ function withTopology(
   up: readonly NodeTopology[],
   nodes: ReadonlySet<NodeId>,
 ): Chain {
-  const { topology: stored = [], ...rest } = chain
+  const stored = annotationOf(chain, annotations.topology) ?? []
   const live = up.map(pickTopology)
   const isStored = (member: NodeTopology): boolean => {
     const { node } = member
@@ -111,5 +114,5 @@ function withTopology(
   if (live.every(isStored)) return chain
   const down = stored.filter(({ node }) => nodes.has(node) && !up.some(each => each.node === node))
   const topology = [...down, ...live.filter(({ rack, labels }) => rack ?? labels)]
-  return { ...rest, version: chain.version + 1, ...(topology.length > 0 && { topology }) }
+  return replaceList({ ...chain, version: chain.version + 1 }, annotations.topology, topology)
 }

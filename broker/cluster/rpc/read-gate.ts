@@ -19,11 +19,12 @@ export class ReadGate {
 
   /** Calls `serve` immediately unless the request is a read. A read is dropped if the connection ends first. */
   run(verb: string, body: Message, serve: () => Promise<void>): Promise<void> {
-    if (verb === verbs.read) return this.read(body['id'], sizeOf(body['maxBytes']), serve)
-    if (verb === verbs.runs) return this.read(body['id'], sizeOf(2 * runRequestBytes), serve)
+    if (verb === verbs.read) return this.read(body['id'], clampReadBytes(body['maxBytes']), serve)
+    if (verb === verbs.runs)
+      return this.read(body['id'], clampReadBytes(2 * runRequestBytes), serve)
     if (verb !== verbs.slices || !Array.isArray(body['slices'])) return serve()
     let bytes = 0
-    for (const slice of body['slices']) bytes += Array.isArray(slice) ? sizeOf(slice[2]) : 0
+    for (const slice of body['slices']) bytes += Array.isArray(slice) ? clampReadBytes(slice[2]) : 0
     return this.read(body['id'], bytes, serve)
   }
 
@@ -54,7 +55,7 @@ export class ReadGate {
   }
 }
 
-/** The handler rejects an invalid size. */
-function sizeOf(value: unknown): number {
+/** The memory to reserve for a requested size. An invalid size needs none, because the handler rejects it. */
+function clampReadBytes(value: unknown): number {
   return typeof value === 'number' && value > 0 ? Math.min(value, readingBytesMax / 4) : 0
 }

@@ -16,6 +16,7 @@ import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { taskDone } from '../host/background-tasks.ts'
+import { hasMovedToBucket } from '../host/chain-annotations.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { isTransient } from './unavailable.ts'
 
@@ -42,7 +43,7 @@ const laterBlocksHint =
 export async function checkStore(options: CheckStoreOptions): Promise<Loss | undefined> {
   const { acceptLoss, logger, registry, isAlone, applied } = options
   const timeoutMs = acceptLoss === '' ? checkTimeoutMs : undefined
-  const found = await checkCompleteness({ ...options, timeoutMs })
+  const found = await checkCompleteness({ ...options, timeoutMs, hasMoved: hasMovedToBucket })
   const { chain, missing, stateAt, trimmedTo, unchecked } = found
   if (unchecked.length > 0 || found.absent.length > 0 || found.lostHistoryEnd > 0)
     options.onDeferred?.()
@@ -86,7 +87,7 @@ export async function finishStoreCheck(
   applied: number,
   onMissing: (lsn: number, detail: string) => void,
 ): Promise<typeof taskDone> {
-  const found = await log.checkCompleteness(applied)
+  const found = await log.checkCompleteness(applied, hasMovedToBucket)
   const { missing = [], absent = [], unchecked = [], lostHistoryEnd = 0 } = found ?? {}
   log.observeTrim(lsn(lostHistoryEnd))
   for (const range of [...missing, ...absent]) {
@@ -102,7 +103,8 @@ export async function findMissingObjects(
   applied: number,
 ): Promise<readonly DamagedRange[]> {
   try {
-    const { missing = [], unchecked = [] } = (await log.checkCompleteness(applied)) ?? {}
+    const { missing = [], unchecked = [] } =
+      (await log.checkCompleteness(applied, hasMovedToBucket)) ?? {}
     return [
       ...missing.map(range => {
         const { from, to } = range

@@ -8,6 +8,7 @@ import { backendOf } from '../../../loglets/durability.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { hasMovedToBucket } from '../host/chain-annotations.ts'
 import { describeMissing } from './check-store.ts'
 
 /** How long a position has to stay unreadable to count as lost. */
@@ -47,7 +48,8 @@ export class RemoteGaps {
   /** Call it after {@link confirm}. @throws LOG_LOST if the positions are missing rather than corrupt */
   async rejectMissing(log: VirtualLog, from: Lsn, to: Lsn): Promise<void> {
     if (!isRemoteAt(log.chain, from)) return
-    const { missing = [], unchecked = [] } = (await log.checkCompleteness(to)) ?? {}
+    const { missing = [], unchecked = [] } =
+      (await log.checkCompleteness(to, hasMovedToBucket)) ?? {}
     const { id } = segmentAt(log.chain, from) ?? {}
     for (const { segment, error } of unchecked) if (segment.id === id) throw error
     const range = missing.find(range => range.from < to && from < range.to)

@@ -14,9 +14,9 @@
 // While writes are being rejected, a shorter busy period therefore counts too, but only to raise the rate.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { withoutStack } from '../host/without-stack.ts'
 import type { Account } from './account.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import { withoutStack } from './without-stack.ts'
 
 export const shedReasons = ['memory', 'queue'] as const
 export type ShedReason = (typeof shedReasons)[number]

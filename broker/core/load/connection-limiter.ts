@@ -11,11 +11,11 @@
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../../loglets/ports/ports.ts'
+import { count } from '../../../wire/count.ts'
 import { evictOldest } from '../../../wire/lru.ts'
 import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
 import { isLoopback } from '../security/origin.ts'
-import { count } from './count.ts'
 import { PendingSockets, socketName } from './pending-sockets.ts'
 import { TokenBucket } from './token-bucket.ts'
 

@@ -5,10 +5,10 @@
 // for an ordinary client. Writes have their own admission control (admission.ts).
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { withoutStack } from '../host/without-stack.ts'
+import type { Api } from './apis.ts'
 import { type MemoryBudget, requestOverheadBytes } from './memory-budget.ts'
 import { allowanceBytes } from './memory-pool.ts'
-import type { Api } from './stats.ts'
-import { withoutStack } from './without-stack.ts'
 
 /** A decoded array item or map pair. */
 const elementBytes = 64

@@ -1,8 +1,8 @@
 // The memory budget for read-ahead (sequential-reader.ts, replay.ts). It is small and reservations expire quickly, so
 // stalled readers cannot starve others, and an idle connection holds no more memory than it would without read-ahead.
 
+import type { Timers } from '../host/timers.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import type { Timers } from './timers.ts'
 
 /** Fraction of the memory budget that all readers together may use. */
 const readAheadShare = 1 / 16

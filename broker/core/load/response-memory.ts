@@ -2,9 +2,9 @@
 // sent. The client's own reservations are granted in FIFO order.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { withoutStack } from '../host/without-stack.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { allowanceBytes, PoolClient } from './memory-pool.ts'
-import { withoutStack } from './without-stack.ts'
 
 /** The memory reserved for a response. */
 export interface Reservation {

@@ -13,7 +13,7 @@ import { firstFeatureLevel, longRunLevel } from './feature-level.ts'
 import type { Steps } from './steps.ts'
 import { prefixRange, sessionKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
-import { unpackTrusted } from './trusted-frame.ts'
+import { unpackRow } from './trusted-frame.ts'
 
 export interface HeldEntry {
   readonly lsn: number
@@ -41,6 +41,25 @@ export interface Session {
 /** The session's stamps do not count until it reports its clock (time/log-time.ts). */
 export const noStamp = -1
 
+interface SessionRow {
+  id: number
+  node: string
+  /** `incarnation` */
+  inc: string
+  /** `next` */
+  n: number
+  /** `stamp` */
+  s: number
+  /** `held` */
+  h: [sequence: number, lsn: number, entry: Uint8Array][]
+  /** `level` */
+  l?: number
+  /** `isDoubted` */
+  d?: boolean
+  /** `clockOffsetMs` */
+  o?: number
+}
+
 export class Sessions {
   readonly live = new Map<number, Session>()
   /** Position at which a session last began or ended; see coordinator.ts. */
@@ -56,23 +75,20 @@ export class Sessions {
 
   load(): void {
     for (const [, value] of this.store.range(prefixRange(7))) {
-      const row = unpackTrusted(value)
+      const row = unpackRow<SessionRow>(value)
       const held = new Map(
-        (row.h as [number, number, Uint8Array][]).map(([sequence, lsn, bytes]) => [
-          sequence,
-          { lsn, entry: parseEntry(bytes) },
-        ]),
+        row.h.map(([sequence, lsn, bytes]) => [sequence, { lsn, entry: parseEntry(bytes) }]),
       )
-      this.live.set(row.id as number, {
-        id: row.id as number,
-        node: row.node as string,
-        incarnation: row.inc as string,
-        next: row.n as number,
-        stamp: row.s as number,
+      this.live.set(row.id, {
+        id: row.id,
+        node: row.node,
+        incarnation: row.inc,
+        next: row.n,
+        stamp: row.s,
         isDoubted: row.d === true,
-        clockOffsetMs: row.o as number | undefined,
+        clockOffsetMs: row.o,
         held,
-        level: (row.l as number | undefined) ?? firstFeatureLevel,
+        level: row.l ?? firstFeatureLevel,
       })
     }
   }

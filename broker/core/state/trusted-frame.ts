@@ -11,3 +11,8 @@ const trustedElementsMax = 1 << 28
 export function unpackTrusted(bytes: Uint8Array): Frame {
   return unpackFrame(bytes, { elementsMax: trustedElementsMax })
 }
+
+/** Like {@link unpackTrusted}, for a row whose encoder has the type `Row`. */
+export function unpackRow<Row extends object>(bytes: Uint8Array): Readonly<Row> {
+  return unpackTrusted(bytes) as Row
+}

@@ -5,8 +5,8 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { sendBufferBytesMax } from '../../core/host/kernel-send-queues.ts'
 import type { InputMemory } from '../../core/load/input-memory.ts'
-import { sendBufferBytesMax } from '../../core/load/kernel-send-queues.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { Output } from '../output.ts'
 import { StreamOutput } from '../stream-output.ts'

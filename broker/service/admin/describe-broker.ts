@@ -3,7 +3,7 @@
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import type { ConnectionDescription } from '../../../wire/responses/broker.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { type Histogram, latencyBuckets } from '../../core/load/stats.ts'
+import { type Histogram, latencyBuckets } from '../../core/stats/stats.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import type { Requests } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'

@@ -3,7 +3,7 @@
 import type { FailureCount } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { GatewayStats } from '../../core/load/stats.ts'
+import type { GatewayStats } from '../../core/stats/stats.ts'
 
 export interface Counter {
   readonly broker: BrokerCore

@@ -6,7 +6,7 @@
 
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Timers } from '../../core/load/timers.ts'
+import type { Timers } from '../../core/host/timers.ts'
 import type { Group, Member } from '../../core/state/groups/group.ts'
 import {
   closeOnExit,

@@ -1,6 +1,7 @@
 // The rejections of plan-start.ts that follow from the bucket. Each function is pure, and throws its rejection.
 
 import { type Chain, LogElsewhereError, logletsOf } from '../../../loglets/chain.ts'
+import { annotationOf } from '../../../loglets/chain-annotation.ts'
 import { findDiscontinuity } from '../../../loglets/metastore/backend-metastore.ts'
 import { checkTarget } from '../../../loglets/metastore/handover.ts'
 import { locationOf } from '../../../loglets/s3/s3-address.ts'
@@ -9,6 +10,7 @@ import { rejectFixedPeers } from '../../cluster/join-storage.ts'
 import { rejectCopy } from '../../cluster/storage-copy.ts'
 import { invalidConfig } from '../../core/config/setting-value.ts'
 import type { Settings } from '../../core/config/settings.ts'
+import { annotations } from '../../core/host/chain-annotations.ts'
 import { featureLevel } from '../../core/state/feature-level.ts'
 import { type OldDeployment, oldLogFlags } from '../old-deployment.ts'
 import {
@@ -209,10 +211,12 @@ export function requireFinishedHandover(
   }
   // The prefix may have been reused since: for a move of this log that was abandoned, or for a mirror.
   if (content.kind === 'expected' && content.notice.store === owner?.store) return
-  const { mirrorOf, kafkaClusterId } = content.chain ?? {}
+  const { mirrorOf } = content.chain ?? {}
   if (mirrorOf !== undefined && mirrorOf.isFenced !== true) {
     const isCurrent = mirrorOf.id === own.mirror?.id
-    const isOfThisLog = isCurrent || kafkaClusterId === (own.kafkaClusterId ?? owner?.nodeId)
+    const clusterId = content.chain && annotationOf(content.chain, annotations.kafkaClusterId)
+    const ownId = annotationOf(own, annotations.kafkaClusterId) ?? owner?.nodeId
+    const isOfThisLog = isCurrent || clusterId === ownId
     if (mayBeLeftover && isOfThisLog) return
     // Only `promote` asks for the mirror's log, of which the directory may be an older backup.
     if (!promote && (origin === 'yes' || isCurrent)) return

@@ -2,7 +2,7 @@
 // their results.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { Timers } from '../../../broker/core/load/timers.ts'
+import type { Timers } from '../../../broker/core/host/timers.ts'
 import type { PartitionState, TopicState } from '../../../broker/core/state/topics/topics.ts'
 import type { FilterCursor } from '../../../broker/service/read/filter/filter-cursor.ts'
 import { FilteredReads } from '../../../broker/service/read/filter/filtered-reads.ts'

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { GatewayStats } from '../../../broker/core/load/stats.ts'
+import { GatewayStats } from '../../../broker/core/stats/stats.ts'
 import { LogStats } from '../../../broker/metrics/log-stats.ts'
 import { createMetrics } from '../../../broker/metrics/metrics.ts'
 import { startBroker } from '../../../broker/start/start-broker.ts'

@@ -5,7 +5,7 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from 'no
 import { type AddressInfo, connect } from 'node:net'
 import { buffer, text } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
-import type { RenderMetrics } from '../../../broker/core/load/metric-registry.ts'
+import type { RenderMetrics } from '../../../broker/core/stats/metric-registry.ts'
 import { Scrapes, unsentPagesMax } from '../../../broker/gateway/scrapes.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { until } from '../../support/until.ts'

@@ -2,8 +2,10 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { annotations } from '../../../broker/core/host/chain-annotations.ts'
 import { assignNodeIds, withNodeIds } from '../../../broker/kafka/node-ids.ts'
 import { decodeChain, encodeChain, firstChain } from '../../../loglets/chain.ts'
+import { annotationOf } from '../../../loglets/chain-annotation.ts'
 
 it('an existing cluster keeps the ids of 0.9.1', () => {
   expect([...assignNodeIds(['n1', 'n2']).values()]).toEqual([1, 2])
@@ -16,7 +18,10 @@ it('ids are unique and stable in any sequence of memberships', async () => {
     let chain = firstChain({ id: 'a', spec: 'native' })
     const seen = new Map<string, number>()
     for (const nodes of memberships) {
-      for (const [node, id] of assignNodeIds(nodes, chain.kafkaNodeIds)) {
+      for (const [node, id] of assignNodeIds(
+        nodes,
+        annotationOf(chain, annotations.kafkaNodeIds),
+      )) {
         expect(id).toBe(seen.get(node) ?? id)
         seen.set(node, id)
       }
@@ -30,6 +35,6 @@ it('ids are unique and stable in any sequence of memberships', async () => {
 it('forgets the oldest of many former nodes', () => {
   let chain = firstChain({ id: 'a', spec: 'native' })
   for (let i = 1; i < 200; i++) chain = withNodeIds(chain, ['n0', `pod-${i}`])
-  expect(chain.kafkaNodeIds).toHaveLength(66)
-  expect(chain.kafkaNodeIds).toContainEqual(['n0', 0])
+  expect(annotationOf(chain, annotations.kafkaNodeIds)).toHaveLength(66)
+  expect(annotationOf(chain, annotations.kafkaNodeIds)).toContainEqual(['n0', 0])
 })

@@ -3,7 +3,7 @@
 import * as fc from 'fast-check'
 import * as prom from 'prom-client'
 import { expect, it } from 'vitest'
-import { Histogram } from '../../../broker/core/load/stats.ts'
+import { Histogram } from '../../../broker/core/stats/stats.ts'
 import { Families } from '../../../broker/metrics/families.ts'
 import { renderFamilies } from '../../support/broker/render-families.ts'
 

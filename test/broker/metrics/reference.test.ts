@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { applications } from '../../../broker/applications/index.ts'
-import { GatewayStats } from '../../../broker/core/load/stats.ts'
+import { GatewayStats } from '../../../broker/core/stats/stats.ts'
 import type { Application, ApplicationService } from '../../../broker/gateway/application.ts'
 import { CanaryStats } from '../../../broker/metrics/canary.ts'
 import type { MetricDescription } from '../../../broker/metrics/families.ts'

@@ -1,8 +1,8 @@
 // The test runs a scrape step by step, and changes the broker's state between the steps.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { GatewayStats } from '../../../broker/core/load/stats.ts'
 import type { Steps } from '../../../broker/core/state/steps.ts'
+import { GatewayStats } from '../../../broker/core/stats/stats.ts'
 import { Families } from '../../../broker/metrics/families.ts'
 import { groupMetrics, shareGroupMetrics } from '../../../broker/metrics/group-metrics.ts'
 import { kafkaExporterPage } from '../../../broker/metrics/kafka-exporter.ts'

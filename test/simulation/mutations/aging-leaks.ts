@@ -19,7 +19,7 @@ export const plantedLeaks: readonly PlantedLeak[] = [
   },
   {
     name: 'a metric series: deleted topics keep their counters',
-    file: 'broker/core/load/stats.ts',
+    file: 'broker/core/stats/stats.ts',
     find: 'this.traffic.delete(name)',
     replace: 'continue',
     quantity: 'metric logloom_produce_records_total',

@@ -4,8 +4,8 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import { count } from '../../../../wire/count.ts'
 import { type ErrorCode, LogloomError } from '../../../../wire/errors.ts'
-import { count } from '../../../core/load/count.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
 import { sqlError, sqlStates } from '../session/errors.ts'
 import { closeWaitMsMax, type Dependencies, PostgresConnection } from './connection.ts'

@@ -1,6 +1,7 @@
 // The operator's commands on the mirror. They change only the chain, so they work while apply waits for the mirror.
 
-import { decodeChain, lastSegment, logletsOf } from '../../../../loglets/chain.ts'
+import { type Chain, decodeChain, lastSegment, logletsOf } from '../../../../loglets/chain.ts'
+import { withAnnotation } from '../../../../loglets/chain-annotation.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import { type Content, contentOf } from '../../../../loglets/metastore/handover.ts'
 import { compareWithLog } from '../../../../loglets/mirror/compare.ts'
@@ -15,6 +16,7 @@ import { isCopied } from '../../../../loglets/relocate-chain.ts'
 import { findLogAt } from '../../../../loglets/virtual-log/occupied.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { MirrorAction } from '../../../../wire/text/mirror.ts'
+import { annotations } from '../../host/chain-annotations.ts'
 import {
   canLoseEntries,
   isSameLocation,
@@ -225,12 +227,13 @@ async function create(
   config: Pick<MirrorConfig, 'id' | 'spec'>,
 ): Promise<void> {
   const { kafkaClusterId, log, machine } = options
-  const identity = kafkaClusterId === undefined ? {} : { kafkaClusterId }
+  const annotate = (chain: Chain): Chain =>
+    withAnnotation(chain, annotations.kafkaClusterId, kafkaClusterId)
   const source = {
     ...(machine.history.hasBegun && { hasTimelines: true as const }),
     ...(log.isCopy && { directoryCopyIds: await claimForCopies(options, config.spec) }),
   }
-  await withMirror(options, config, mirror => mirror.create(log.trimPoint, identity, source))
+  await withMirror(options, config, mirror => mirror.create(log.trimPoint, annotate, source))
 }
 
 /** Lets this copy of a data directory write to an unused prefix. @returns the ids of all brokers' copies */

@@ -135,7 +135,7 @@ export function* planReads(
 }
 
 /** A batch's size without the header that Kafka clients do not get. */
-export function sizeOf(length: number): number {
+export function kafkaBytesOf(length: number): number {
   return Math.max(0, length - wrapperBytes)
 }
 
@@ -157,7 +157,7 @@ class PlanBuilder {
   private bytesLeft: number
   private runBytesLeft: number
   private isFull = false
-  /** The scan at which the current pass continues. */
+  /** The scan at which `takeCached` or `takeUpToCut` continues. */
   private at = 0
   /** The current round takes the batches below `cut`, which is `positions` after the first of them. */
   private round = { cut: 0, positions: 0, firstRow: 0 }
@@ -169,8 +169,8 @@ class PlanBuilder {
   private shareRows = 0
   private firstSweptRow = 0
   /** The scans that have reached a sorted batch: in the shares, and after them. */
-  private readonly owedTurns: number[] = []
-  private readonly laterTurns: number[] = []
+  private readonly owedTurns: IndexScan[] = []
+  private readonly laterTurns: IndexScan[] = []
 
   constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
     this.sources = sources
@@ -189,7 +189,7 @@ class PlanBuilder {
     while (scans.length < end) {
       const read = wanted[scans.length] as WantedRead
       const cursor = options.cursors?.get(read.state)?.borrow() ?? new IndexCursor()
-      scans.push(new IndexScan(sources, batches, read, options.uncommitted, cursor))
+      scans.push(new IndexScan(scans.length, sources, batches, read, options.uncommitted, cursor))
     }
     return end < wanted.length
   }
@@ -201,8 +201,7 @@ class PlanBuilder {
     let smallBatchesLeft = smallBatchesMax
     let work = 0
     for (const share of reads) {
-      this.at = share.index
-      const scan = this.scans[this.at] as IndexScan
+      const scan = this.scans[share.index] as IndexScan
       const smallBatchesEnd = Math.max(0, smallBatchesLeft - share.smallBatchesMax)
       for (work += seekWork; ; work++) {
         if (work >= workPerStep) {
@@ -210,7 +209,7 @@ class PlanBuilder {
           yield
         }
         if (!this.canTake(scan)) break
-        if (scan.head === 'sorted') this.owedTurns.push(this.at)
+        if (scan.head === 'sorted') this.owedTurns.push(scan)
         if (scan.head === 'sorted' || scan.read.bytes + scan.entry.length > share.bytes) break
         if (scan.head === 'uncached' && scan.entry.length <= smallBatchBytesMax) {
           if (smallBatchesLeft === smallBatchesEnd) break
@@ -220,8 +219,9 @@ class PlanBuilder {
       }
     }
     this.shareRows = this.batches.size
-    for (this.at of this.owedTurns) while (this.takeRun(firstRunsShare, turnBytes)) yield
-    this.at = 0
+    for (const scan of this.owedTurns) {
+      while (this.takeRun(scan, firstRunsShare, turnBytes)) yield
+    }
   }
 
   /** Takes cached batches, and the first one of the leading partitions. @returns whether to call this again */
@@ -233,7 +233,7 @@ class PlanBuilder {
       if (scan.head === 'unknown') scan.advance()
       while (this.hasMore(scan) && this.fits(scan)) {
         if (scan.head === 'sorted' && !this.isOversized(scan)) {
-          if (!this.options.isCachedOnly) this.laterTurns.push(this.at)
+          if (!this.options.isCachedOnly) this.laterTurns.push(scan)
           break
         }
         if (scan.head === 'uncached' || scan.head === 'sorted') {
@@ -253,16 +253,14 @@ class PlanBuilder {
 
   /** Takes sorted batches until the plan is full. A partition that has no more of them joins the rounds. */
   *takeRuns(): Steps {
-    const lsnAt = (index: number): number => (this.scans[index] as IndexScan).entry.lsn
-    const oldestFirst = this.laterTurns.sort((a, b) => lsnAt(a) - lsnAt(b))
+    const oldestFirst = this.laterTurns.sort((a, b) => a.entry.lsn - b.entry.lsn)
     const turns = new Set([...this.owedTurns, ...oldestFirst])
     for (const bytesMax of [turnBytes, Number.POSITIVE_INFINITY]) {
-      for (this.at of turns) {
+      for (const scan of turns) {
         if (this.isFull) break
-        while (this.takeRun(1, bytesMax)) yield
-        const scan = this.scans[this.at] as IndexScan
+        while (this.takeRun(scan, 1, bytesMax)) yield
         if (!this.hasMore(scan)) continue
-        if (scan.head === 'uncached') this.heads[this.at] = scan.entry.lsn
+        if (scan.head === 'uncached') this.heads[scan.index] = scan.entry.lsn
         // What is left would only give each of the other partitions a read of a batch or two.
         else this.isFull = this.used > 1 - runShareMin
       }
@@ -272,11 +270,10 @@ class PlanBuilder {
   }
 
   /**
-   * Takes the current scan's run until the plan is `usedMax` full, or the read has `bytesMax`.
+   * Takes the scan's run until the plan is `usedMax` full, or the read has `bytesMax`.
    * @returns whether to call this again
    */
-  private takeRun(usedMax: number, bytesMax: number): boolean {
-    const scan = this.scans[this.at] as IndexScan
+  private takeRun(scan: IndexScan, usedMax: number, bytesMax: number): boolean {
     const bytesLeftMin = (1 - usedMax) * this.options.maxBytes
     const sizeMax = usedMax * planBatchesMax
     for (let work = 0; work < runWorkPerStep; work++) {
@@ -292,7 +289,7 @@ class PlanBuilder {
 
   /** Whether the scan's batch exceeds a limit, and so can only be the first of a plan. */
   private isOversized({ bytesLeft, entry }: IndexScan): boolean {
-    return sizeOf(entry.length) > Math.min(bytesLeft, this.options.maxBytes)
+    return kafkaBytesOf(entry.length) > Math.min(bytesLeft, this.options.maxBytes)
   }
 
   /** Advances the cut. @returns false if the plan is complete */
@@ -365,8 +362,8 @@ class PlanBuilder {
       scan.read.bytes -= length
       scan.read.records -= batches.field(row, column.count)
       scan.read.next = batches.field(row, column.previousEnd)
-      scan.bytesLeft += sizeOf(length)
-      this.bytesLeft += sizeOf(length)
+      scan.bytesLeft += kafkaBytesOf(length)
+      this.bytesLeft += kafkaBytesOf(length)
       batches.removeLast()
       undone.add(index)
       if (row % workPerStep === 0) yield
@@ -384,14 +381,13 @@ class PlanBuilder {
 
   /** Only this batch may exceed a limit, so the order of the partitions decides who gets it, as in KIP-74. */
   private *takeFirst(): Steps {
-    for (this.at = 0; this.at < this.scans.length; this.at++) {
-      const scan = this.scans[this.at] as IndexScan
+    for (const scan of this.scans) {
       if (this.canTake(scan)) {
         // A sorted batch that needs no exception waits for its turn.
         if (scan.head !== 'sorted' || this.isOversized(scan)) this.take(scan)
         return
       }
-      if (((this.at + 1) * seekWork) % workPerStep === 0) yield
+      if (((scan.index + 1) * seekWork) % workPerStep === 0) yield
     }
   }
 
@@ -413,19 +409,19 @@ class PlanBuilder {
 
   private fits({ entry }: IndexScan): boolean {
     const { size } = this.batches
-    return size === 0 || (sizeOf(entry.length) <= this.bytesLeft && size < planBatchesMax)
+    return size === 0 || (kafkaBytesOf(entry.length) <= this.bytesLeft && size < planBatchesMax)
   }
 
   private fitsPartition({ bytesLeft, entry }: IndexScan): boolean {
-    return this.batches.size === 0 || sizeOf(entry.length) <= bytesLeft
+    return this.batches.size === 0 || kafkaBytesOf(entry.length) <= bytesLeft
   }
 
-  /** Takes the head of the current scan. */
+  /** Takes the scan's head. */
   private take(scan: IndexScan): void {
     const { aborted, entry, read } = scan
     const head = scan.head as 'cached' | 'uncached' | 'sorted' | 'gap'
     const source = head === 'cached' || head === 'gap' ? sourceCodes[head] : scan.readSource
-    const row = this.batches.add(this.at, read.next, entry, source)
+    const row = this.batches.add(scan.index, read.next, entry, source)
     if (aborted.length > 0) this.batches.aborts.set(row, aborted)
     if (
       head === 'cached' ||
@@ -438,8 +434,8 @@ class PlanBuilder {
     read.size++
     read.bytes += entry.length
     read.records += entry.count
-    this.bytesLeft -= sizeOf(entry.length)
-    scan.bytesLeft -= sizeOf(entry.length)
+    this.bytesLeft -= kafkaBytesOf(entry.length)
+    scan.bytesLeft -= kafkaBytesOf(entry.length)
     scan.advance()
   }
 }
@@ -448,6 +444,8 @@ const noAborts: readonly AbortedRange[] = []
 
 /** Walks a partition's index. */
 class IndexScan {
+  /** The index of its wanted read. */
+  readonly index: number
   readonly read: PlannedRead
   readonly cursor: IndexCursor
   bytesLeft: number
@@ -470,12 +468,14 @@ class IndexScan {
   private readonly end: number
 
   constructor(
+    index: number,
     sources: PlanSources,
     batches: PlannedBatches,
     { from, maxBytes, state, until }: WantedRead,
     uncommitted: boolean,
     cursor: IndexCursor,
   ) {
+    this.index = index
     this.sources = sources
     this.read = new PlannedRead(batches, state, from)
     this.cursor = cursor

@@ -7,6 +7,7 @@
 // the previous switch leaves room.
 
 import type { Bottleneck } from '../../../../wire/bottleneck.ts'
+import { count } from '../../../../wire/count.ts'
 import {
   type LoadWindow,
   type SwitchComparison,
@@ -14,7 +15,6 @@ import {
 } from '../../../../wire/load-history.ts'
 import { maxBy } from '../../../../wire/statistics.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import { count } from '../count.ts'
 import { mergeLatencies, quantileMs } from './latencies.ts'
 import { isSaturated, type Sample } from './sample.ts'
 

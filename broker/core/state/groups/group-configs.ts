@@ -8,7 +8,7 @@ import type { ShareRegistry } from '../share/share-registry.ts'
 import type { StateHash } from '../state-hash.ts'
 import { groupConfigKey, prefixRange } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import type { AlterGroupConfig } from './commands.ts'
 import { GroupMap } from './group-map.ts'
 
@@ -40,8 +40,8 @@ export class GroupConfigs {
 
   load(): void {
     for (const [, value] of this.store.range(prefixRange(31))) {
-      const row = unpackTrusted(value)
-      this.byName.set(row.g as string, row.c as GroupConfig)
+      const row = unpackRow<{ g: string; c: GroupConfig }>(value)
+      this.byName.set(row.g, row.c)
     }
   }
 

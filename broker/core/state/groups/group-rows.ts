@@ -3,7 +3,7 @@
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { Steps } from '../steps.ts'
 import { listOf, packLongRow } from '../store/long-row.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import type { BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { type ClassicMemberRow, membersFrom, rowOf } from './classic.ts'
@@ -88,9 +88,28 @@ type MemberRow = readonly [
 type ClassicRow = readonly [string, string, string, readonly ClassicMemberRow[]]
 type ClaimRow = readonly [number, number, string | null, number, string | null, number | null]
 
+interface GroupRow {
+  id: number
+  name: string
+  a: Assignor
+  /** `generation` */
+  n: number
+  /** `emptySince` */
+  e: number
+  m: readonly MemberRow[]
+  c: readonly ClaimRow[]
+  k?: ClassicRow
+  /** `history` */
+  s?: readonly [topics: string[], patterns: string[], excluded: string[]]
+  /** Present if `hadKafkaMember`. */
+  h?: unknown
+  /** Present if `hasOnlyStarts`. */
+  o?: unknown
+}
+
 export function decodeGroup(value: Uint8Array): BalancedGroup {
-  const row = unpackTrusted(value)
-  const members = (row.m as MemberRow[]).map(
+  const row = unpackRow<GroupRow>(value)
+  const members = row.m.map(
     ([id, instance, topics, pattern, sessionMs, rebalanceMs, session, ...rest]): [
       string,
       Member,
@@ -117,7 +136,7 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
       },
     ],
   )
-  const claims = (row.c as ClaimRow[]).map(
+  const claims = row.c.map(
     ([topicId, partition, owner, generation, target, revokedAt]): [string, Claim] => [
       claimKey(topicId, partition),
       {
@@ -132,17 +151,17 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
   )
   const byKey = new Map(claims)
   // Only present for classic groups.
-  const classic = row.k as ClassicRow | undefined
-  const history = row.s as readonly [string[], string[], string[]] | undefined
+  const classic = row.k
+  const history = row.s
   return {
-    id: row.id as number,
-    name: row.name as string,
-    assignor: row.a as Assignor,
-    generation: row.n as number,
+    id: row.id,
+    name: row.name,
+    assignor: row.a,
+    generation: row.n,
     members: new Map(members),
     claims: byKey,
     offsets: new Map(),
-    emptySince: row.e as number,
+    emptySince: row.e,
     holdings: new Holdings(byKey.values()),
     balance: undefined,
     hadKafkaMember: row.h !== undefined,

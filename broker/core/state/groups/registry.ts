@@ -11,7 +11,7 @@ import { groupKey, groupOffsetKey, groupOffsetRange, prefixRange } from '../stor
 import { packRow } from '../store/row-bytes.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import type { TopicState } from '../topics/topics.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import type { BalancedGroup } from './balance.ts'
 import type { ClassicArrangement } from './classic.ts'
 import type { GroupCommit } from './commands.ts'
@@ -24,6 +24,24 @@ import { SubscribedPatterns } from './subscribed-patterns.ts'
 
 /** Maximum consumer groups in the cluster. */
 export const groupsMax = 100_000
+
+/** A committed offset. */
+interface OffsetRow {
+  /** The id of the group. */
+  g: number
+  /** `topicId` */
+  t: number
+  /** `partition` */
+  p: number
+  /** `offset` */
+  o: number
+  /** `metadata` */
+  m: string
+  /** `committedAt` */
+  c: number
+  /** `leaderEpoch` */
+  e?: number
+}
 
 export class GroupRegistry {
   readonly byName = new GroupMap<BalancedGroup>(
@@ -71,14 +89,14 @@ export class GroupRegistry {
       this.watchTopics(group)
     }
     for (const [, value] of this.store.range(prefixRange(9))) {
-      const row = unpackTrusted(value)
-      const group = byId.get(row.g as number)
+      const row = unpackRow<OffsetRow>(value)
+      const group = byId.get(row.g)
       if (group === undefined) continue
-      this.put(group, row.t as number, row.p as number, {
-        offset: row.o as number,
-        metadata: row.m as string,
-        committedAt: row.c as number,
-        ...(row.e === undefined ? {} : { leaderEpoch: row.e as number }),
+      this.put(group, row.t, row.p, {
+        offset: row.o,
+        metadata: row.m,
+        committedAt: row.c,
+        ...(row.e === undefined ? {} : { leaderEpoch: row.e }),
       })
     }
   }

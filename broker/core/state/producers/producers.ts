@@ -13,7 +13,7 @@ import type { PendingCommit, Steps } from '../steps.ts'
 import { prefixRange, producerKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import type { TopicIdPartition } from '../topics/topics.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import { isSequenceAfter, Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
@@ -66,6 +66,21 @@ interface Owned {
   readonly unnamed: Set<Producer>
 }
 
+interface ProducerRow {
+  id: number
+  /** `epoch` */
+  e: number
+  /** `lastSeen` */
+  s: number
+  /** The lane of its commands. */
+  l: Uint8Array | Frame
+  /** `transactionalId` */
+  x?: string
+  /** `owner` */
+  o?: string
+  r?: RecoveryState
+}
+
 export class Producers {
   /** Ids are sequential until the first timeline. Lower ids than this may have been issued. */
   nextProducerId = 1
@@ -90,20 +105,20 @@ export class Producers {
 
   load(): void {
     for (const [, value] of this.store.range(prefixRange(5))) {
-      const row = unpackTrusted(value)
-      const id = row.id as number
+      const row = unpackRow<ProducerRow>(value)
+      const id = row.id
       const commands = new Lane(id, 0)
-      loadLane(commands, row.l as Uint8Array | Frame)
-      const name = row.x as string | undefined
-      const owner = row.o as string | undefined
+      loadLane(commands, row.l)
+      const name = row.x
+      const owner = row.o
       const producer: Producer = {
         id,
-        epoch: row.e as number,
-        lastSeen: row.s as number,
+        epoch: row.e,
+        lastSeen: row.s,
         commands,
         ...(name === undefined ? {} : { transactionalId: name }),
         ...(owner === undefined ? {} : { owner }),
-        ...(row.r === undefined ? {} : { recovery: row.r as RecoveryState }),
+        ...(row.r === undefined ? {} : { recovery: row.r }),
       }
       this.index(producer)
     }

@@ -29,7 +29,7 @@ import {
   scramCredentialKey,
 } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow, unpackTrusted } from '../trusted-frame.ts'
 import { RevocationRegistry } from './revocation-registry.ts'
 
 export const apiKeysMax = 100_000
@@ -68,6 +68,22 @@ interface StoredAcl {
   readonly binding: AclBinding
 }
 
+interface ApiKeyRow {
+  id: string
+  /** `principal` */
+  p: string
+  /** `hash` */
+  h: Uint8Array
+  /** `scram` */
+  v?: Uint8Array
+  /** `description` */
+  d: string
+  /** `createdAt` */
+  c: number
+  /** `expiresAt` */
+  x?: number
+}
+
 export class SecurityRegistry implements SecurityView {
   version = 0
   aclVersion = 0
@@ -89,7 +105,7 @@ export class SecurityRegistry implements SecurityView {
 
   load(): void {
     for (const [, value] of this.store.range(prefixRange(14))) {
-      const key = decodeApiKey(unpackTrusted(value))
+      const key = decodeApiKey(value)
       this.keys.set(key.id, key)
     }
     for (const [, value] of this.store.range(prefixRange(15))) {
@@ -97,8 +113,8 @@ export class SecurityRegistry implements SecurityView {
       this.bindings.set(bindingKey(binding), { id, binding })
     }
     for (const [, value] of this.store.range(prefixRange(16))) {
-      const row = unpackTrusted(value)
-      this.quotaOf.set(row.p as string, row.q as Quota)
+      const row = unpackRow<{ p: string; q: Quota }>(value)
+      this.quotaOf.set(row.p, row.q)
     }
     for (const [, value] of this.store.range(prefixRange(26))) {
       const entry = unpackTrusted(value) as unknown as ClientQuotaEntry
@@ -311,19 +327,28 @@ function encodeApiKey(key: ApiKey) {
   const { id, principal, hash, scram, description, createdAt, expiresAt } = key
   const x = expiresAt === undefined ? {} : { x: expiresAt }
   const v = scram === undefined ? {} : { v: scram }
-  return packFrame({ id, p: principal, h: hash, d: description, c: createdAt, ...x, ...v })
+  return packFrame({
+    id,
+    p: principal,
+    h: hash,
+    d: description,
+    c: createdAt,
+    ...x,
+    ...v,
+  } satisfies ApiKeyRow)
 }
 
-function decodeApiKey(row: Readonly<Record<string, unknown>>): ApiKey {
-  const expiresAt = row.x as number | undefined
+function decodeApiKey(value: Uint8Array): ApiKey {
+  const row = unpackRow<ApiKeyRow>(value)
+  const expiresAt = row.x
   return {
-    id: row.id as string,
-    principal: row.p as string,
+    id: row.id,
+    principal: row.p,
     // Copy the bytes, which are a view of the store's page.
-    hash: (row.h as Uint8Array).slice(),
-    ...(row.v === undefined ? {} : { scram: (row.v as Uint8Array).slice() }),
-    description: row.d as string,
-    createdAt: row.c as number,
+    hash: row.h.slice(),
+    ...(row.v === undefined ? {} : { scram: row.v.slice() }),
+    description: row.d,
+    createdAt: row.c,
     ...(expiresAt === undefined ? {} : { expiresAt }),
   }
 }

@@ -15,7 +15,7 @@ import {
 } from '../store/keys.ts'
 import { packRow } from '../store/row-bytes.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import type { ShareCounters } from './commands.ts'
 import type { Delivery, Stage } from './delivery.ts'
 import { type RateWindow, type ShareGroup, topicPartitionKey } from './share-group.ts'
@@ -25,6 +25,45 @@ import { offsetsPerPage, recordLocksMax, SharePartition } from './share-partitio
 export const shareGroupsMax = 10_000
 /** A partition with more unfinished records stores them in pages. */
 const unpagedRecordsMax = new Knob('queues.unpagedRecords', recordLocksMax)
+
+interface ShareGroupRow {
+  id: number
+  name: string
+  /** The ids of its topics. */
+  t: number[]
+  /** `deliveryCountLimit` */
+  l: number
+  /** `keepsDead` */
+  k: boolean
+  /** `usedAt` */
+  u: number
+  /** `subscribed` */
+  s?: string[]
+  /** Present if `isKafka`. */
+  f?: 1
+  /** `rateWindows` */
+  w?: [number, RateWindow][]
+}
+
+/** Records of a share partition. */
+interface PageRow {
+  /** The id of the group. */
+  g: number
+  /** `topicId` */
+  t: number
+  /** `partition` */
+  p: number
+  /** The names of the holders. */
+  h?: readonly string[]
+  r?: readonly RecordRow[]
+}
+
+/** The row has no records if they are in pages of their own. */
+interface SharePartitionRow extends PageRow {
+  /** `end` */
+  e: number
+  n: ShareCounters
+}
 
 export class ShareRegistry {
   readonly byName = new GroupMap<ShareGroup>(
@@ -59,30 +98,30 @@ export class ShareRegistry {
   load(): void {
     const byId = new Map<number, ShareGroup>()
     for (const [, value] of this.store.range(prefixRange(12))) {
-      const row = unpackTrusted(value)
+      const row = unpackRow<ShareGroupRow>(value)
       const group: ShareGroup = {
-        id: row.id as number,
-        name: row.name as string,
+        id: row.id,
+        name: row.name,
         topics: new Set(),
         partitions: new Map(),
-        deliveryCountLimit: row.l as number,
-        keepsDead: row.k as boolean,
-        subscribed: (row.s as string[] | undefined) ?? [],
+        deliveryCountLimit: row.l,
+        keepsDead: row.k,
+        subscribed: row.s ?? [],
         isKafka: row.f !== undefined,
-        usedAt: row.u as number,
+        usedAt: row.u,
         resets: 0,
       }
-      if (row.w !== undefined) group.rateWindows = new Map(row.w as [number, RateWindow][])
+      if (row.w !== undefined) group.rateWindows = new Map(row.w)
       byId.set(group.id, group)
       this.subscribedBytes += namesBytes(group.subscribed)
       this.byName.set(group.name, group)
-      for (const topicId of row.t as number[]) this.subscribe(group, topicId)
+      for (const topicId of row.t) this.subscribe(group, topicId)
     }
     for (const [, value] of this.store.range(prefixRange(13))) {
-      const row = unpackTrusted(value)
+      const row = unpackRow<SharePartitionRow>(value)
       const partition = decodePartition(row)
       byId
-        .get(row.g as number)
+        .get(row.g)
         ?.partitions.set(topicPartitionKey(partition.topicId, partition.partition), partition)
       if (row.r === undefined) this.paged.add(partition)
     }
@@ -95,9 +134,9 @@ export class ShareRegistry {
 
   private loadPages(byId: ReadonlyMap<number, ShareGroup>): void {
     for (const [, value] of this.store.range(prefixRange(17))) {
-      const row = unpackTrusted(value)
-      const key = topicPartitionKey(row.t as number, row.p as number)
-      const partition = byId.get(row.g as number)?.partitions.get(key)
+      const row = unpackRow<PageRow>(value)
+      const key = topicPartitionKey(row.t, row.p)
+      const partition = byId.get(row.g)?.partitions.get(key)
       if (partition !== undefined) restoreRecords(partition, row)
     }
   }
@@ -332,18 +371,15 @@ function recordFields(records: Iterable<readonly [number, Delivery]>) {
   return { h: [...holders.keys()], r: rows }
 }
 
-function decodePartition(row: Readonly<Record<string, unknown>>): SharePartition {
-  const partition = new SharePartition(row.t as number, row.p as number, row.e as number)
-  partition.restoreCounters(row.n as ShareCounters)
+function decodePartition(row: SharePartitionRow): SharePartition {
+  const partition = new SharePartition(row.t, row.p, row.e)
+  partition.restoreCounters(row.n)
   restoreRecords(partition, row)
   return partition
 }
 
-function restoreRecords(partition: SharePartition, row: Readonly<Record<string, unknown>>): void {
-  const { h: holders = [], r: records = [] } = row as {
-    readonly h?: readonly string[]
-    readonly r?: readonly RecordRow[]
-  }
+function restoreRecords(partition: SharePartition, row: PageRow): void {
+  const { h: holders = [], r: records = [] } = row
   for (const [offset, count, holder, until, stage, expiredLocks = 0] of records) {
     const delivery: Delivery = {
       count,

@@ -13,11 +13,17 @@ import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { TimeCorrections } from '../time/corrections.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import { isShortJump } from './lost-ranges.ts'
 import { ManagedTopicIndex } from './managed-topics.ts'
 import { findLongJumps, mayHaveLongJumps, mergeJumps } from './offset-jumps.ts'
-import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
+import {
+  decodeTopic,
+  encodePartition,
+  encodeTopic,
+  loadPartition,
+  type PartitionRow,
+} from './topic-rows.ts'
 import {
   type CompactingState,
   type CompactionState,
@@ -103,11 +109,11 @@ export class TopicRegistry {
     this.locations.load()
     for (const [, value] of this.store.range(prefixRange(2))) this.add(decodeTopic(value))
     for (const [, value] of this.store.range(prefixRange(3))) {
-      const row = unpackTrusted(value)
-      const partition = this.partition(row.t as number, row.p as number)
+      const row = unpackRow<PartitionRow>(value)
+      const partition = this.partition(row.t, row.p)
       if (partition === undefined) continue
       loadPartition(partition, row)
-      partition.records = (row.q as number | undefined) ?? this.countRecords(partition)
+      partition.records = row.q ?? this.countRecords(partition)
       this.bytes += partition.bytes
     }
   }

@@ -1,8 +1,8 @@
 // The state store rows of topics and partitions.
 
-import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
+import { packFrame } from '../../../../wire/frames/frame.ts'
 import { packRow } from '../store/row-bytes.ts'
-import { unpackTrusted } from '../trusted-frame.ts'
+import { unpackRow } from '../trusted-frame.ts'
 import {
   type ImportSource,
   type Jump,
@@ -23,27 +23,78 @@ type RestoreRow = [
 ]
 type EpochRow = [partitions: number, lsn: number, ends: number[]]
 
+interface TopicRow {
+  id: number
+  name: string
+  partitions: number
+  config: Record<string, string>
+  createdAt: number
+  /** The partition epochs. */
+  e?: EpochRow[]
+  r?: RestoreRow
+}
+
+/** A stored `PartitionState`. The keys are short, because each partition has a row. */
+export interface PartitionRow {
+  /** `topicId` */
+  t: number
+  /** `partition` */
+  p: number
+  /** `start` */
+  s: number
+  /** `next` */
+  n: number
+  /** `bytes` */
+  b: number
+  /** `records` */
+  q?: number
+  /** `maxTimestamp` */
+  m: number
+  /** `movedTo` */
+  v?: number
+  /** `compaction` */
+  c?: [to: number, bytes: number, tombstones: number, horizon: number, horizonTime: number]
+  /** `trimmedAt` */
+  l?: number
+  /** `transactions.abortedTo` */
+  x?: number
+  /** `compacting` */
+  k?: [to: number, lsn: number]
+  /** `historyFrom` */
+  h?: number
+  /** `listedJumps` */
+  j?: readonly Jump[]
+}
+
 export function encodeTopic(topic: TopicState): Uint8Array {
   const { id, name, config, createdAt, epochs, restore } = topic
   const e = epochs.map(({ partitions, lsn, ends }): EpochRow => [partitions, lsn, [...ends]])
   const r = restore && { r: encodeRestore(restore) }
-  return packFrame({ id, name, partitions: topic.partitions.length, config, createdAt, e, ...r })
+  return packFrame({
+    id,
+    name,
+    partitions: topic.partitions.length,
+    config,
+    createdAt,
+    e,
+    ...r,
+  } satisfies TopicRow)
 }
 
 /** The partitions are empty until {@link loadPartition} fills them. */
 export function decodeTopic(value: Uint8Array): TopicState {
-  const row = unpackTrusted(value)
-  const count = row.partitions as number
+  const row = unpackRow<TopicRow>(value)
+  const count = row.partitions
   // Absent in states that predate added partitions. The creation LSN is then unknown.
-  const epochs = (row.e as EpochRow[] | undefined) ?? [[count, 0, []]]
+  const epochs = row.e ?? [[count, 0, []]]
   return {
-    id: row.id as number,
-    name: row.name as string,
-    partitions: newPartitions(row.id as number, 0, count),
+    id: row.id,
+    name: row.name,
+    partitions: newPartitions(row.id, 0, count),
     epochs: epochs.map(([partitions, lsn, ends]) => ({ partitions, lsn, ends })),
-    config: row.config as Record<string, string>,
-    createdAt: row.createdAt as number,
-    ...(row.r === undefined ? {} : { restore: decodeRestore(row.r as RestoreRow) }),
+    config: row.config,
+    createdAt: row.createdAt,
+    ...(row.r === undefined ? {} : { restore: decodeRestore(row.r) }),
   }
 }
 
@@ -59,30 +110,28 @@ function decodeRestore([id, index, done, ranges, source, past]: RestoreRow): Top
 }
 
 /** Sets all stored fields except `records`, which older rows lack. */
-export function loadPartition(partition: PartitionState, row: Frame): void {
-  partition.start = row.s as number
-  partition.next = row.n as number
-  partition.bytes = row.b as number
-  partition.maxTimestamp = row.m as number
-  partition.movedTo = (row.v as number | undefined) ?? 0
-  const c = row.c as [number, number, number, number, number] | undefined
-  if (c !== undefined) {
-    const [to, bytes, tombstones, horizon, horizonTime] = c
+export function loadPartition(partition: PartitionState, row: PartitionRow): void {
+  partition.start = row.s
+  partition.next = row.n
+  partition.bytes = row.b
+  partition.maxTimestamp = row.m
+  partition.movedTo = row.v ?? 0
+  if (row.c !== undefined) {
+    const [to, bytes, tombstones, horizon, horizonTime] = row.c
     partition.compaction = { to, bytes, tombstones, horizon, horizonTime }
   }
-  const k = row.k as [number, number] | undefined
-  if (k !== undefined) partition.compacting = { to: k[0], lsn: k[1] }
-  partition.historyFrom = (row.h as number | undefined) ?? 0
-  if (row.j !== undefined) partition.listedJumps = row.j as Jump[]
+  if (row.k !== undefined) partition.compacting = { to: row.k[0], lsn: row.k[1] }
+  partition.historyFrom = row.h ?? 0
+  if (row.j !== undefined) partition.listedJumps = row.j
   // Open transactions are known once they are loaded.
   if (row.x !== undefined)
     partition.transactions = {
       unstable: Number.MAX_SAFE_INTEGER,
-      abortedTo: row.x as number,
+      abortedTo: row.x,
     }
   // An older state does not record when records were trimmed, so assume the most recent time possible.
   const unknown = partition.start > 0 ? Number.MAX_SAFE_INTEGER : 0
-  partition.trimmedAt = (row.l as number | undefined) ?? unknown
+  partition.trimmedAt = row.l ?? unknown
 }
 
 export function encodePartition(p: PartitionState): Uint8Array {
@@ -102,5 +151,5 @@ export function encodePartition(p: PartitionState): Uint8Array {
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),
     ...(p.listedJumps?.length ? { j: p.listedJumps } : {}),
-  })
+  } satisfies PartitionRow)
 }

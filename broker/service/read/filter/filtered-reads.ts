@@ -2,7 +2,7 @@
 
 import type { StateView } from '../../../core/api.ts'
 import type { BrokerLogger } from '../../../core/host/logger.ts'
-import type { Timers } from '../../../core/load/timers.ts'
+import type { Timers } from '../../../core/host/timers.ts'
 import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
 import { DecodedBatches } from './decoded-batches.ts'
 import { type CursorStart, FilterCursor, type Tail } from './filter-cursor.ts'

@@ -8,7 +8,7 @@
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { StateView } from '../../../core/api.ts'
 import { detachFromCache } from '../../../core/engine/read/reader.ts'
-import type { Timers } from '../../../core/load/timers.ts'
+import type { Timers } from '../../../core/host/timers.ts'
 import { addTo, removeFrom } from '../../../core/state/set-map.ts'
 import {
   lastStableOffset,

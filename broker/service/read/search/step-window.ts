@@ -5,7 +5,7 @@ import { runSliced } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import type { BatchWindow } from '../../../core/engine/read/batch-window.ts'
 import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
-import { sizeOf } from '../../../core/engine/read/read-plan.ts'
+import { kafkaBytesOf } from '../../../core/engine/read/read-plan.ts'
 import { readPage } from '../../../core/engine/read/read-range.ts'
 import { withinQuota } from '../../../core/load/read-quota.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../../core/state/topics/topics.ts'
@@ -90,7 +90,7 @@ async function load(
     const { from = entry.base, maxBytes = 0 } = extents.get(range) ?? {}
     extents.set(range, {
       from: Math.min(from, entry.base),
-      maxBytes: maxBytes + sizeOf(entry.length),
+      maxBytes: maxBytes + kafkaBytesOf(entry.length),
     })
   }
   const wanted = [...extents].map(([{ state }, extent]) => ({ state, ...extent }))

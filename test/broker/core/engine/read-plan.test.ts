@@ -2,7 +2,11 @@
 
 import * as fc from 'fast-check'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { planReads, type ReadPlan, sizeOf } from '../../../../broker/core/engine/read/read-plan.ts'
+import {
+  kafkaBytesOf,
+  planReads,
+  type ReadPlan,
+} from '../../../../broker/core/engine/read/read-plan.ts'
 import { TailCache } from '../../../../broker/core/engine/read/tail-cache.ts'
 import { IndexCursor } from '../../../../broker/core/state/index/index-cursor.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
@@ -81,7 +85,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
         const all = planned.flat()
         const sizes = planned
           .filter(entries => entries.length > 0)
-          .map(entries => entries.reduce((sum, { length }) => sum + sizeOf(length), 0))
+          .map(entries => entries.reduce((sum, { length }) => sum + kafkaBytesOf(length), 0))
         expect(all.length).toBeGreaterThan(0)
         expect(all.length === 1 || sizes.reduce((a, b) => a + b) <= maxBytes).toBe(true)
         expect(sizes.slice(1).filter(size => size > partitionBytes)).toEqual([])

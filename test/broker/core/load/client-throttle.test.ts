@@ -26,12 +26,19 @@ it("applies the most specific quota, in Kafka's order", () => {
     { clientId: 'c' },
     { clientId: null },
   ]
+  // Each quota has its own rate, so a delay shows which one was applied.
   const quotas = order.map((entity, i) => [entity, 1000 * 2 ** i] as const)
+  const bytes = 256_000
   const delays = quotas.map((_, i) =>
-    throttleOf(quotas.slice(i)).charge('User:a', 'c', kind, 256_000, 0),
+    throttleOf(quotas.slice(i)).charge('User:a', 'c', kind, bytes, 0),
   )
-  // The principal's account enforces the third and the sixth.
-  expect(delays).toEqual([255_000, 127_000, 0, 31_000, 15_000, 0, 3000, 1000])
+  const expected = quotas.map(([{ clientId }, rate]) => {
+    // The principal's account enforces a quota without a client id.
+    if (clientId === undefined) return 0
+    // A new bucket holds one second of its rate, and the client waits until it has repaid the rest.
+    return (1000 * (bytes - rate)) / rate
+  })
+  expect(delays).toEqual(expected)
 })
 
 it('shares a quota among users only if it names no user, and never among client ids', () => {

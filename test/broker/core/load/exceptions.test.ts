@@ -4,7 +4,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { RequestProcessor } from '../../../../broker/applications/zookeeper/request-processor.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
-import { GatewayStats } from '../../../../broker/core/load/stats.ts'
+import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
 import { InboundFlow } from '../../../../broker/gateway/inbound.ts'
 import { Subscription } from '../../../../broker/gateway/subscription.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'

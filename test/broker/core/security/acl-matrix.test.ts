@@ -4,7 +4,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { GatewayStats } from '../../../../broker/core/load/stats.ts'
+import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
 import { startApplications } from '../../../../broker/gateway/application.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import type { ServiceContext } from '../../../../broker/service/context.ts'

@@ -2,9 +2,9 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { GatewayStats } from '../../../../broker/core/load/stats.ts'
 import { Authenticator } from '../../../../broker/core/security/authenticator.ts'
 import { openSecrets } from '../../../../broker/core/security/open-security.ts'
+import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
 import { Gateway } from '../../../../broker/gateway/gateway.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { nodeClock, nodeRandom } from '../../../../loglets/ports/node-clock.ts'

@@ -5,9 +5,9 @@
 
 import { applications } from '../../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { GatewayStats } from '../../../../broker/core/load/stats.ts'
 import { Authenticator } from '../../../../broker/core/security/authenticator.ts'
 import { openSecrets } from '../../../../broker/core/security/open-security.ts'
+import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
 import { Gateway } from '../../../../broker/gateway/gateway.ts'
 import { operations } from '../../../../broker/gateway/operations.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/start/start-broker.ts'

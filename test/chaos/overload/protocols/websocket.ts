@@ -3,7 +3,7 @@
 
 import { applications } from '../../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { GatewayStats } from '../../../../broker/core/load/stats.ts'
+import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
 import { startApplications } from '../../../../broker/gateway/application.ts'
 import type { SessionOperation } from '../../../../broker/gateway/operations.ts'
 import { startBroker } from '../../../../broker/index.ts'

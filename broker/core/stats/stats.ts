@@ -1,15 +1,16 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
+import { count } from '../../../wire/count.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import { isManagedTopicName } from '../../../wire/topic-name.ts'
+import { type ThrottleKind, throttleKinds } from '../load/account.ts'
+import { type Api, apis } from '../load/apis.ts'
+import { WriteMeter } from '../load/bottleneck/write-meter.ts'
+import type { LoadHistory } from '../load/history/load-history.ts'
+import { LoadMeter } from '../load/history/sample.ts'
+import type { LoadControl } from '../load/load-control.ts'
 import { checkedOn } from '../security/check-binding.ts'
-import { type ThrottleKind, throttleKinds } from './account.ts'
-import { WriteMeter } from './bottleneck/write-meter.ts'
-import { count } from './count.ts'
 import { GroupFailures } from './group-failures.ts'
-import type { LoadHistory } from './history/load-history.ts'
-import { LoadMeter } from './history/sample.ts'
-import type { LoadControl } from './load-control.ts'
 
 /** The label for topics beyond the cardinality cap. A real topic with this name shares it. */
 const overflowTopic = '_other'
@@ -59,10 +60,6 @@ export type Stage = (typeof stages)[number]
 
 /** The `topic` label of all managed topics. */
 const allManaged = '/'
-
-/** Operations grouped for metrics. */
-export const apis = ['produce', 'fetch', 'group', 'admin'] as const
-export type Api = (typeof apis)[number]
 
 /** Error codes whose series are initialized to 0, so that `increase()` sees their first occurrence. */
 const watchedCodes: readonly ErrorCode[] = [

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { Timers } from '../../../../broker/core/load/timers.ts'
+import { Timers } from '../../../../broker/core/host/timers.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { until } from '../../../support/until.ts'
 
