@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 26
+          node-version: '26.15'
           cache: npm
       - run: npm ci
       - run: npm run check

@@ -35,6 +35,13 @@ const fs = require('node:fs')
 const path = require('node:path')
 const url = require('node:url')
 
+// An older Node may not even parse the modules, so `startBroker`'s check would come too late.
+const [major, minor] = process.versions.node.split('.').map(Number)
+if (major < 26 || (major === 26 && minor < 15)) {
+  console.error(`logloom: Node ${process.versions.node} is too old; install Node 26.15 or newer`)
+  process.exit(1)
+}
+
 // SIGHUP reloads certificates and must not kill a broker that is still loading, so defer it until hangup.ts takes over.
 if (process.argv[2] === 'start')
   process.on('SIGHUP', () => setTimeout(() => process.kill(process.pid, 'SIGHUP'), 100))

@@ -11,7 +11,6 @@ import { applications as registered } from '../applications/index.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { type OpenBackends, openBackends } from '../core/backends/open-backends.ts'
 import { checkRetentionUnit } from '../core/config/missing-unit.ts'
-import { invalidConfig } from '../core/config/setting-value.ts'
 import type { OptionalSettings, SettingName, Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
@@ -38,6 +37,7 @@ import { type Preflight, preflight } from './preflight.ts'
 import { ResourceStack } from './resource-stack.ts'
 import { startWithRestarts } from './restart.ts'
 import { type RunningBroker, runBroker } from './run-broker.ts'
+import { unsupportedRuntimeError } from './runtime.ts'
 import { retryReadErrors, toLogloomError } from './startup-errors.ts'
 import { unknownOptionError } from './unknown-options.ts'
 
@@ -93,14 +93,8 @@ export function startBrokerWith(
   applications: readonly Application[],
   options: StartBrokerOptions,
 ): Promise<RunningBroker> {
-  // Bun replaces the package ws with its own, which lacks the socket that the gateway needs.
-  const { bun } = process.versions
-  if (bun !== undefined) {
-    const hint = 'run the broker with Node 26 or newer; the SDK, logloom/client, works in Bun'
-    return Promise.reject(
-      invalidConfig(`the broker cannot run in Bun ${bun}: it needs Node`, 'runtime', hint),
-    )
-  }
+  const unsupported = unsupportedRuntimeError()
+  if (unsupported !== undefined) return Promise.reject(unsupported)
   const unknown = unknownOptionError(options, Object.keys(otherOptions))
   if (unknown !== undefined) return Promise.reject(unknown)
   const lastRun: LastRun = {}

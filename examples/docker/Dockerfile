@@ -1,6 +1,6 @@
 # A broker image for any uid and a read-only root. Build it from the root of the repository:
 #   docker build -f examples/docker/Dockerfile -t logloom .
-FROM node:26-slim AS build
+FROM node:26.15-slim AS build
 WORKDIR /src
 COPY . .
 RUN npm ci --ignore-scripts && mkdir /packed && npm pack --pack-destination /packed && tar -xzf /packed/*.tgz
@@ -10,7 +10,7 @@ RUN cp package-lock.json package/ && cd package && npm ci --omit=dev --ignore-sc
 ARG SQL=false
 RUN if [ "$SQL" = true ]; then cp -R node_modules/@duckdb package/node_modules/; fi
 
-FROM node:26-slim
+FROM node:26.15-slim
 COPY --from=build /src/package /opt/logloom
 # The volume is writable by group 0, which containers assign to a uid without a passwd entry.
 RUN ln -s /opt/logloom/broker/cli/logloom.cjs /usr/local/bin/logloom && install -d -g 0 -m 2770 /data

@@ -1,16 +1,6 @@
 // Encodes and decodes etcd transactions (etcdserverpb/rpc.proto), as far as the store and the metastore need them.
 
-import {
-  bytes,
-  concatFields,
-  type Field,
-  type Fields,
-  fieldsOf,
-  integer,
-  message,
-  noFields,
-  toBuffer,
-} from './protobuf.ts'
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 
 export interface Transaction {
   /** If all conditions hold, `operations` run; if not, `otherwise` runs. */
@@ -71,63 +61,85 @@ export function prefixEnd(prefix: string): string {
 }
 
 export function encodeTransaction({ when = [], operations, otherwise = [] }: Transaction): Call {
-  return {
-    path: '/etcdserverpb.KV/Txn',
-    message: toBuffer(
-      concatFields(
-        ...when.map(condition => message(1, conditionFields(condition))),
-        ...operations.map(operation => message(2, operationFields(operation))),
-        ...otherwise.map(operation => message(3, operationFields(operation))),
-      ),
-    ),
-    isRead: operations.every(({ type }) => type === 'read'),
-  }
+  const writer = new BinaryWriter()
+  for (const condition of when) writeCondition(writer.tag(1, delimited).fork(), condition).join()
+  for (const operation of operations)
+    writeOperation(writer.tag(2, delimited).fork(), operation).join()
+  for (const operation of otherwise)
+    writeOperation(writer.tag(3, delimited).fork(), operation).join()
+  const isRead = operations.every(({ type }) => type === 'read')
+  return { path: '/etcdserverpb.KV/Txn', message: writer.finish(), isRead }
 }
 
 /** Encodes the operation as a plain RPC, outside a transaction. */
 export function encodeOperation(operation: Exclude<Operation, Put>): Call {
   const isRead = operation.type === 'read'
   const path = `/etcdserverpb.KV/${isRead ? 'Range' : 'DeleteRange'}`
-  return { path, message: toBuffer(rangeFields(operation)), isRead }
+  return { path, message: writeRange(new BinaryWriter(), operation).finish(), isRead }
 }
 
 export function encodeAuthenticate(name: string, password: string): Call {
-  const content = toBuffer(concatFields(bytes(1, name), bytes(2, password)))
-  return { path: '/etcdserverpb.Auth/Authenticate', message: content, isRead: true }
+  const writer = new BinaryWriter()
+    .tag(1, delimited)
+    .string(name)
+    .tag(2, delimited)
+    .string(password)
+  return { path: '/etcdserverpb.Auth/Authenticate', message: writer.finish(), isRead: true }
 }
 
+const { LengthDelimited: delimited, Varint: varint } = WireType
 const result = { equal: 0, greater: 1 }
 const target = { version: 0, revision: 2 }
 
-/** `Compare`: result, target, key and the value to compare with. */
-function conditionFields(condition: Condition): Fields {
-  const key = bytes(3, condition.key)
-  if ('revision' in condition)
-    return concatFields(
-      integer(1, result.equal),
-      integer(2, target.revision),
-      key,
-      integer(6, condition.revision),
-    )
-  const [comparison, version] =
-    'exists' in condition ? [result.greater, 0] : [result.equal, condition.version]
-  return concatFields(integer(1, comparison), integer(2, target.version), key, integer(4, version))
+/** `Compare`: result, target, key and the value to compare with, which is in a `oneof` and so written even if 0. */
+function writeCondition(writer: BinaryWriter, condition: Condition): BinaryWriter {
+  writer.tag(1, varint).int32('exists' in condition ? result.greater : result.equal)
+  writer.tag(2, varint).int32('revision' in condition ? target.revision : target.version)
+  writer.tag(3, delimited).string(condition.key)
+  if ('revision' in condition) return writer.tag(6, varint).int64(condition.revision)
+  return writer.tag(4, varint).int64('exists' in condition ? 0 : condition.version)
 }
 
 /** `RequestOp` */
-function operationFields(operation: Operation): Fields {
-  if (operation.type === 'read') return message(1, rangeFields(operation))
-  if (operation.type === 'delete') return message(3, rangeFields(operation))
-  return message(2, bytes(1, operation.key), bytes(2, operation.value))
+function writeOperation(writer: BinaryWriter, operation: Operation): BinaryWriter {
+  writer.tag({ read: 1, put: 2, delete: 3 }[operation.type], delimited).fork()
+  if (operation.type !== 'put') return writeRange(writer, operation).join()
+  return writer
+    .tag(1, delimited)
+    .string(operation.key)
+    .tag(2, delimited)
+    .bytes(operation.value)
+    .join()
 }
 
 /** `RangeRequest` or `DeleteRangeRequest`, which share their first fields. */
-function rangeFields(operation: Exclude<Operation, Put>): Fields {
-  const { key, end } = operation
-  const range = concatFields(bytes(1, key), end === undefined ? noFields : bytes(2, end))
-  if (operation.type === 'delete') return range
+function writeRange(writer: BinaryWriter, operation: Exclude<Operation, Put>): BinaryWriter {
+  writer.tag(1, delimited).string(operation.key)
+  if (operation.end !== undefined) writer.tag(2, delimited).string(operation.end)
+  if (operation.type === 'delete') return writer
   const { limit = 0, keysOnly = false } = operation
-  return concatFields(range, integer(3, limit), integer(8, Number(keysOnly)))
+  return writer.tag(3, varint).int64(limit).tag(8, varint).bool(keysOnly)
+}
+
+export interface Field {
+  readonly number: number
+  /** The value of a varint. */
+  readonly integer: bigint
+  /** The value of a length-delimited field, as a view of the message. */
+  readonly bytes: Uint8Array
+}
+
+const noBytes = new Uint8Array(0)
+
+/** Skips the fields of other wire types, which etcd's messages do not have. @throws if the message is malformed */
+export function* fieldsOf(content: Uint8Array): Generator<Field> {
+  const reader = new BinaryReader(content)
+  while (reader.pos < reader.len) {
+    const [number, type] = reader.tag()
+    if (type === varint) yield { number, integer: BigInt(reader.uint64()), bytes: noBytes }
+    else if (type === delimited) yield { number, integer: 0n, bytes: reader.bytes() }
+    else reader.skip(type, number)
+  }
 }
 
 /** Decodes a `TxnResponse`. */
@@ -165,12 +177,12 @@ function decodeKeyValue(content: Uint8Array): KeyValue {
   for (const field of fieldsOf(content)) fields.set(field.number, field)
   return {
     key: Buffer.from(fields.get(1)?.bytes ?? []).toString(),
-    value: fields.get(5)?.bytes ?? new Uint8Array(0),
+    value: fields.get(5)?.bytes ?? noBytes,
     version: Number(fields.get(4)?.integer ?? 0n),
   }
 }
 
 function fieldBytes(content: Uint8Array, number: number): Uint8Array {
   for (const field of fieldsOf(content)) if (field.number === number) return field.bytes
-  return new Uint8Array(0)
+  return noBytes
 }

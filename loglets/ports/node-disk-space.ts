@@ -15,6 +15,6 @@ export function readDiskSpaceSync(path: string): DiskSpace {
 }
 
 function toBytes({ bavail, blocks, bsize, frsize }: StatsFs): DiskSpace {
-  const blockBytes = (process.platform === 'linux' && frsize) || bsize
+  const blockBytes = process.platform === 'linux' ? frsize : bsize
   return { free: bavail * blockBytes, total: blocks * blockBytes }
 }

@@ -3,7 +3,8 @@
 // Every header that we set is signed. If a proxy drops `If-None-Match`, the request is therefore rejected instead of
 // overwriting an object. The time is passed in; `Date` only formats it.
 
-import { createHash, createHmac, getFips, type Hash, subtle } from 'node:crypto'
+import { createHash, getFips, type Hash, subtle } from 'node:crypto'
+import aws4 from 'aws4'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { entryBytes, entryCrc } from '../entry-size.ts'
@@ -50,63 +51,24 @@ export function signedHeaders(
   region: string,
   atMs: number,
 ): Record<string, string> {
-  const time = formatSigningTime(atMs)
+  const { method, host, path, query, bodyHash } = request
   const headers: Record<string, string> = {
     ...request.headers,
-    'x-amz-content-sha256': request.bodyHash,
-    'x-amz-date': time,
+    'x-amz-content-sha256': bodyHash,
+    'x-amz-date': formatSigningTime(atMs),
   }
   if (credentials.sessionToken !== undefined)
     headers['x-amz-security-token'] = credentials.sessionToken
-  const signed = Object.entries({ ...headers, host: request.host }).sort(byName)
-  const names = signed.map(([name]) => name).join(';')
-  const canonical = [
-    request.method,
-    request.path,
-    request.query,
-    ...signed.map(([name, value]) => `${name}:${value.trim().replace(/ +/g, ' ')}`),
-    '',
-    names,
-    request.bodyHash,
-  ].join('\n')
-  const scope = `${time.slice(0, 8)}/${region}/s3/aws4_request`
-  const signature = sign(canonical, time, scope, credentials)
-  headers.authorization =
-    `AWS4-HMAC-SHA256 Credential=${credentials.accessKeyId}/${scope}, ` +
-    `SignedHeaders=${names}, Signature=${signature}`
-  return headers
+  const target = { service: 's3', region, method, host, path: `${path}?${query}` }
+  // By default, aws4 leaves out this one header.
+  const options = { ...target, headers, extraHeadersToInclude: { range: true } }
+  const signed = aws4.sign(options, credentials)
+  return { ...headers, authorization: String(signed.headers?.['Authorization']) }
 }
 
 /** `atMs` is in ms since 1970. */
 export function formatSigningTime(atMs: number): string {
   return new Date(atMs).toISOString().replace(/[:-]|\.\d+/g, '')
-}
-
-/** The signature of a canonical request, in hex. `scope` is `DATE/REGION/SERVICE/aws4_request`. */
-export function sign(
-  canonical: string,
-  time: string,
-  scope: string,
-  credentials: S3Credentials,
-): string {
-  const text = `AWS4-HMAC-SHA256\n${time}\n${scope}\n${createHash('sha256').update(canonical).digest('hex')}`
-  return createHmac('sha256', signingKey(scope, credentials)).update(text).digest('hex')
-}
-
-/** Deriving a key takes four HMACs, and its scope changes once a day. */
-const signingKeys = new WeakMap<S3Credentials, { scope: string; key: string | Buffer }>()
-
-function signingKey(scope: string, credentials: S3Credentials): string | Buffer {
-  const cached = signingKeys.get(credentials)
-  if (cached?.scope === scope) return cached.key
-  const key = scope
-    .split('/')
-    .reduce<string | Buffer>(
-      (secret, part) => createHmac('sha256', secret).update(part).digest(),
-      `AWS4${credentials.secretAccessKey}`,
-    )
-  signingKeys.set(credentials, { scope, key })
-  return key
 }
 
 export function encodePath(path: string): string {
@@ -115,9 +77,7 @@ export function encodePath(path: string): string {
 
 export function encodeQuery(query: Readonly<Record<string, string>>): string {
   return Object.entries(query)
-    .map(([name, value]) => [encode(name), encode(value)] as const)
-    .sort(byName)
-    .map(pair => pair.join('='))
+    .map(pair => pair.map(encode).join('='))
     .join('&')
 }
 
@@ -195,9 +155,4 @@ function encode(text: string): string {
     /[!'()*]/g,
     character => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
   )
-}
-
-function byName([a]: readonly [string, string], [b]: readonly [string, string]): number {
-  if (a === b) return 0
-  return a < b ? -1 : 1
 }

@@ -16,7 +16,8 @@ const importers: Readonly<Record<string, RegExp>> = {
   re2js: /^broker\/core\/state\/groups\/pattern\.ts$/,
   fzstd: /^wire\/kafka\/zstd\.ts$/,
   '@aws-sdk/credential-provider-node': /^broker\/core\/backends\/aws-sdk\.ts$/,
-  '@bufbuild/protobuf': /^broker\/core\/schemas\/worker\//,
+  aws4: /^(loglets\/s3\/signature|broker\/cli\/import\/msk-token)\.ts$/,
+  '@bufbuild/protobuf': /^(broker\/core\/schemas\/worker\/|loglets\/etcd\/transaction\.ts$)/,
   protobufjs: /^broker\/core\/schemas\/worker\/proto-text\.ts$/,
   croner: /^broker\/applications\/jobs\/repeat\.ts$/,
   'libpg-query': /^broker\/applications\/sql\/session\/postgres-parser\.ts$/,
@@ -64,7 +65,7 @@ describe('third-party packages', () => {
     expect(Object.keys(importers).sort()).toEqual(Object.keys(manifest.dependencies).sort())
   })
 
-  it('that are optional are required by one file, or by another package', () => {
+  it('that are optional are required by one file', () => {
     const optional = Object.keys(manifest.optionalDependencies)
     const requiredBy = projects.flatMap(sourceFiles).flatMap(file => {
       const code = codeOf(file)
@@ -222,7 +223,7 @@ describe('folders', () => {
 
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
-      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|zookeeper\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket|process-tag)\.ts)/
+      /^wire\/(?!bytes\/(native-crc|crc32c)\.ts|kafka\/codec\/|zookeeper\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket|process-tag)\.ts)/
     const shared = imports.filter(({ file }) => file.startsWith('client/') || wire.test(file))
     expect(shared.filter(({ target }) => target.startsWith('node:'))).toEqual([])
     const offenders = [

@@ -1,14 +1,9 @@
-// Hardware-accelerated checksums from the optional package `@node-rs/crc32`: about twice as fast as zlib's CRC-32, and
-// several times as fast as CRC-32C in JavaScript. Callers fall back to those if the package has no build for the
-// platform or the runtime does not allow loading it.
-
-/** Continues a CRC (`seed`) with `bytes`. */
-type Crc = (bytes: Uint8Array, seed: number) => number
+// CRC-32 from the optional package `@node-rs/crc32`, which is several times as fast as zlib's for large inputs
+// (docs/internals/dependencies.md). Callers use zlib's if the package is not installed or cannot be loaded.
 
 export interface NativeCrc {
-  readonly crc32: Crc
-  /** CRC-32C, with another polynomial (RFC 3720, B.4); Kafka uses it. */
-  readonly crc32c: Crc
+  /** Continues a CRC (`seed`) with `bytes`. */
+  readonly crc32: (bytes: Uint8Array, seed: number) => number
 }
 
 /** Below this size, the call overhead outweighs the gain over zlib. */
@@ -20,8 +15,8 @@ let loaded: { readonly native: NativeCrc | undefined } | undefined
  * Returns the native implementation, or undefined if the caller should use its fallback for this length. The package is
  * loaded lazily, so short CLI commands never load it.
  */
-export function nativeCrcFor(length: number, bytesMin = nativeBytesMin): NativeCrc | undefined {
-  if (length < bytesMin) return undefined
+export function nativeCrcFor(length: number): NativeCrc | undefined {
+  if (length < nativeBytesMin) return undefined
   loaded ??= { native: loadVerified(requireAddon) }
   return loaded.native
 }
@@ -35,16 +30,14 @@ function requireAddon(): unknown {
 }
 
 /**
- * Returns the result of `load` if it computes the standard check values. The check is needed because an environment
+ * Returns the result of `load` if it computes the standard check value. The check is needed because an environment
  * variable can make the package load a different binary.
  */
 export function loadVerified(load: () => unknown): NativeCrc | undefined {
   try {
     const native = load() as NativeCrc
     const digits = new TextEncoder().encode('123456789')
-    const isCorrect =
-      native.crc32(digits, 0) === 0xcbf4_3926 && native.crc32c(digits, 0) === 0xe306_9283
-    return isCorrect ? native : undefined
+    return native.crc32(digits, 0) === 0xcbf4_3926 ? native : undefined
   } catch {
     return undefined
   }

@@ -1,4 +1,4 @@
-// Decompresses Zstandard with zlib, or else with fzstd: in runtimes that lack it, and for multi-frame bodies.
+// Decompresses Zstandard with zlib, or with fzstd: in browsers, and where the output is needed in steps.
 //
 //   frame  28 b5 2f fd · descriptor · [window] · [dictionary] · [content size] ·
 //          { u24 (size · type · last), block } … · [u32 checksum]
@@ -24,17 +24,11 @@ const blockBytesMax = 128 << 10
 /** Limit on the total window bytes shifted for one body: enough for 64 MiB in full blocks at compression level 19. */
 const movedBytesMax = 2 ** 32
 
-export const decompressZstd: Decompressor = async (bytes, bytesMax) =>
-  platformCodecs.includes('zstd') && isOneFrame(bytes, bytesMax)
-    ? decompress('zstd', bytes, bytesMax)
-    : runSliced(zstdSteps(bytes, bytesMax))
-
-/** Whether the body is a single frame. Node decompresses only the first of several. @throws BATCH_CORRUPT */
-function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
-  const view = viewOf(bytes)
-  if (bytes.length < 4 || isSkippable(view, 0)) return false
-  const { checksumBytes, ends } = frameAt(view, 0, bytesMax)
-  return (ends.at(-1) ?? 0) + checksumBytes === bytes.length
+export const decompressZstd: Decompressor = async (bytes, bytesMax) => {
+  if (!platformCodecs.includes('zstd')) return runSliced(zstdSteps(bytes, bytesMax))
+  // zlib accepts bodies that other readers reject, such as one with trailing bytes.
+  for (const _frame of framesIn(bytes, bytesMax));
+  return decompress('zstd', bytes, bytesMax)
 }
 
 const isSkippable = (view: DataView, at: number): boolean =>

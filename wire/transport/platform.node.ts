@@ -3,8 +3,8 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setMaxListeners } from 'node:events'
-import type { Transform } from 'node:stream'
 import * as timers from 'node:timers'
+import { promisify } from 'node:util'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import * as zlib from 'node:zlib'
@@ -16,13 +16,7 @@ const deflateRatio = 1032
 /** Chunk size for streaming decompression. */
 const chunkBytesMax = 256 << 10
 
-type Decompressor = (options: { readonly chunkSize: number }) => Transform
-
-/** Other runtimes that load this module may lack them. */
-const { zstdCompress, zstdDecompress } = zlib as unknown as Record<string, unknown>
-const hasZstd = typeof zstdCompress === 'function' && typeof zstdDecompress === 'function'
-
-export const platformCodecs: readonly ('gzip' | 'zstd')[] = hasZstd ? ['gzip', 'zstd'] : ['gzip']
+export const platformCodecs: readonly ('gzip' | 'zstd')[] = ['gzip', 'zstd']
 
 /** Returns uninitialized memory: the caller must write every byte that it exposes. */
 export function allocate(bytes: number): Uint8Array {
@@ -41,8 +35,8 @@ export function compress(
   bytes: Uint8Array,
   gzipLevel?: number,
 ): Promise<Uint8Array> {
-  const run = codec === 'gzip' ? zlib.gzip : zstdCompress
-  return callZlib(run, bytes, gzipLevel === undefined ? {} : { level: gzipLevel })
+  if (codec === 'zstd') return promisify(zlib.zstdCompress)(bytes)
+  return promisify(zlib.gzip)(bytes, { level: gzipLevel })
 }
 
 /** Decompresses `bytes`; rejects if the result would exceed `bytesMax`. */
@@ -51,18 +45,11 @@ export function decompress(
   bytes: Uint8Array,
   bytesMax: number,
 ): Promise<Uint8Array> {
-  const run = codec === 'gzip' ? zlib.gunzip : zstdDecompress
+  const run = codec === 'gzip' ? promisify(zlib.gunzip) : promisify(zlib.zstdDecompress)
   // Use one output buffer, filled outside the event loop, because joining many would block it. Allocate no more than
   // this input can decompress to.
   const chunkSize = Math.max(64, Math.min(bytesMax + 1, bytes.length * deflateRatio + 64))
-  return callZlib(run, bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize })
-}
-
-function callZlib(run: unknown, bytes: Uint8Array, options: zlib.ZlibOptions): Promise<Uint8Array> {
-  const call = run as typeof zlib.gzip
-  return new Promise((resolve, reject) => {
-    call(bytes, options, (error, result) => (error === null ? resolve(result) : reject(error)))
-  })
+  return run(bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize })
 }
 
 /**
@@ -74,8 +61,7 @@ export async function* decompressChunks(
   bytes: Uint8Array,
   bytesMax: number,
 ): AsyncGenerator<Uint8Array, void> {
-  const { createZstdDecompress } = zlib as unknown as { createZstdDecompress: Decompressor }
-  const createStream: Decompressor = codec === 'gzip' ? zlib.createGunzip : createZstdDecompress
+  const createStream = codec === 'gzip' ? zlib.createGunzip : zlib.createZstdDecompress
   const chunkSize = Math.max(64, Math.min(chunkBytesMax, bytes.length * deflateRatio + 64))
   const stream = createStream({ chunkSize })
   stream.end(bytes)

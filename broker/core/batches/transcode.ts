@@ -9,7 +9,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { batchHeaderBytes, batchVersion } from '../../../wire/batches/batch.ts'
-import { crc32cOfRange } from '../../../wire/bytes/crc32c.ts'
+import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { getU64 } from '../../../wire/bytes/u64.ts'
 import { at, kafkaHeaderBytes } from '../../../wire/kafka/kafka-batch.ts'
 
@@ -116,7 +116,7 @@ function transcodeBatch(from: number, inputEnd: number, to: number): number {
   copy(to + at.baseTimestamp, from + nativeAt.baseTimestamp, 16, false)
   for (let i = at.producerId; i < at.count; i += 2) view.setInt16(to + i, -1)
   view.setInt32(to + at.count, count)
-  view.setUint32(to + at.crc, crc32cOfRange(view, to + at.attributes, end))
+  view.setUint32(to + at.crc, crc32c(bytes.subarray(to + at.attributes, end)))
   return end - to
 }
 

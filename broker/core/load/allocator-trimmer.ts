@@ -44,13 +44,13 @@ function processAllocator(): Allocator {
   }
 }
 
-/** Undefined if this platform or Node release cannot call `malloc_trim`. The function returns 1 if it freed memory. */
+/** Undefined if this platform cannot call `malloc_trim`. The function returns 1 if it freed memory. */
 export function loadMallocTrim(): (() => number) | undefined {
   if (process.platform !== 'linux' || !process.arch.endsWith('64')) return undefined
   try {
-    const ffi = process.getBuiltinModule('node:ffi') as typeof import('node:ffi') | undefined
-    const library = ffi?.dlopen(null, { malloc_trim: { arguments: ['u64'], return: 'i32' } })
-    return library && (() => library.functions.malloc_trim(0n))
+    const ffi = process.getBuiltinModule('node:ffi') as typeof import('node:ffi')
+    const library = ffi.dlopen(null, { malloc_trim: { arguments: ['u64'], return: 'i32' } })
+    return () => library.functions.malloc_trim(0n)
   } catch (error) {
     // Only glibc has the function, Node's permission model may forbid the call, and the module's API may change.
     process.emitWarning(`freed memory is not returned to the kernel: ${String(error)}`)

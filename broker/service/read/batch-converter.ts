@@ -3,7 +3,7 @@
 // conversion.
 
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
-import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
+import { codecOf } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
@@ -22,8 +22,6 @@ const entryOverheadBytes = 256
  * producer's codec, and the SDK accepts frames of 64 MiB.
  */
 const readRawBytesMax = 32 << 20
-
-const hasZstd = supportedCodecs.includes('zstd')
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
 
@@ -57,7 +55,7 @@ export class BatchConverter {
     { codecs, hasSignedTimes, isStored, kafkaCodecs }: ReadFormat,
   ): ReadResult | Promise<ReadResult> {
     // Browsers cannot read zstd, so one writer's choice of codec would end the reads of all pages.
-    const convertsZstd = hasZstd && !codecs.has('zstd') && codecs.has('gzip')
+    const convertsZstd = !codecs.has('zstd') && codecs.has('gzip')
     const needsConversion = ({ batch }: BatchItem): boolean =>
       isKafkaBatch(batch)
         ? !kafkaCodecs.includes(kafkaCodecOf(batch))

@@ -22,7 +22,7 @@ import {
 const run_ = promisify(execFile)
 const name = 'supply-chain'
 /** Optional install scripts: these packages ship prebuilt binaries or have a fallback. */
-export const scriptsNotNeeded: readonly string[] = ['bufferutil', 'lmdb', 'msgpackr-extract']
+export const scriptsNotNeeded: readonly string[] = ['lmdb', 'msgpackr-extract']
 
 export interface LockedPackage {
   readonly version: string

@@ -18,7 +18,7 @@ const managers = [
   { name: 'npm', add: 'npm install', node: 'node', cli: 'npx --no logloom' },
   {
     name: 'pnpm',
-    add: "pnpm add --allow-build='!bufferutil,!lmdb,!msgpackr-extract'",
+    add: "pnpm add --allow-build='!lmdb,!msgpackr-extract'",
     node: 'node',
     cli: 'pnpm exec logloom',
   },

@@ -5,25 +5,17 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { compressionsAlgorithms } from '@platformatic/kafka'
-import { decompress as zstdDecompress } from 'fzstd'
 import kafkajs from 'kafkajs'
 import { cliPath } from '../../support/broker/cli/cli-process.ts'
-import { zstdCompress } from '../../support/broker/core/batches/encoders.ts'
 import type { SeenRecord } from './outcome.ts'
 import type { Header, TestRecord } from './records.ts'
 import type { TestBroker } from './test-broker.ts'
 
 const { CompressionCodecs, CompressionTypes, Kafka, logLevel } = kafkajs
 
-/** Gives both Kafka clients all codecs: kafkajs has only gzip, and @platformatic/kafka takes zstd from Node. */
+/** Gives kafkajs, which has only gzip, the other codecs of @platformatic/kafka. */
 function addCodecs(): void {
   const { lz4, snappy, zstd } = compressionsAlgorithms
-  if (!zstd.available)
-    Object.assign(zstd, {
-      available: true,
-      compressSync: zstdCompress,
-      decompressSync: zstdDecompress,
-    })
   for (const [type, codec] of [
     [CompressionTypes.Snappy, snappy],
     [CompressionTypes.LZ4, lz4],

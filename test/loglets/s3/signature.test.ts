@@ -8,7 +8,6 @@ import {
   encodeQuery,
   hashOf,
   type SignableRequest,
-  sign,
   signedHeaders,
 } from '../../../loglets/s3/signature.ts'
 import { trackPerIteration } from '../../support/time-slice.ts'
@@ -33,14 +32,6 @@ function signatureOf(request: Partial<SignableRequest>): string | undefined {
   }
   return signedHeaders(whole, credentials, 'us-east-1', at).authorization?.split('Signature=')[1]
 }
-
-it('signs for each day and region with its own key, although keys are cached', () => {
-  for (const scope of ['20130524/us-east-1', '20130525/us-east-1', '20130525/eu-west-1']) {
-    const signWith = (used: typeof credentials): string =>
-      sign('', '', `${scope}/s3/aws4_request`, used)
-    expect(signWith(credentials)).toBe(signWith({ ...credentials }))
-  }
-})
 
 describe('signatures of the published examples', () => {
   it('GET of a range', () => {

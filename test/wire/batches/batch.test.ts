@@ -563,13 +563,9 @@ describe('codecs', () => {
   it('that this runtime lacks cause UNSUPPORTED_CODEC in readers, but pass the broker check', async () => {
     const batch = batchAround(hex('28b52ffd'), { codec: 2, raw: 6 })
     checkBatch(batch, { bytesMax })
-    expect(await codeOfAsync(decodeBatch(batch))).toBe(
-      supportedCodecs.includes('zstd') ? 'BATCH_CORRUPT' : 'UNSUPPORTED_CODEC',
-    )
+    expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
     const plain = encodeBatch([{ value: 'x'.repeat(5000) }], { now })
-    expect(await codeOfAsync(compressBatch(plain, 'zstd'))).toBe(
-      supportedCodecs.includes('zstd') ? undefined : 'UNSUPPORTED_CODEC',
-    )
+    expect(await codeOfAsync(compressBatch(plain, 'zstd'))).toBe(undefined)
   })
 
   it('need decodeBatch, because decodeBatchSync handles only uncompressed batches', async () => {

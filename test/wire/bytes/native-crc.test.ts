@@ -1,12 +1,11 @@
-// Native checksums are optional; the portable ones are the fallback.
+// Native checksums are optional; zlib is the fallback.
 
 import { crc32 as zlibCrc } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { portableCrc32c } from '../../../wire/bytes/crc32c.ts'
 import { loadVerified, nativeCrcFor } from '../../../wire/bytes/native-crc.ts'
 
-const portable = { crc32: zlibCrc, crc32c: portableCrc32c }
+const portable = { crc32: zlibCrc }
 
 describe('native checksums', () => {
   it('are used for long inputs only', () => {
@@ -21,7 +20,6 @@ describe('native checksums', () => {
         const part = all.subarray(from)
         const native = nativeCrcFor(1 << 16)
         expect(native?.crc32(part, seed)).toBe(part.length === 0 ? seed : zlibCrc(part, seed))
-        expect(native?.crc32c(part, seed)).toBe(portableCrc32c(part, seed))
       }),
     )
   })
@@ -33,6 +31,6 @@ describe('native checksums', () => {
     }
     expect(loadVerified(missing)).toBeUndefined()
     expect(loadVerified(() => ({}))).toBeUndefined()
-    expect(loadVerified(() => ({ ...portable, crc32c: zlibCrc }))).toBeUndefined()
+    expect(loadVerified(() => ({ crc32: () => 0 }))).toBeUndefined()
   })
 })

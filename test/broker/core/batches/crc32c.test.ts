@@ -2,7 +2,7 @@
 
 import { assert, constantFrom, double, nat, oneof, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { crc32c, portableCrc32c } from '../../../../wire/bytes/crc32c.ts'
+import { crc32c } from '../../../../wire/bytes/crc32c.ts'
 
 /** The bitwise reference implementation (RFC 3720, B.4). */
 function reference(bytes: Uint8Array): number {
@@ -28,15 +28,12 @@ const lengths = oneof(
   nat(20_000),
 )
 
-describe.each([
-  ['as the broker uses it', crc32c],
-  ['without the native library', portableCrc32c],
-] as const)('CRC-32C %s', (_, crc) => {
+describe('CRC-32C', () => {
   it('matches the reference for all lengths and alignments', async () => {
     await assert(
       property(nat(), lengths, nat(16), (seed, length, start) => {
         const bytes = bytesOf(seed, length + start).subarray(start)
-        expect(crc(bytes)).toBe(reference(bytes))
+        expect(crc32c(bytes)).toBe(reference(bytes))
       }),
       { numRuns: 60 },
     )
@@ -47,7 +44,7 @@ describe.each([
       property(nat(), lengths, double({ min: 0, max: 1, noNaN: true }), (seed, length, at) => {
         const bytes = bytesOf(seed, length)
         const cut = Math.floor(length * at)
-        expect(crc(bytes.subarray(cut), crc(bytes.subarray(0, cut)))).toBe(crc(bytes))
+        expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(crc32c(bytes))
       }),
       { numRuns: 60 },
     )

@@ -23,7 +23,6 @@ const main = join(root, 'dist/broker/bundle/cli.js')
 const external = [
   '@aws-sdk/credential-provider-node',
   '@node-rs/crc32',
-  'bufferutil',
   'lmdb',
   'msgpackr-extract',
   'pino',

@@ -9,18 +9,8 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
-import {
-  bytes,
-  concatFields,
-  type Field,
-  type Fields,
-  fieldsOf,
-  integer,
-  message,
-  noFields,
-  toBuffer,
-} from '../../../../loglets/etcd/protobuf.ts'
-import type { Operation } from '../../../../loglets/etcd/transaction.ts'
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import { type Field, fieldsOf, type Operation } from '../../../../loglets/etcd/transaction.ts'
 
 /**
  * `lose-response`: executes the request, then closes the connection. `lose-request`: closes it first. `hang`: never
@@ -71,33 +61,33 @@ export class FakeCluster {
     return [...this.entries.keys()].sort()
   }
 
-  get header(): Fields {
+  get header(): Uint8Array {
     return message(1, integer(1, this.id), integer(3, this.revision))
   }
 
   /** Resolves with the `TxnResponse`. */
-  transact({ conditions, operations, otherwise }: Request): Fields {
+  transact({ conditions, operations, otherwise }: Request): Uint8Array {
     const succeeded = conditions.every(each => this.holds(each))
     this.revision++
     const responses = (succeeded ? operations : otherwise).map(each => {
       return message(3, message(each.type === 'read' ? 1 : 2, this.operate(each)))
     })
-    return concatFields(this.header, integer(2, Number(succeeded)), ...responses)
+    return Buffer.concat([this.header, integer(2, Number(succeeded)), ...responses])
   }
 
   /** Resolves with the `RangeResponse`, for a read. */
-  operate(operation: Operation): Fields {
+  operate(operation: Operation): Uint8Array {
     if (operation.type === 'put') {
       const { key, value } = operation
       const version = (this.entries.get(key)?.version ?? 0) + 1
       this.entries.set(key, { value, revision: this.revision, version })
-      return noFields
+      return noBytes
     }
     const { key: from, end = `${from}\0` } = operation
     const keys = this.keys.filter(key => key >= from && key < end)
     if (operation.type === 'delete') {
       for (const key of keys) this.entries.delete(key)
-      return noFields
+      return noBytes
     }
     const { limit = 0, keysOnly = false } = operation
     const found = (limit === 0 ? keys : keys.slice(0, limit)).map(key => {
@@ -107,10 +97,10 @@ export class FakeCluster {
         bytes(1, key),
         integer(3, revision),
         integer(4, version),
-        keysOnly ? noFields : bytes(5, value),
+        keysOnly ? noBytes : bytes(5, value),
       )
     })
-    return concatFields(this.header, ...found)
+    return Buffer.concat([this.header, ...found])
   }
 
   private holds({ key, isGreater, target, value }: Condition): boolean {
@@ -189,7 +179,7 @@ export class FakeEtcd {
         return respondWithError(3, 'etcdserver: authentication failed, invalid user ID or password')
       const fresh = `token.${++cluster.signIns}`
       cluster.tokens.add(fresh)
-      return respond(stream, concatFields(cluster.header, bytes(2, fresh)))
+      return respond(stream, Buffer.concat([cluster.header, bytes(2, fresh)]))
     }
     if (cluster.user !== undefined && token === undefined)
       return respondWithError(3, 'etcdserver: user name is empty')
@@ -214,14 +204,25 @@ export class FakeEtcd {
   }
 }
 
-function respond(stream: ServerHttp2Stream, content: Fields): void {
+function respond(stream: ServerHttp2Stream, content: Uint8Array): void {
   if (stream.closed || stream.destroyed) return
   stream.respond({ [constants.HTTP2_HEADER_STATUS]: 200 }, { waitForTrailers: true })
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
   const prefix = Buffer.alloc(5)
   prefix.writeUInt32BE(content.length, 1)
-  stream.end(Buffer.concat([prefix, toBuffer(content)]))
+  stream.end(Buffer.concat([prefix, content]))
 }
+
+const noBytes = new Uint8Array(0)
+
+const integer = (number: number, value: number): Uint8Array =>
+  new BinaryWriter().tag(number, WireType.Varint).int64(value).finish()
+
+const bytes = (number: number, value: Uint8Array | string): Uint8Array =>
+  new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(Buffer.from(value)).finish()
+
+const message = (number: number, ...fields: readonly Uint8Array[]): Uint8Array =>
+  bytes(number, Buffer.concat(fields))
 
 const textOf = (field: Field | undefined): string => Buffer.from(field?.bytes ?? []).toString()
 
