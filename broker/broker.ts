@@ -162,8 +162,8 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.heapGate
   }
 
-  get tailCacheBytes(): number {
-    return this.engine.cache.bytes
+  get caches(): BrokerCore['caches'] {
+    return this.engine.options.caches
   }
 
   get tail(): number {

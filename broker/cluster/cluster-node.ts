@@ -2,6 +2,7 @@
 // node/. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
 import { setMaxListeners } from 'node:events'
+import type { CachePool } from '../../loglets/cache/cache-pool.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
@@ -69,6 +70,8 @@ export interface ClusterNodeOptions extends MembershipOptions, RestoreOptions {
   /** The admin token, if all nodes should have the same one. */
   readonly adminToken?: { readonly id: string; readonly created: boolean } | undefined
   readonly version: string
+  /** The broker's pool, for the caches of the native loglet. */
+  readonly caches?: CachePool | undefined
   /** Called when a sequencer on this node has replicated an entry to a quorum, with the time it took, ms. */
   readonly onReplicated?: (ms: number) => void
   /** The position of the stored state at this start. */
@@ -261,6 +264,7 @@ export class ClusterNode {
       clock,
       random,
       sequencers: this.sequencers,
+      caches: options.caches,
       members: () => membership.placeable(),
       isUp: name => members().some(member => member.node === name),
       absentServers: () => this.absentServers(),

@@ -30,6 +30,7 @@ export interface NodeLogServerOptions {
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store'>
   readonly standingOf: ReplicaStoreOptions['standingOf']
+  readonly caches?: ReplicaStoreOptions['caches']
   readonly dirs: ReplicaDirs
   readonly incarnation: string
   readonly sequencers: () => Sequencers
@@ -63,6 +64,7 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     clock: ports.clock,
     store: directory.store,
     standingOf: options.standingOf,
+    caches: options.caches,
     root: logletsRoot,
     files: dirs.dataFiles,
     dirs,

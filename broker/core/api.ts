@@ -1,5 +1,6 @@
 // What the layers above see of the core. A module takes the narrowest of these interfaces that serves it.
 
+import type { CachePool } from '../../loglets/cache/cache-pool.ts'
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import { type ProposalOutcome, type ProposalResult } from './engine/proposal.ts'
 import type { ReadBarrier } from './engine/read-barrier.ts'
@@ -56,7 +57,8 @@ export interface EngineStatus extends Pick<Engine, 'logBytes'> {
   /** See {@link Persister.unstoredRowBytes}. */
   readonly unstoredRowBytes: number
   readonly heapGate: Pick<HeapGate, 'usage' | 'limit' | 'check'>
-  readonly tailCacheBytes: number
+  /** The memory of all caches. The gateway's memory budget sets its size. */
+  readonly caches: CachePool
   readonly tail: number
   readonly cleaning: Readonly<CleaningStats>
   /** Failures per maintenance task since startup. */

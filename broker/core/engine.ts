@@ -71,7 +71,7 @@ export class Engine {
   readonly levels: LevelGate
   /** The times that deadlines are set and checked with, and whether the system clock is doubted. */
   readonly clockGuard: ClockGuard
-  readonly options: BrokerOptions
+  readonly options: EngineOptions
   readonly machine: StateMachine
   readonly timelines: TimelineStarter
   readonly cache: TailCache
@@ -149,7 +149,7 @@ export class Engine {
     })
     this.checkClock = clockTask(this.clockGuard, options)
     this.timelines = new TimelineStarter(options, settings, machine)
-    this.cache = new TailCache(settings.tailCacheBytes)
+    this.cache = new TailCache(settings.tailCacheBytes, options.caches)
     this.reader = new Reader({
       log,
       topics: machine.topics,

@@ -1,5 +1,6 @@
 // Starts and stops an engine: replay, the session, the background loops, and the graceful shutdown.
 
+import { CachePool } from '../../loglets/cache/cache-pool.ts'
 import { acceptedLossEndOf, lastSegment } from '../../loglets/chain.ts'
 import { abortable, sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -41,7 +42,8 @@ export class Lifecycle {
 
   /** Loads the state, replays the rest of the log, and opens a session. @throws if the state cannot catch up */
   static async open(given: BrokerOptions): Promise<Lifecycle> {
-    const options = { ...given, store: new TrackedStore(given.store, given.defer) }
+    const { caches = new CachePool() } = given
+    const options = { ...given, caches, store: new TrackedStore(given.store, given.defer) }
     await restoreEmptyStore(options)
     for (let start = Math.max(options.log.trimPoint, options.replayStart ?? 0); ; ) {
       const engine = new Engine(options, await loadState(options, start))

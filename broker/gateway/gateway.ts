@@ -159,6 +159,7 @@ export class Gateway {
     this.load = new LoadControl(
       settings,
       broker.security,
+      broker.caches,
       options.stats.rejected,
       this.clock,
       error => this.context.onInternalError(error, 'read the send queues'),
@@ -172,10 +173,11 @@ export class Gateway {
     this.keyIndexes = new KeyIndexes(
       broker,
       disk ? diskFiles(disk, 'key-index') : memoryFiles(),
+      broker.caches,
       logger,
     )
     options.stats.keyIndexes = () => this.keyIndexes.measure()
-    const converter = new BatchConverter()
+    const converter = new BatchConverter(broker.caches)
     const { cluster, nodes = () => [] } = options
     const services = (): Services => this.services
     const shareWorkers = new ShareWorkers({ broker, cluster, nodes })
@@ -195,15 +197,15 @@ export class Gateway {
       createTopic: (request, caller) => createTopic(this.context, request, caller),
       idempotencyMarkers: new IdempotencyMarkers(),
       reads: new SharedReads(broker, converter),
-      filtered: new FilteredReads(broker, this.timers, this.keyIndexes, logger),
+      filtered: new FilteredReads(broker, this.timers, broker.caches, this.keyIndexes, logger),
       pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
-      slicer: new BatchSlicer(broker, this.clock),
+      slicer: new BatchSlicer(broker, this.clock, broker.caches),
       schemas:
         settings.schemaRegistryUrl === ''
           ? undefined
-          : new SchemaDecoder(settings.schemaRegistryUrl, logger),
+          : new SchemaDecoder(settings.schemaRegistryUrl, broker.caches, logger),
       shareWorkers,
       lockExtensions: new LockExtensions({
         broker,

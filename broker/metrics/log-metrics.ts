@@ -65,7 +65,6 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
     'Lost or corrupt ranges found since startup',
     () => broker.damagedRanges,
   )
-  gauge('logloom_tail_cache_bytes', 'Size of the tail cache', () => broker.tailCacheBytes)
   segments(families, broker)
   replicas(families, replication)
   families.scalarGauge(

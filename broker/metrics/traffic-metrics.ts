@@ -1,7 +1,6 @@
 // Traffic metrics: records and bytes by topic, requests by API and result, and the latency of each produce stage.
 
 import type { LoadControl } from '../core/load/load-control.ts'
-import { heldKinds } from '../core/load/memory-budget.ts'
 import { labelCap } from '../core/stats/metric-registry.ts'
 import {
   byteBuckets,
@@ -139,17 +138,15 @@ export function loadMetrics(families: Families, gateway: GatewayStats): void {
   const load = (): LoadControl | undefined => gateway.load
   families.gauge(
     'logloom_held_bytes',
-    'Memory used for client requests and responses',
+    'Memory that each holder takes from the budget',
     ['kind'],
     function* () {
-      const budget = load()?.budget
-      if (budget !== undefined)
-        for (const kind of heldKinds) yield [{ kind }, budget.heldOf(kind)] as const
+      for (const [kind, bytes] of load()?.budget.holders() ?? []) yield [{ kind }, bytes] as const
     },
   )
   families.scalarGauge(
     'logloom_memory_budget_bytes',
-    'Memory budget for client requests and responses',
+    'Memory budget for requests, responses and caches',
     () => load()?.budget.hardBytes,
   )
   families.scalarGauge(

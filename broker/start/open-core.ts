@@ -2,6 +2,7 @@
 
 import { randomInt } from 'node:crypto'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
+import type { CachePool } from '../../loglets/cache/cache-pool.ts'
 import type { Chain } from '../../loglets/chain.ts'
 import { annotationOf } from '../../loglets/chain-annotation.ts'
 import type { FileSorter } from '../../loglets/file/sorted/file-sorter.ts'
@@ -89,6 +90,8 @@ export interface CoreOptions {
   /** Undefined for a broker that keeps nothing on disk. */
   readonly directory: DataDirectory | undefined
   readonly backends: OpenBackends
+  /** The pool of the backends' caches, which those of the log and the broker join. */
+  readonly caches?: CachePool
   readonly modules?: LogletModules
   /** By default, the registered ones. */
   readonly applications?: readonly Application[]
@@ -227,6 +230,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     ...restoreOptionsOf(settings, directory.origin),
     hasRunOnCopy,
     storedPosition,
+    caches: options.caches,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
     openStorage: storage => openDetachedMetaStore(storage, backends),
@@ -316,6 +320,7 @@ function createBrokerOptions(
   const fence = cluster?.fence
   return {
     disk,
+    caches: options.caches,
     clock: nodeClock,
     clockStore: directory && new BootClock(directory.path, disk, directory.origin.copyId),
     random: nodeRandom,

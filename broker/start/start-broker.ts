@@ -6,6 +6,7 @@
 
 import type { Engines } from '../../loglets/backends.ts'
 import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
+import { CachePool } from '../../loglets/cache/cache-pool.ts'
 import { declareMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { applications as registered } from '../applications/index.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
@@ -15,6 +16,7 @@ import type { OptionalSettings, SettingName, Settings } from '../core/config/set
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { restrictAccess } from '../core/host/restrict-access.ts'
+import { budgetBytes } from '../core/load/memory-budget.ts'
 import type { Certificate } from '../core/security/certificate.ts'
 import { openSecrets } from '../core/security/open-security.ts'
 import type { Application } from '../gateway/application.ts'
@@ -198,11 +200,20 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
   logPlan(describePlan(start), logger)
 
   const { custom, aws } = access
+  const caches = new CachePool(budgetBytes(settings.memoryBudgetBytes))
   const backends = resources.use(
-    openBackends({ settings, directory, custom, aws, moduleMonitors: modules.monitors, logger }),
+    openBackends({
+      settings,
+      directory,
+      custom,
+      aws,
+      caches,
+      moduleMonitors: modules.monitors,
+      logger,
+    }),
   )
   try {
-    const opened = { directory, backends, certificates, releasePorts }
+    const opened = { directory, backends, caches, certificates, releasePorts }
     return await execute(start, executor, attempt, checked, opened)
   } catch (error) {
     const bucket = isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
@@ -214,6 +225,7 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
 interface OpenParts {
   readonly directory: DataDirectory | undefined
   readonly backends: OpenBackends
+  readonly caches: CachePool
   readonly certificates: Set<Certificate | undefined>
   readonly releasePorts: () => Promise<void>
 }
@@ -223,7 +235,7 @@ async function execute(
   executor: Executor,
   { applications, randomTopicIds, lastRun, resources, logger, onFatal, onRemoved }: Attempt,
   { settings, access, modules, certificate, secretsOptions }: Preflight,
-  { directory, backends, certificates, releasePorts }: OpenParts,
+  { directory, backends, caches, certificates, releasePorts }: OpenParts,
 ): Promise<RunningBroker> {
   const { config } = start
   const onFlagChecked = createFlagListener(start, logger)
@@ -247,6 +259,7 @@ async function execute(
     settings,
     directory,
     backends,
+    caches,
     modules,
     applications,
     randomTopicIds,

@@ -2,6 +2,7 @@
 // store stays open while any of its loglets is open.
 
 import { abortable } from '../../wire/async/abortable.ts'
+import { CachePool } from '../cache/cache-pool.ts'
 import {
   type InspectableProvider,
   type Inspection,
@@ -48,6 +49,8 @@ export interface BlockProviderOptions<T>
   readonly graceMs?: number
   /** Size of the read cache, and of the buffer for recent entries. All loglets share both. Default 64 MiB. */
   readonly cacheBytesMax?: number
+  /** Default: a pool of its own. */
+  readonly caches?: CachePool
   /** False while any process that uses the store cannot read checksummed blocks. Default: true. */
   readonly writesChecksums?: () => boolean
   /** For a store with range reads: whether large blocks get a copy of their heads (`stored-heads.ts`). */
@@ -86,6 +89,7 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
   readonly place?: (params: LogletParams, request: PlaceRequest) => string
   private readonly options: BlockProviderOptions<T>
   private readonly server: SequencingServer | undefined
+  private readonly caches: CachePool
   private readonly cache: PartCache
   private readonly ring: EntryRing
   private readonly graceMs: number
@@ -95,8 +99,10 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
     this.options = options
     this.kind = options.kind
     this.scope = options.scope
-    this.cache = new PartCache(options.cacheBytesMax ?? cacheBytesDefault())
-    this.ring = new EntryRing(options.cacheBytesMax ?? cacheBytesDefault())
+    const { caches = new CachePool(), cacheBytesMax = cacheBytesDefault() } = options
+    this.caches = caches
+    this.cache = new PartCache(cacheBytesMax, caches)
+    this.ring = new EntryRing(cacheBytesMax, caches)
     this.graceMs = options.graceMs ?? graceMsDefault.value
     const { sequencing, kind } = options
     if (sequencing === undefined) return
@@ -230,13 +236,14 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
     const { kind, clock, random, sequencing, writesChecksums = () => true } = this.options
     const { parse, flushMsOf, writesHeads, splitter = () => undefined } = this.options
     const { isUncached = false } = params
+    const ownCache = isUncached ? new PartCache(privateCacheBytes(), this.caches) : undefined
     const loglet = new BlockLoglet({
       kind,
       id,
       store: isUncached ? (store.uncached ?? store) : store,
       clock,
       random,
-      cache: isUncached ? new PartCache(privateCacheBytes()) : this.cache,
+      cache: ownCache ?? this.cache,
       cachePrefix: `${addressOf(params)} ${id}`,
       ring: this.ring,
       flushMs: flushMsOf?.(parse(addressOf(params))) ?? 0,
@@ -249,6 +256,7 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
       splitter,
       onClosed: async () => {
         stop?.()
+        ownCache?.close()
         await release()
       },
     })

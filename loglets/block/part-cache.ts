@@ -1,7 +1,8 @@
-// An in-memory LRU cache of object parts, bounded in bytes and shared by all loglets of a provider. Concurrent readers
-// of a part share one fetch. It also bounds the read-ahead of all readers together.
+// The in-memory cache of object parts that all loglets of a provider share. Concurrent readers of a part share one
+// fetch. It also bounds the read-ahead of all readers together.
 
-import { evictOldest } from '../../wire/lru.ts'
+import { ByteCache } from '../cache/byte-cache.ts'
+import type { CachePool } from '../cache/cache-pool.ts'
 
 type Load = () => Promise<Uint8Array | undefined>
 
@@ -11,22 +12,26 @@ export const prefetchesMax = 64
 const partOverheadBytes = 512
 
 export class PartCache {
-  readonly bytesMax: number
-  private bytes = 0
   private bytesLoading = 0
   private bytesUnread = 0
-  private readonly parts = new Map<string, Uint8Array>()
+  private isClosed = false
+  private readonly parts: ByteCache<string, Uint8Array>
   private readonly loading = new Map<string, Promise<Uint8Array | undefined>>()
   /** Sizes of the prefetched parts, cached or in flight, that no reader has requested yet. */
   private readonly unread = new Map<string, number>()
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
+  constructor(bytesMax: number, pool: CachePool) {
+    const onEvict = (key: string): void => this.markRead(key)
+    this.parts = new ByteCache({ pool, name: 'blocks', bytesMax, onEvict })
+  }
+
+  get bytesMax(): number {
+    return this.parts.bytesMax
   }
 
   /** Whether the part is cached or being loaded. */
   has(key: string): boolean {
-    return this.parts.has(key) || this.loading.has(key)
+    return this.parts.peek(key) !== undefined || this.loading.has(key)
   }
 
   /** False while too much is being loaded to allow read-ahead. */
@@ -44,8 +49,6 @@ export class PartCache {
     this.markRead(key)
     const part = this.parts.get(key)
     if (part === undefined) return this.loading.get(key) ?? this.load(key, size, load)
-    this.parts.delete(key)
-    this.parts.set(key, part)
     return Promise.resolve(part)
   }
 
@@ -58,25 +61,23 @@ export class PartCache {
   }
 
   put(key: string, part: Uint8Array): void {
-    if (this.parts.has(key)) this.drop(key)
-    if (part.length > this.bytesMax) return
+    this.drop(key)
+    const bytes = part.length + partOverheadBytes
+    if (this.isClosed || bytes > this.bytesMax) return
     // A view would keep its whole buffer in memory: an object, or a slab of Node's pool.
-    const isView = part.buffer.byteLength > part.length + partOverheadBytes
-    this.parts.set(key, isView ? new Uint8Array(part) : part)
-    this.bytes += part.length + partOverheadBytes
-    while (this.bytes > this.bytesMax) this.release(...evictOldest(this.parts))
+    this.parts.set(key, part.buffer.byteLength > bytes ? new Uint8Array(part) : part, bytes)
   }
 
   drop(key: string): void {
-    const part = this.parts.get(key)
-    if (part === undefined) return
+    if (this.parts.peek(key) === undefined) return
     this.parts.delete(key)
-    this.release(key, part)
+    this.markRead(key)
   }
 
-  private release(key: string, part: Uint8Array): void {
-    this.bytes -= part.length + partOverheadBytes
-    this.markRead(key)
+  /** Releases its memory. The parts that are still being loaded reach their readers, but are not stored. */
+  close(): void {
+    this.isClosed = true
+    this.parts.clear()
   }
 
   private load(key: string, size: number, load: Load): Promise<Uint8Array | undefined> {
@@ -89,7 +90,7 @@ export class PartCache {
       .finally(() => {
         this.bytesLoading -= size
         this.loading.delete(key)
-        if (!this.parts.has(key)) this.markRead(key)
+        if (this.parts.peek(key) === undefined) this.markRead(key)
       })
     this.loading.set(key, loading)
     return loading

@@ -2,8 +2,9 @@
 // only their heads.
 //
 // The loglets of a provider copy them into one ring buffer, which overwrites the oldest. Reusing it costs far less than
-// a buffer per block (ADR 1).
+// a buffer per block (ADR 1). The pool of the caches evicts the ring as a whole.
 
+import { type CacheAccount, type CachePool } from '../cache/cache-pool.ts'
 import { type Entry, type EntryItem, position, type Slice } from '../contract.ts'
 import { headOf } from '../entry-head.ts'
 import { entryBytes } from '../entry-size.ts'
@@ -21,34 +22,38 @@ interface Slot {
 
 /** An entry takes at least this fraction of the ring, which bounds the number of slots. */
 const slotsMax = 65_536
+/** A larger ring would be the first cache to be evicted. */
+const poolShareMax = 1 / 4
 /** Limit on the items of one read, so that they fit in an RPC response. */
 const itemsMax = 4096
 
 export class EntryRing {
   private readonly bytesMax: number
+  private readonly account: CacheAccount
   private buffer: Uint8Array | undefined
   private end = 0
   /** In order of allocation. Those before `oldest` are overwritten. */
   private slots: Slot[] = []
   private oldest = 0
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
+  constructor(bytesMax: number, pool: CachePool) {
+    this.bytesMax = Math.min(bytesMax, Math.floor(pool.bytesMax * poolShareMax))
+    this.account = pool.open('entries', () => this.release())
   }
 
-  /** Copies the entry and adds it to `slot.index`, unless it is larger than the ring. */
+  /** Copies the entry and adds it to `slot.index`, unless it is larger than the ring or memory is short. */
   add(entry: Entry, slot: Omit<Slot, 'start' | 'length'>): void {
     const { bytesMax } = this
     const length = entryBytes(entry)
-    if (length > bytesMax) return
+    const buffer = length > bytesMax ? undefined : (this.buffer ?? this.allocate())
+    if (buffer === undefined) return
     const room = bytesMax - (this.end % bytesMax)
     const start = length > room ? this.end + room : this.end
     this.end = start + Math.max(length, Math.ceil(bytesMax / slotsMax))
     this.evictBelow(this.end - bytesMax)
-    this.buffer ??= new Uint8Array(bytesMax)
     let at = start % bytesMax
     for (const part of entry) {
-      this.buffer.set(part, at)
+      buffer.set(part, at)
       at += part.length
     }
     const added = { ...slot, start, length }
@@ -60,6 +65,21 @@ export class EntryRing {
   view({ start, length }: Slot): Uint8Array {
     const from = start % this.bytesMax
     return (this.buffer as Uint8Array).subarray(from, from + length)
+  }
+
+  private allocate(): Uint8Array | undefined {
+    const { account, bytesMax } = this
+    if (!account.hasCapacity(bytesMax)) return undefined
+    account.makeSpace(bytesMax)
+    account.add(bytesMax)
+    this.buffer = new Uint8Array(bytesMax)
+    return this.buffer
+  }
+
+  private release(): void {
+    this.evictBelow(Infinity)
+    this.buffer = undefined
+    this.account.add(-this.bytesMax)
   }
 
   private evictBelow(start: number): void {

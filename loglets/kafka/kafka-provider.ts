@@ -5,6 +5,7 @@
 //
 // Kafka gives the first partitions of a new topic different leaders, so the stripes are spread over its nodes.
 
+import { CachePool } from '../cache/cache-pool.ts'
 import {
   type Loglet,
   LogletClosedError,
@@ -32,6 +33,8 @@ export interface KafkaProviderOptions {
   readonly connect: Connect
   readonly clock: Clock
   readonly random: Random
+  /** Default: a pool of its own. */
+  readonly caches?: CachePool
   /** Called when an unsafe topic setting is found. */
   readonly onProblem?: (problem: string) => void
 }
@@ -57,11 +60,12 @@ export class KafkaLogletProvider implements LogletProvider {
   readonly addressed = true
   private readonly options: KafkaProviderOptions
   private readonly clientsByAddress = new Map<string, KafkaClient>()
-  private readonly cache = new FetchCache()
+  private readonly cache: FetchCache
   private isClosed = false
 
   constructor(options: KafkaProviderOptions) {
     this.options = options
+    this.cache = new FetchCache(options.caches ?? new CachePool())
   }
 
   get clients(): readonly KafkaClient[] {

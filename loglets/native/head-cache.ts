@@ -5,6 +5,7 @@
 // consumers at the tail get their records from memory too. It does not know which positions are committed, so callers
 // must limit their reads.
 
+import { type CacheAccount, CachePool } from '../cache/cache-pool.ts'
 import { type Entry, type EntryItem, position } from '../contract.ts'
 import { copyHead, headLength } from '../entry-head.ts'
 import { Knob } from '../knob.ts'
@@ -23,12 +24,14 @@ export class HeadCache {
   /** Its keys are in `[first, first + positionsMax)`. */
   private readonly heads = new Map<number, Uint8Array>()
   private first = 0
-  private bytes = 0
+  private readonly account: CacheAccount
   private slab = new ArrayBuffer(0)
   private slabUsed = 0
 
-  constructor(offset: number) {
+  /** It MUST be closed. */
+  constructor(offset: number, pool = new CachePool()) {
     this.offset = offset
+    this.account = pool.open('heads', () => this.dropBelow(this.first + 1))
   }
 
   /** Ignores a head that is too long or fails its CRC. Evicts the lowest positions. */
@@ -37,9 +40,11 @@ export class HeadCache {
     const head = copyHead(entry, this.offset, headBytesMax, wholeBytesMax, this.allocate)
     if (head === undefined) return
     this.dropBelow(at + 1 - positionsMax)
+    this.account.makeSpace(head.length)
+    if (at < this.first) return
     this.heads.set(at, head)
-    this.bytes += head.length
-    while (cacheBytesMax.isExceededBy(this.bytes)) this.dropBelow(this.first + 1)
+    this.account.add(head.length)
+    while (cacheBytesMax.isExceededBy(this.account.bytes)) this.dropBelow(this.first + 1)
   }
 
   /** The head, or all of a small entry. */
@@ -66,10 +71,15 @@ export class HeadCache {
   /** Evicts the positions below `before`, and never accepts them again. */
   dropBelow(before: number): void {
     for (; this.first < before && this.heads.size > 0; this.first++) {
-      this.bytes -= this.heads.get(this.first)?.length ?? 0
+      this.account.add(-(this.heads.get(this.first)?.length ?? 0))
       this.heads.delete(this.first)
     }
     this.first = Math.max(this.first, before)
+  }
+
+  /** Releases its memory, and accepts nothing more. */
+  close(): void {
+    this.dropBelow(Infinity)
   }
 
   private readonly allocate = (length: number): Uint8Array => {

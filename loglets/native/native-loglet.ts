@@ -5,6 +5,7 @@
 // process has a replica, the tail and the heads come directly from it.
 
 import { setMaxListeners } from 'node:events'
+import type { CachePool } from '../cache/cache-pool.ts'
 import {
   type Conflict,
   type Entry,
@@ -53,6 +54,8 @@ export interface NativeLogletOptions
   readonly client: string
   /** The log servers ack before they sync. */
   readonly acksEarly: boolean
+  /** The pool for the cached heads. */
+  readonly caches?: CachePool | undefined
 }
 
 const waitTimeoutMs = 2000
@@ -254,6 +257,7 @@ export class NativeLoglet implements Loglet {
     this.appends.reset(error)
     this.closer.abort(error)
     this.watch.end(error)
+    this.heads?.close()
     await this.following
   }
 
@@ -268,6 +272,7 @@ export class NativeLoglet implements Loglet {
    */
   private learnSeal(tail: number): void {
     this.watch.merge(tail, true)
+    this.heads?.close()
     this.heads = undefined
     this.options.sequencer?.onSealed()
   }
@@ -287,7 +292,10 @@ export class NativeLoglet implements Loglet {
   private headCache(from: number, offset: number): HeadCache | undefined {
     if (this.watch.sealed || this.closed !== undefined || from < this.trimmed) return undefined
     if (this.followed !== undefined) return this.followed.headCache(offset)
-    if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
+    if (this.heads?.offset !== offset) {
+      this.heads?.close()
+      this.heads = new HeadCache(offset, this.options.caches)
+    }
     this.heads.dropBelow(from)
     return this.heads
   }

@@ -5,6 +5,7 @@
 // respond.
 
 import type { DiskCondition } from '../../wire/responses/links.ts'
+import type { CachePool } from '../cache/cache-pool.ts'
 import {
   type Loglet,
   LogletError,
@@ -69,6 +70,8 @@ export interface NativeProviderOptions extends RestoreChecks {
   readonly clock: Clock
   readonly random: Random
   readonly sequencers: Sequencers
+  /** The pool for the cached heads. */
+  readonly caches?: CachePool | undefined
   /** The nodes that are up now, including this one. */
   readonly members: () => readonly ClusterMember[]
   /** Whether a node is up, if `members` omits some that are, such as draining ones. */
@@ -244,6 +247,7 @@ export class NativeLogletProvider implements LogletProvider {
       random,
       readOrder: new ReadOrder(placement, net.self, this.suspected, isLocal),
       timeouts: sequencers.timeouts,
+      caches: this.options.caches,
       isUp: node => this.isUp(node),
       findApplier,
       acceptLoss,

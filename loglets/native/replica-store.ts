@@ -7,6 +7,7 @@
 // empty and unsealed. Only a backfill creates it again: sealed, and after the chain has ended the loglet.
 // Tombstones never expire, since a process can be paused for any time, but they are compacted (removed-replicas.ts).
 
+import type { CachePool } from '../cache/cache-pool.ts'
 import { LogletExistsError, LogletLostError, type LogletParams } from '../contract.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
 import type { FileLogletProvider } from '../file/file-provider.ts'
@@ -44,6 +45,8 @@ export interface ReplicaStoreOptions {
   readonly files: FileLogletProvider
   /** Without it, all segment files are in `root`. */
   readonly dirs?: ReplicaDirs
+  /** The pool for the cached heads. */
+  readonly caches?: CachePool | undefined
   /** The standing of a loglet's replica; with a `caller`, in the quorums of that node. Default: `intact`. */
   readonly standingOf?: ((id: string, caller?: NodeId) => Standing) | undefined
 }
@@ -458,12 +461,13 @@ async function openReplica(
   id: string,
   loglet: FileLoglet,
   metadata: ReplicaMetadata,
-  { standingOf }: ReplicaStoreOptions,
+  { caches, standingOf }: ReplicaStoreOptions,
 ): Promise<Replica> {
   const { incarnation } = decodePlacement(metadata.placement).sequencer
   const acksEarly = syncIntervalOf(paramsOf(metadata)) !== undefined
   const replica = await Replica.open(loglet, incarnation, {
     acksEarly,
+    caches,
     cut: metadata.cut === true,
     ...(standingOf && { standing: () => standingOf(id) }),
   })

@@ -7,6 +7,7 @@
 // position is accepted only when everything before it is here or committed elsewhere. Below `knownTail` the replica may
 // have holes, which read as `lost`, meaning "not on this server", until they are backfilled (replica-files.ts).
 
+import type { CachePool } from '../cache/cache-pool.ts'
 import {
   type Entry,
   type EntryItem,
@@ -49,6 +50,8 @@ export interface ReplicaOptions {
   readonly cut: boolean
   /** Default: `intact`. */
   readonly standing?: () => Standing
+  /** The pool for the cached heads. */
+  readonly caches?: CachePool | undefined
 }
 
 export class Replica {
@@ -194,6 +197,7 @@ export class Replica {
     this.local.merge(tail, true)
     // The seal ends the waits for the global tail too.
     this.known.merge(0, true)
+    this.heads?.close()
     this.heads = undefined
     return this.state
   }
@@ -241,7 +245,10 @@ export class Replica {
   /** The cache of the heads that start at `offset`; undefined after the seal. */
   headCache(offset: number): HeadCache | undefined {
     if (this.local.sealed) return undefined
-    if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
+    if (this.heads?.offset !== offset) {
+      this.heads?.close()
+      this.heads = new HeadCache(offset, this.options.caches)
+    }
     this.heads.dropBelow(this.loglet.trimPoint)
     return this.heads
   }
@@ -267,6 +274,7 @@ export class Replica {
   async close(): Promise<void> {
     await this.files.close()
     await this.loglet.close()
+    this.heads?.close()
     const closed = new LogletSealedError('the log server is closing', 'unknown')
     this.known.end(closed)
     this.local.end(closed)

@@ -1,6 +1,7 @@
 // The interface between the broker and a storage backend.
 
 import type { Sequencing } from '../../../loglets/block/sequencing.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { LogletProvider } from '../../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../../loglets/metastore/metastore.ts'
 import type { BackendStatus } from './backend-monitor.ts'
@@ -30,7 +31,7 @@ export interface StorePolicy {
 export interface Backend {
   readonly kind: string
   /** Called once. With `sequencing`, one broker writes on behalf of the cluster if the backend benefits from that. */
-  createLogletProvider(sequencing: Sequencing | undefined): LogletProvider
+  createLogletProvider(sequencing: Sequencing | undefined, caches: CachePool): LogletProvider
   readonly metastore?: MetaStoreProvider
   /** One per open connection. */
   monitors(): readonly BackendStatus[]

@@ -1,6 +1,7 @@
 // The Kafka backend: `kafka://` loglets, using this broker's credentials. The client is loaded on first use.
 
 import { withoutOptions } from '../../../loglets/backend-address.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { LogletProvider } from '../../../loglets/contract.ts'
 import { parseKafkaAddress } from '../../../loglets/kafka/address.ts'
 import type { KafkaClient, KafkaLogletProvider } from '../../../loglets/kafka/kafka-provider.ts'
@@ -17,7 +18,7 @@ import { readAuth, readTls } from './credentials.ts'
 /** A changed setting may affect thousands of topics. */
 const problemsShownMax = 5
 
-export function kafkaBackend(settings: Settings, logger: BrokerLogger): Backend {
+export function kafkaBackend(settings: Settings, caches: CachePool, logger: BrokerLogger): Backend {
   const credentials = {
     auth: () => readAuth(settings, 'kafka'),
     tls: () => readTls(settings, 'kafka'),
@@ -31,6 +32,7 @@ export function kafkaBackend(settings: Settings, logger: BrokerLogger): Backend 
     ])
     provider = new KafkaLogletProvider({
       connect: (host, address) => connectKafka(host, address, credentials),
+      caches,
       clock: nodeClock,
       random: nodeRandom,
       onProblem: problem => logger.warn({ problem }, 'a Kafka topic of the log is unsafe'),

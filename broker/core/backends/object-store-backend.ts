@@ -40,11 +40,12 @@ export function objectStoreBackend<T>({
   const monitors = new Map<string, BackendMonitor>()
   return {
     kind,
-    createLogletProvider: sequencing =>
+    createLogletProvider: (sequencing, caches) =>
       new BlockLogletProvider({
         ...blockOptions,
         kind,
         scope: 'cluster',
+        caches,
         open: address => {
           const name = nameOf(address)
           const monitor = new BackendMonitor(name, nodeClock)

@@ -2,6 +2,7 @@
 
 import type { Engines } from '../../../loglets/backends.ts'
 import type { Sequencing } from '../../../loglets/block/sequencing.ts'
+import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { LogletProvider } from '../../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../../loglets/metastore/metastore.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
@@ -12,6 +13,7 @@ import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
 import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { budgetBytes } from '../load/memory-budget.ts'
 import { groupedBlocksLevel, integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { AwsEnvironment } from './aws-environment.ts'
 import type { StorePolicy, WriteFence } from './backend.ts'
@@ -53,12 +55,15 @@ export interface OpenBackendsOptions {
   readonly custom?: Engines | undefined
   /** Backends that share it resolve their S3 credentials only once. */
   readonly aws?: AwsEnvironment | undefined
+  /** The broker's pool. Without a broker, the backends have the whole memory budget. */
+  readonly caches?: CachePool
   readonly moduleMonitors?: readonly ModuleMonitors[]
 }
 
 /** Connects lazily, when a loglet or metastore is first used. @throws INVALID_CONFIG for unreadable credentials */
 export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const { settings, logger, directory, custom, aws } = options
+  const { caches = new CachePool(budgetBytes(settings.memoryBudgetBytes)) } = options
   checkCredentials(settings)
   const disk = directory === undefined ? undefined : aboveWatermark(nodeDisk(directory.path))
   let writeFence: WriteFence | undefined
@@ -73,7 +78,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const builtIn = [
     zookeeperBackend(settings, logger, policy),
     etcdBackend(settings, policy),
-    kafkaBackend(settings, logger),
+    kafkaBackend(settings, caches, logger),
     s3,
   ]
   const monitored = [...builtIn, ...(options.moduleMonitors ?? [])]
@@ -83,12 +88,12 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       custom?.registers,
     ),
     createLogletProviders: sequencing => {
-      const own = builtIn.map(backend => backend.createLogletProvider(sequencing))
+      const own = builtIn.map(backend => backend.createLogletProvider(sequencing, caches))
       const others = custom?.loglets.map(provider => inheritProperties(provider, own))
       return merged(own, others)
     },
     openReadOnly: () =>
-      openBackends({ settings: { ...settings, readOnly: true }, logger, custom, aws }),
+      openBackends({ settings: { ...settings, readOnly: true }, logger, custom, aws, caches }),
     setFence: fence => {
       writeFence = fence
     },

@@ -309,7 +309,7 @@ const memory = {
   ),
   memoryBudgetBytes: bytes(
     0,
-    'memory for requests and responses; 0: a quarter of the heap, from 64 MiB to 1 GiB',
+    'memory for requests, responses and caches; 0: a quarter of the heap, from 64 MiB to 1 GiB',
     { min: 0, limit: 'requests wait or get `THROTTLED`, and stalled clients are disconnected' },
   ),
   backlogBytesMax: bytes(64 * mib, 'total size of the in-flight writes of all connections', {
@@ -318,7 +318,11 @@ const memory = {
   queueTimeTargetMs: ms(500, 'target queue time for writes under overload', {
     limit: 'clients above their fair share get `THROTTLED`',
   }),
-  tailCacheBytes: bytes(64 * mib, 'memory cache of the newest records, for consumers', { min: 0 }),
+  tailCacheBytes: bytes(
+    64 * mib,
+    'limit for the newest records in memory, within memoryBudgetBytes',
+    { min: 0 },
+  ),
 } as const satisfies Record<string, Setting>
 
 const connections = {

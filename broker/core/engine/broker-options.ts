@@ -2,6 +2,7 @@
 
 import type { OpenStore } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { LogletProvider } from '../../../loglets/contract.ts'
 import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
@@ -124,6 +125,8 @@ export interface BrokerObserver {
 export interface BrokerOptions {
   readonly disk: Disk
   readonly clock: Clock
+  /** The pool that the log's caches use too. Default: a new one. */
+  readonly caches?: CachePool | undefined
   /** Aborted once this node's history is known to differ from its cluster's. The caller reports the reason. */
   readonly diverged?: AbortSignal
   /** Whether the chain records the loss that `assumeLoss` declares, so that offsets have jumped already. */
@@ -233,6 +236,7 @@ export interface ReadOnlyLoglets {
 /** The options inside the broker, whose store records its changes for checkpoints. */
 export interface EngineOptions extends BrokerOptions {
   readonly store: TrackedStore
+  readonly caches: CachePool
 }
 
 /** Access to checkpoints on other nodes, for state that can no longer be rebuilt from the log. */

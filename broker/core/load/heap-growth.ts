@@ -9,7 +9,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { heapLimitBytes, memoryLimitBytes } from '../../../loglets/ports/node-memory-limit.ts'
 import { AllocatorTrimmer } from './allocator-trimmer.ts'
-import { defaultBudgetBytes } from './memory-budget.ts'
+import { budgetBytes } from './memory-budget.ts'
 
 /** How much the heap may grow before a major GC, if the process has enough memory. */
 const headroomBytesMax = 128 << 20
@@ -27,7 +27,7 @@ const usedBytes = (): number => getHeapStatistics().used_heap_size
 
 /** Affects the whole process, so call it only in a dedicated broker process. */
 export function tuneHeapGrowth(): void {
-  const headroomBytes = Math.min(headroomBytesMax, defaultBudgetBytes() / 4)
+  const headroomBytes = Math.min(headroomBytesMax, budgetBytes(0) / 4)
   // V8's limit cannot be changed after the start, so only earlier GCs can keep garbage from filling the container.
   const isOversized = getHeapStatistics().heap_size_limit > 0.75 * memoryLimitBytes()
   const limitBytes = isOversized ? heapLimitBytes() : undefined

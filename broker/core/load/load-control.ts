@@ -1,6 +1,7 @@
 // The limits shared by all connections: memory, write admission, principal quotas and new sockets
 // (docs/operate/capacity.md, "Under load").
 
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'
 import type { Settings } from '../config/settings.ts'
@@ -31,11 +32,12 @@ export class LoadControl {
   constructor(
     settings: Settings,
     quotas: QuotaSource & ClientQuotaSource,
+    caches: CachePool,
     rejected: Map<string, number>,
     clock: Clock,
     onError: (error: unknown) => void,
   ) {
-    this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock)
+    this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock, caches)
     this.largeRecords = new LargeRecordGate(this.budget, clock)
     this.sendQueues = new KernelSendQueues(() => clock.now(), onError)
     this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
@@ -61,6 +63,7 @@ export class LoadControl {
   }
 
   private sweep(now: number): void {
+    this.budget.sweep()
     this.accounts.sweep(now)
     this.clients.sweep(now)
     this.connectionLimiter.sweep(now)

@@ -4,9 +4,11 @@
 // one topic's keys, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
 // once, and cached schemas stay in use.
 
+import { ByteCache } from '../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
-import { evictOldest, setRecent } from '../../../wire/lru.ts'
+import { setRecent } from '../../../wire/lru.ts'
 import { TokenBucket } from '../load/token-bucket.ts'
 import type { RegistryClient, RegistryError, SchemaSource } from './registry-client.ts'
 
@@ -25,7 +27,6 @@ const schemaTtlMs = 300_000
 const notFoundTtlMs = 10_000
 const errorTtlMs = 1000
 const entriesMax = 10_000
-const cachedBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 const lookupsInFlightMax = 4
 const failedLookupsPerSecond = 10
 const rateLimited = 'not looked up, because too many lookups failed (failedLookupsPerSecond)'
@@ -33,17 +34,17 @@ const rateLimited = 'not looked up, because too many lookups failed (failedLooku
 export class SchemaCache {
   private readonly registry: RegistryClient
   private readonly onError: (reason: string) => void
-  private readonly schemas = new Map<string, Entry<SchemaSource>>()
+  private readonly schemas: ByteCache<string, Entry<SchemaSource>>
   private readonly failures = new Map<string, Failure>()
   private readonly pending = new Map<string, Promise<Lookup>>()
   private readonly failureBudgets = new Map<string, TokenBucket>()
   private readonly inFlight = new WeightedSemaphore(lookupsInFlightMax)
-  private readonly bytesMax = cachedBytesMax()
-  private cachedBytes = 0
   private outage: Entry<string> | undefined
 
   /** `onError` gets failures other than an unknown id. */
-  constructor(registry: RegistryClient, onError: (reason: string) => void) {
+  constructor(registry: RegistryClient, pool: CachePool, onError: (reason: string) => void) {
+    const bytesMax = scaleToMemoryLimit(32 << 20)
+    this.schemas = new ByteCache({ pool, name: 'schemas', bytesMax, entriesMax })
     this.registry = registry
     this.onError = onError
   }
@@ -86,12 +87,13 @@ export class SchemaCache {
     try {
       const schema = await this.registry.fetchSchema(id, subject)
       this.outage = undefined
-      this.store(key, schema)
+      const entry = { value: schema, expiresAt: performance.now() + schemaTtlMs }
+      this.schemas.set(key, entry, key.length + sizeOf(schema))
       return schema
     } catch (error) {
       const { message, status } = error as RegistryError
       const now = performance.now()
-      if (status === 404) this.evict(key)
+      if (status === 404) this.schemas.delete(key)
       else this.onError(message)
       if (status === undefined) {
         // Readers spend at most half of their time waiting for a registry that hangs.
@@ -108,22 +110,6 @@ export class SchemaCache {
       setRecent(this.failureBudgets, subject, budget, entriesMax)
       return message
     }
-  }
-
-  private store(key: string, value: SchemaSource): void {
-    this.evict(key)
-    this.schemas.set(key, { value, expiresAt: performance.now() + schemaTtlMs })
-    this.cachedBytes += sizeOf(value)
-    while (this.schemas.size > entriesMax || this.cachedBytes > this.bytesMax) {
-      const [, oldest] = evictOldest(this.schemas)
-      this.cachedBytes -= sizeOf(oldest.value)
-    }
-  }
-
-  private evict(key: string): void {
-    const cached = this.schemas.get(key)
-    if (cached !== undefined) this.cachedBytes -= sizeOf(cached.value)
-    this.schemas.delete(key)
   }
 }
 

@@ -4,6 +4,7 @@
 // Guarantees: a bad record, a bad schema or an outage is an error in that record's result, never an exception. Memory
 // is bounded however much the records expand, because they are decoded as the caller iterates.
 
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import {
@@ -51,9 +52,9 @@ export class SchemaDecoder {
   private readonly process: DecoderProcess
 
   /** Starts nothing until a record needs it. */
-  constructor(url: string, logger: BrokerLogger) {
+  constructor(url: string, caches: CachePool, logger: BrokerLogger) {
     this.registry = new RegistryClient(url)
-    this.cache = new SchemaCache(this.registry, error =>
+    this.cache = new SchemaCache(this.registry, caches, error =>
       logger.warn({ error }, 'cannot fetch a schema'),
     )
     this.versions = new VersionCache(this.registry)

@@ -4,6 +4,7 @@
 // Everything here runs inside apply. It must be synchronous, use only log time, and reject bad input instead of
 // throwing. The details of a rejection are hashed as JSON, so they may hold only numbers and strings.
 
+import type { ByteCache } from '../../../loglets/cache/byte-cache.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
@@ -65,8 +66,11 @@ export interface ApplicationHost {
   isHeld(time: number): boolean
   /** Log time, and what waits because of a jump of the clock. */
   time(): Pick<LogTime, 'now' | 'wait'>
-  /** The size of a cache under this broker's memory limit. It differs between brokers, so no decision may use it. */
-  scaleCache(bytes: number): number
+  /**
+   * A cache in the broker's memory budget, of at most `bytesMax` without a memory limit. Its contents differ between
+   * brokers, so no decision may depend on them.
+   */
+  createCache<V>(name: string, bytesMax: number): ByteCache<string, V>
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }

@@ -1,6 +1,8 @@
 // Runs the applications inside the state machine (application.ts): routes commands and topic hooks to their machines,
 // and owns their rows.
 
+import { ByteCache } from '../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { isInternalTopicName, isReplayTopicName } from '../../../wire/topic-name.ts'
 import {
@@ -47,6 +49,7 @@ export interface ApplicationsDependencies {
   readonly hash: StateHash
   readonly touched: TouchedPartitions
   readonly isHeld: (time: number) => boolean
+  readonly caches: CachePool
   readonly time: ApplicationHost['time']
   readonly store: StateStore
   readonly shares: ShareMachine
@@ -120,7 +123,8 @@ export class Applications {
       skipRecords: (...range) => this.deps.shares.skip(...range),
       openReplayTopic: (...target) => this.deps.replays.open(...target),
       level: this.deps.level,
-      scaleCache: scaleToMemoryLimit,
+      createCache: (name, bytes) =>
+        new ByteCache({ pool: this.deps.caches, name, bytesMax: scaleToMemoryLimit(bytes) }),
       machine: other => this.machineOf(other),
     })
     this.machines.set(application, machine)

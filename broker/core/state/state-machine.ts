@@ -4,6 +4,7 @@
 //
 // It does no I/O other than store reads. Its clock is log time (time/log-time.ts).
 
+import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { lostSpan } from '../../../loglets/chain.ts'
 import { runUnsliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -142,7 +143,11 @@ export class StateMachine {
   private finalized: number = baseLevel
 
   /** Loads the state from the store. */
-  constructor(store: StateStore, registered: readonly StateApplication[] = []) {
+  constructor(
+    store: StateStore,
+    registered: readonly StateApplication[] = [],
+    caches = new CachePool(),
+  ) {
     const { hash, touched } = this
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
@@ -160,6 +165,7 @@ export class StateMachine {
     this.replays = new ReplayMachine({ topics, groups, shares, hash })
     const applications = new Applications(registered, {
       replays: this.replays,
+      caches,
       store,
       topics,
       shares,

@@ -2,19 +2,19 @@
 // divides those that the SDK could not decode at once. An LRU cache lets consumers at the same position share one
 // conversion.
 
+import { ByteCache } from '../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { codecOf } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
-import { evictOldest } from '../../../wire/lru.ts'
 import { countElements } from '../../core/batches/batch-part.ts'
 import { type NativePart, toKafka, toNative } from '../../core/batches/convert.ts'
 import { declaredRawBytes, uncountedBodyBytesMax } from '../../core/batches/large-body.ts'
 import type { ReadItem, ReadResult } from '../../core/engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
-export const convertedBytesMax = (): number => scaleToMemoryLimit(16 << 20)
 /** The memory that a cached batch takes besides its bytes. */
 const entryOverheadBytes = 256
 /**
@@ -35,10 +35,12 @@ interface Counted extends Converted {
 }
 
 export class BatchConverter {
-  private readonly cache = new Map<string, Converted>()
+  private readonly cache: ByteCache<string, Converted>
   private readonly inProgress = new Map<string, Promise<Converted>>()
-  private readonly bytesMax = convertedBytesMax()
-  private bytes = 0
+
+  constructor(pool: CachePool) {
+    this.cache = new ByteCache({ pool, name: 'converted', bytesMax: scaleToMemoryLimit(16 << 20) })
+  }
 
   /**
    * Converts the Kafka and zstd batches that `format` does not accept to native ones, with gzip or uncompressed. A
@@ -102,7 +104,7 @@ export class BatchConverter {
     if (count < 2 || isKafkaBatch(batch) || declaredRawBytes(batch) <= uncountedBodyBytesMax) {
       return false
     }
-    const counted = this.cache.get(`${keyOf(topicId, partition, item)}/count`) as
+    const counted = this.cache.peek(`${keyOf(topicId, partition, item)}/count`) as
       | Counted
       | undefined
     return counted?.isOversized !== false
@@ -153,11 +155,7 @@ export class BatchConverter {
     if (batchKey === undefined) return convert()
     const key = `${batchKey}/${variant}`
     const cached = this.cache.get(key)
-    if (cached !== undefined) {
-      this.cache.delete(key)
-      this.cache.set(key, cached)
-      return Promise.resolve(cached as T)
-    }
+    if (cached !== undefined) return Promise.resolve(cached as T)
     return this.inProgress.getOrInsertComputed(key, () =>
       convert()
         .then(converted => this.store(key, converted))
@@ -166,12 +164,8 @@ export class BatchConverter {
   }
 
   private store(key: string, converted: Converted): Converted {
-    this.cache.set(key, converted)
-    this.bytes += memoryBytes(converted)
-    while (this.bytes > this.bytesMax) {
-      const [, oldest] = evictOldest(this.cache)
-      this.bytes -= memoryBytes(oldest)
-    }
+    const bytes = (converted.batch?.length ?? 0) + entryOverheadBytes
+    if (bytes <= this.cache.bytesMax) this.cache.set(key, converted, bytes)
     return converted
   }
 }
@@ -184,5 +178,3 @@ function keyOf(topicId: number, partition: number, item: BatchItem): string | un
 
 const endOf = (item: ReadItem): number =>
   item.kind === 'gap' ? item.next : item.offset + item.span
-
-const memoryBytes = ({ batch }: Converted): number => (batch?.length ?? 0) + entryOverheadBytes

@@ -3,6 +3,8 @@
 // Guarantees: a batch is decoded once while members work through it, and not at all if a fetch takes most of
 // it. A batch that does not fit into the cache is sent whole, which costs less than decoding it for each fetch.
 
+import { ByteCache } from '../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
@@ -24,16 +26,15 @@ export const indexedBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 /** A smaller batch costs little more than the rest of its response. */
 const slicedBytesMin = 512
 const entryOverheadBytes = 1024
-/** An unfinished batch is evicted only if it was not used for this long. */
+/** Another batch displaces an unfinished one only if that was not used for this long. */
 const idleMs = 60_000
 /** Eviction has to skip unfinished batches and deleted slots (wire/lru.ts), so it frees more than is needed. */
-const retainedShare = 15 / 16
+const extraShare = 1 / 16
 
 interface CacheEntry {
   readonly loaded: Promise<void>
   /** Undefined while it is loading, and if the batch is too large or cannot be decoded. */
   batch: IndexedBatch | undefined
-  bytes: number
   evictableAt: number
 }
 
@@ -48,12 +49,10 @@ interface Selection {
 export class BatchSlicer {
   private readonly source: RangeSource
   private readonly clock: Clock
-  /** In the order of their last use. */
-  private readonly cache = new Map<string, CacheEntry>()
-  private readonly bytesMax = indexedBytesMax()
-  private bytes = 0
+  private readonly cache: ByteCache<string, CacheEntry>
 
-  constructor(source: RangeSource, clock: Clock) {
+  constructor(source: RangeSource, clock: Clock, pool: CachePool) {
+    this.cache = new ByteCache({ pool, name: 'queues', bytesMax: indexedBytesMax() })
     this.source = source
     this.clock = clock
   }
@@ -87,7 +86,7 @@ export class BatchSlicer {
   private async slice(item: ReadItem, selection: Selection | undefined): Promise<ReadItem> {
     if (item.kind === 'gap' || selection === undefined) return item
     const { key, slice } = selection
-    if (slice === undefined) await (this.cache.get(key) ?? this.load(key, item.batch))?.loaded
+    if (slice === undefined) await (this.cache.peek(key) ?? this.load(key, item.batch))?.loaded
     const batch = slice ?? this.sliceCached(selection)
     return batch === undefined ? item : { ...item, batch, isSlice: true }
   }
@@ -97,8 +96,6 @@ export class BatchSlicer {
     if (entry?.batch === undefined) return undefined
     const isFinished = ranges.some(([, to]) => to === stored.span)
     entry.evictableAt = isFinished ? 0 : this.clock.now() + idleMs
-    this.cache.delete(key)
-    this.cache.set(key, entry)
     const slice = sliceBatch(entry.batch, ranges)
     // A compressed batch can be smaller than a few of its records.
     return slice.length < stored.length ? slice : undefined
@@ -108,49 +105,39 @@ export class BatchSlicer {
   private load(key: string, stored: Uint8Array): CacheEntry | undefined {
     // The header of a Kafka batch does not have the uncompressed size.
     const estimate = isKafkaBatch(stored) ? stored.length : readBatchHeader(stored).rawLength
-    if (!this.reserve(entryOverheadBytes + estimate)) return undefined
+    if (!this.makeSpace(entryOverheadBytes + estimate)) return undefined
     const store = (batch?: IndexedBatch): void => {
+      if (this.cache.peek(key) !== entry) return
       const bytes = batch
         ? batch.records.length + batch.deltas.byteLength + batch.ends.byteLength
         : 0
-      this.bytes -= estimate
-      if (this.reserve(bytes)) {
-        entry.batch = batch
-        entry.bytes += bytes
-      }
+      this.cache.delete(key)
+      const fits = this.makeSpace(entryOverheadBytes + bytes)
+      if (fits) entry.batch = batch
       entry.evictableAt = this.clock.now() + idleMs
+      this.cache.set(key, entry, entryOverheadBytes + (fits ? bytes : 0))
     }
-    const loaded = indexBatch(stored, this.bytesMax).then(store, (error: unknown) => {
+    const loaded = indexBatch(stored, this.cache.bytesMax).then(store, (error: unknown) => {
       store()
       // The member gets the whole batch, and either decodes it or reports it.
       if (!(error instanceof LogloomError)) throw error
     })
-    const entry: CacheEntry = {
-      loaded,
-      batch: undefined,
-      bytes: entryOverheadBytes,
-      evictableAt: Infinity,
-    }
-    this.cache.set(key, entry)
+    const entry: CacheEntry = { loaded, batch: undefined, evictableAt: Infinity }
+    this.cache.set(key, entry, entryOverheadBytes + estimate)
     return entry
   }
 
-  private reserve(bytes: number): boolean {
-    if (bytes > this.bytesMax) return false
-    if (this.bytes + bytes > this.bytesMax) this.evictTo(this.bytesMax * retainedShare - bytes)
-    if (this.bytes + bytes > this.bytesMax) return false
-    this.bytes += bytes
-    return true
-  }
-
-  private evictTo(bytesMax: number): void {
+  /** Deletes finished and idle batches if necessary. @returns whether `bytes` more fit */
+  private makeSpace(bytes: number): boolean {
+    const { cache } = this
+    if (bytes > cache.bytesMax) return false
+    if (cache.hasCapacity(bytes)) return true
     const now = this.clock.now()
-    for (const [key, entry] of this.cache) {
-      if (this.bytes <= bytesMax) break
-      if (entry.evictableAt > now) continue
-      this.cache.delete(key)
-      this.bytes -= entry.bytes
+    for (const key of cache.keys()) {
+      if ((cache.peek(key) as CacheEntry).evictableAt <= now) cache.delete(key)
+      if (cache.hasCapacity(bytes + cache.bytesMax * extraShare)) break
     }
+    return cache.hasCapacity(bytes)
   }
 }
 

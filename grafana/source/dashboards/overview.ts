@@ -290,19 +290,14 @@ export const overview = baseDashboard(
           'Memory for requests and responses. Reads wait from 50% of the budget, and writes are throttled from 75%.',
           0.75,
           {
-            '{{instance}}': `sum without (kind) (${ofBrokers('logloom_held_bytes')}) / ${ofBrokers('logloom_memory_budget_bytes')}`,
+            '{{instance}}': `sum without (kind) (${ofBrokers('logloom_held_bytes', 'kind!~".*_cache"')}) / ${ofBrokers('logloom_memory_budget_bytes')}`,
           },
         ),
       )
       .withPanel(
-        stackedGraph(
-          'Client memory by use',
-          'For the kinds, see docs/reference/metrics.md.',
-          'bytes',
-          {
-            '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
-          },
-        ),
+        stackedGraph('Memory by holder', 'For the kinds, see docs/reference/metrics.md.', 'bytes', {
+          '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
+        }),
       )
       .withPanel(
         graph(

@@ -76,7 +76,7 @@ export const process = baseDashboard(
       'Recent entries cached for consumers, and entries waiting to be appended.',
       'bytes',
       {
-        '{{instance}} cache': ofBrokers('logloom_tail_cache_bytes'),
+        '{{instance}} cache': ofBrokers('logloom_held_bytes', 'kind="tail_cache"'),
         '{{instance}} backlog': ofBrokers('logloom_backlog_bytes'),
       },
     ),

@@ -49,7 +49,7 @@ describe('many subscribers', () => {
       due.push(fn)
       return () => void due.splice(0)
     }
-    const reads = new FilteredReads(broker().broker, { after } as Timers)
+    const reads = new FilteredReads(broker().broker, { after } as Timers, broker().broker.caches)
     const topic = broker().broker.topicByName('t') as TopicState
     const state = topic.partitions[0] as PartitionState
     const woken: string[] = []

@@ -6,6 +6,7 @@ import type { ReadResult } from '../../../broker/core/engine/read/reader.ts'
 import { BatchConverter } from '../../../broker/service/read/batch-converter.ts'
 import { readFormat } from '../../../broker/service/read/items.ts'
 import { type PackedRead, SharedReads } from '../../../broker/service/read/shared-reads.ts'
+import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { packField, packFrame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import { rawBatch } from '../../support/broker/gateway/raw-client.ts'
 
@@ -48,7 +49,7 @@ function reader(partition: OneBatchEach): {
   const deferred: (() => void)[] = []
   const reads = new SharedReads(
     partition as unknown as Broker,
-    new BatchConverter(),
+    new BatchConverter(new CachePool()),
     fn => void deferred.push(fn),
   )
   const params = {

@@ -60,7 +60,9 @@ export class SmallBroker {
     const page = await response.text()
     if (!page.includes('\nlogloom_held_bytes'))
       throw new Error(`/metrics has no logloom_held_bytes: status ${response.status}`)
-    return sumOf(page, 'logloom_held_bytes')
+    // Caches keep their memory until requests need it.
+    const work = page.split('\n').filter(line => !line.includes('_cache"'))
+    return sumOf(work.join('\n'), 'logloom_held_bytes')
   }
 
   async stop(): Promise<void> {

@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import type { ByteRange } from '../../../loglets/block/block-store.ts'
 import { PartCache, prefetchesMax } from '../../../loglets/block/part-cache.ts'
+import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { type Loglet, position } from '../../../loglets/contract.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { SimBlockStore } from '../../simulation/sim-block-store.ts'
@@ -143,7 +144,7 @@ describe('large blocks', () => {
 })
 
 it('counts the overhead of tiny parts toward the size of the cache', () => {
-  const cache = new PartCache(100_000)
+  const cache = new PartCache(100_000, new CachePool())
   for (let i = 0; i < 1000; i++) cache.put(String(i), Uint8Array.of(1))
   expect([cache.has('0'), cache.has('999')]).toEqual([false, true])
 })

@@ -19,7 +19,7 @@ import { type Identities, openAcl } from './acl.ts'
 import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'
 import { zookeeperLevel } from './limits.ts'
 import { type Node, newNode } from './node.ts'
-import { nodeCacheBytes } from './node-cache.ts'
+import { NodeCache } from './node-cache.ts'
 import { NodeStore, pageRows, type Totals } from './node-store.ts'
 import { parentOf, rootPath, systemPaths } from './paths.ts'
 import { Failure, opCodes, permissions } from './protocol.ts'
@@ -100,8 +100,7 @@ export const zookeeperState: StateApplication<ZooKeeperMachine> = {
     zkBeginRestore: { code: 147, level: zookeeperLevel },
     zkRestore: { code: 148, level: zookeeperLevel },
   },
-  open: host =>
-    new ZooKeeperMachine(host.rows, host.machine(leaseState), host.scaleCache(nodeCacheBytes)),
+  open: host => new ZooKeeperMachine(host.rows, host.machine(leaseState), new NodeCache(host)),
 }
 
 export class ZooKeeperMachine implements ApplicationMachine {
@@ -113,13 +112,13 @@ export class ZooKeeperMachine implements ApplicationMachine {
   private readonly tree: Tree
   private readonly meta: Meta
 
-  constructor(rows: Rows, leases: LeaseMachine, cacheBytes: number) {
+  constructor(rows: Rows, leases: LeaseMachine, cache: NodeCache) {
     const row = rows.get(metaKey)
     const totals = { nodes: 0, bytes: 0, ephemerals: 0 }
     this.meta = row ? (unpackTrusted(row) as Meta) : { zxid: 0, sessions: 0, totals, restore: null }
     this.rows = rows
     this.leases = leases
-    this.nodes = new NodeStore(rows, this.meta.totals, cacheBytes)
+    this.nodes = new NodeStore(rows, this.meta.totals, cache)
     this.sessions = new Sessions(rows)
     this.tree = new Tree(this.nodes)
     leases.onEnd(lease => {

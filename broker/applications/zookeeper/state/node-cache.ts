@@ -1,21 +1,24 @@
-// Decoded nodes and their lists of children, as they are stored. It is cleared when it is full.
+// Decoded nodes and their lists of children, as they are stored.
 //
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
+import type { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
+import type { ApplicationHost } from '../../../core/state/application.ts'
 import { lowerBound } from '../../../core/state/sorted-map.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
 import { parentOf, rootPath } from './paths.ts'
 
 interface Entry {
-  node: Node
+  readonly node: Node
   /** Sorted. */
   children: string[] | undefined
+  childrenBytes: number
 }
 
 /** Its size without a memory limit. */
-export const nodeCacheBytes = 64 << 20
+const cacheBytesMax = 64 << 20
 /** Estimates of heap bytes. */
 const entryBytes = 400
 const nameBytes = 48
@@ -23,12 +26,10 @@ const nameBytes = 48
 const childrenMax = 100_000
 
 export class NodeCache {
-  private readonly entries = new Map<string, Entry>()
-  private readonly bytesMax: number
-  private bytes = 0
+  private readonly entries: ByteCache<string, Entry>
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
+  constructor(host: Pick<ApplicationHost, 'createCache'>) {
+    this.entries = host.createCache('znodes', cacheBytesMax)
   }
 
   get(path: string): Node | undefined {
@@ -37,7 +38,7 @@ export class NodeCache {
 
   /** Whether the list of its parent shows that the node does not exist. */
   isAbsent(path: string): boolean {
-    const siblings = this.siblingsOf(path)
+    const siblings = this.parentEntry(path)?.children
     if (siblings === undefined) return false
     const name = nameOf(path)
     return siblings[lowerBound(siblings, name)] !== name
@@ -48,60 +49,58 @@ export class NodeCache {
   }
 
   add(path: string, node: Node): void {
-    this.reserve(costOf(path, node))
-    this.entries.set(path, { node, children: node.numChildren === 0 ? [] : undefined })
+    this.store(path, { node, children: node.numChildren === 0 ? [] : undefined, childrenBytes: 0 })
   }
 
   setChildren(path: string, names: string[]): void {
-    const entry = this.entries.get(path)
+    const entry = this.entries.peek(path)
     if (entry === undefined || names.length > childrenMax) return
     entry.children = names
-    this.reserve(names.reduce((sum, name) => sum + nameBytes + name.length, 0))
+    entry.childrenBytes = names.reduce((sum, name) => sum + childCost(path, name), 0)
+    this.store(path, entry)
   }
 
   /** Must be called for each stored change. A new node is cached only once it is read. */
   update(path: string, before: Node | undefined, after: Node | undefined): void {
     if (before === undefined || after === undefined) this.updateSiblings(path, before === undefined)
-    const entry = this.entries.get(path)
+    const entry = this.entries.peek(path)
     if (entry === undefined) return
-    const growth = costOf(path, after) - costOf(path, entry.node)
     if (after === undefined) this.entries.delete(path)
-    else entry.node = after
-    this.reserve(growth)
+    else this.store(path, { ...entry, node: after })
   }
 
   clear(): void {
     this.entries.clear()
-    this.bytes = 0
   }
 
-  private siblingsOf(path: string): string[] | undefined {
-    return path === rootPath ? undefined : (this.children(parentOf(path)) as string[] | undefined)
+  private parentEntry(path: string): Entry | undefined {
+    return path === rootPath ? undefined : this.entries.get(parentOf(path))
   }
 
   private updateSiblings(path: string, isCreated: boolean): void {
-    const siblings = this.siblingsOf(path)
-    if (siblings === undefined) return
+    const parent = this.parentEntry(path)
+    const siblings = parent?.children
+    if (parent === undefined || siblings === undefined) return
     const name = nameOf(path)
     const at = lowerBound(siblings, name)
     if (isCreated) siblings.splice(at, 0, name)
     else siblings.splice(at, 1)
-    if (siblings.length > childrenMax)
-      (this.entries.get(parentOf(path)) as Entry).children = undefined
-    // The name keeps the whole path alive.
-    this.reserve((isCreated ? 1 : -1) * (nameBytes + (isCreated ? path : name).length))
+    parent.childrenBytes += (isCreated ? 1 : -1) * childCost(parentOf(path), name)
+    if (siblings.length > childrenMax) [parent.children, parent.childrenBytes] = [undefined, 0]
+    this.store(parentOf(path), parent)
   }
 
-  private reserve(bytes: number): void {
-    this.bytes += bytes
-    if (this.bytes > this.bytesMax) this.clear()
+  private store(path: string, entry: Entry): void {
+    this.entries.set(path, entry, costOf(path, entry.node) + entry.childrenBytes)
   }
 }
 
 const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1)
 
-function costOf(path: string, node: Node | undefined): number {
-  if (node === undefined) return 0
+/** A name may keep its whole path alive. */
+const childCost = (parent: string, name: string): number => nameBytes + parent.length + name.length
+
+function costOf(path: string, node: Node): number {
   const dataBytes = typeof node.data === 'string' ? node.data.length : 0
   return entryBytes + path.length + 4 * aclBytes(node.acl) + dataBytes
 }

@@ -27,7 +27,7 @@ import {
   type Node,
   sizeOf,
 } from './node.ts'
-import { NodeCache } from './node-cache.ts'
+import type { NodeCache } from './node-cache.ts'
 
 export type Totals = { nodes: number; bytes: number; ephemerals: number }
 
@@ -50,8 +50,8 @@ export class NodeStore {
   private readonly ephemeralCounts = new Map<number, number>()
   private undoLog: (readonly [path: string, node: Node | undefined])[] = []
 
-  constructor(rows: Rows, totals: Totals, cacheBytes: number) {
-    this.cache = new NodeCache(cacheBytes)
+  constructor(rows: Rows, totals: Totals, cache: NodeCache) {
+    this.cache = cache
     this.rows = rows
     this.totals = totals
   }

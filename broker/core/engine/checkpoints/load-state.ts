@@ -43,12 +43,12 @@ export async function restoreEmptyStore(options: EngineOptions): Promise<void> {
 /** Loads the state for a log that begins at `start`. @throws STATE_BEHIND if no checkpoint is recent enough */
 export async function loadState(options: EngineOptions, start: number): Promise<StateMachine> {
   const { log, store, disk, checkpointsDir, checkpoints, applications } = options
-  let machine = new StateMachine(store, applications)
+  let machine = new StateMachine(store, applications, options.caches)
   const load = async (source: string): Promise<void> => {
     const applied = await restore(options)
     if (applied === undefined) return
     options.logger?.info({ applied, start, source }, 'state loaded from a checkpoint')
-    machine = new StateMachine(store, applications)
+    machine = new StateMachine(store, applications, options.caches)
   }
   const isBehind = (): boolean => machine.applied < start
   // Replacing the state has a cost too.

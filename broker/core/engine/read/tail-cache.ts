@@ -1,15 +1,18 @@
 // Caches the newest records for readers near the tail: this broker's entries, small ones of other brokers, and the
-// batches that a reader has fetched. Bounded in bytes; the oldest slab is evicted first.
+// batches that a reader has fetched. It takes its slabs from the pool of the caches, and evicts the oldest one first.
 //
 // Entries are copied into a ring of reusable slabs. Retaining the socket buffers instead would make the garbage
 // collector repeatedly trace 64 MiB of external memory (measured at 130 MB/s: 38 major GCs in 3 s, a sixth of the CPU
 // time). A copy costs about 10 µs per 64 KiB.
 
+import { type CacheAccount, CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import type { Location } from './batch-reads.ts'
 
 interface Slab {
   readonly bytes: Uint8Array
   used: number
+  /** False if a recent view of it may still be in use when it becomes the oldest. */
+  isReusable: boolean
   /** Positions of the entries stored in it. */
   lsns: number[]
   /** The single batches stored in it. */
@@ -38,21 +41,20 @@ export class TailCache {
   private readonly slabs: Slab[] = []
   private readonly slabBytes: number
   private readonly slabsMax: number
+  private readonly account: CacheAccount
 
-  constructor(bytesMax: number) {
-    this.slabBytes = Math.min(slabBytesMax, Math.max(1, Math.floor(bytesMax / copyShare)))
-    this.slabsMax = Math.floor(bytesMax / this.slabBytes)
+  constructor(bytesMax: number, pool = new CachePool()) {
+    const bytes = Math.min(bytesMax, pool.bytesMax)
+    this.slabBytes = Math.min(slabBytesMax, Math.max(1, Math.floor(bytes / copyShare)))
+    this.slabsMax = Math.floor(bytes / this.slabBytes)
+    this.account = pool.open('tail', () => this.shrink())
   }
 
-  /** Bytes of memory in use. */
-  get bytes(): number {
-    return this.slabs.length * this.slabBytes
-  }
-
-  /** Copies an entry into the cache, unless it is larger than a slab. */
+  /** Copies an entry into the cache, unless it is larger than a slab or memory is short. */
   put(lsn: number, buffers: readonly Uint8Array[], length: number): void {
     if (length > this.slabBytes || this.slabsMax === 0 || this.entries.has(lsn)) return
     const slab = this.slabFor(length)
+    if (slab === undefined) return
     const start = slab.used
     for (const buffer of buffers) {
       slab.bytes.set(buffer, slab.used)
@@ -62,12 +64,13 @@ export class TailCache {
     this.entries.set(lsn, { slab, start, length })
   }
 
-  /** Copies one verified batch into the cache, unless it is larger than a slab. */
+  /** Copies one verified batch into the cache, unless it is larger than a slab or memory is short. */
   putBatch(location: Location, batch: Uint8Array): void {
     const { lsn, start, length } = location
     const size = Math.max(length, batchBytesMin)
     if (size > this.slabBytes || this.slabsMax === 0 || this.has(lsn, start)) return
     const slab = this.slabFor(size)
+    if (slab === undefined) return
     const batches = this.batches.get(lsn) ?? new Map<number, Cached>()
     this.batches.set(lsn, batches.set(start, { slab, start: slab.used, length }))
     slab.bytes.set(batch, slab.used)
@@ -99,24 +102,40 @@ export class TailCache {
     return length === undefined ? undefined : this.slice(lsn, 0, length)
   }
 
-  private slabFor(length: number): Slab {
-    const newest = this.slabs.at(-1)
-    if (newest !== undefined && newest.used + length <= this.slabBytes) return newest
-    if (this.slabs.length < this.slabsMax) {
-      const slab = { bytes: new Uint8Array(this.slabBytes), used: 0, lsns: [], batches: [] }
-      this.slabs.push(slab)
-      return slab
+  private slabFor(length: number): Slab | undefined {
+    const { account, slabBytes, slabs } = this
+    const newest = slabs.at(-1)
+    if (newest !== undefined && newest.used + length <= slabBytes) return newest
+    let reused: Uint8Array | undefined
+    if (slabs.length < this.slabsMax && account.hasCapacity(slabBytes)) {
+      account.makeSpace(slabBytes)
+      account.add(slabBytes)
+    } else if (newest === undefined) return undefined
+    else {
+      const oldest = this.removeOldest()
+      if (oldest.isReusable) reused = oldest.bytes
     }
+    const bytes = reused ?? new Uint8Array(slabBytes)
+    const slab = { bytes, used: 0, isReusable: true, lsns: [], batches: [] }
+    slabs.push(slab)
+    return slab
+  }
+
+  /** Returns a slab to the pool. The next ones become the oldest without having been served as copies. */
+  private shrink(): void {
+    this.removeOldest()
+    this.account.add(-this.slabBytes)
+    for (const slab of this.slabs.slice(0, Math.ceil(this.slabs.length / copyShare)))
+      slab.isReusable = false
+  }
+
+  private removeOldest(): Slab {
     const oldest = this.slabs.shift() as Slab
     for (const lsn of oldest.lsns) this.entries.delete(lsn)
     for (const { lsn, start } of oldest.batches) {
       const batches = this.batches.get(lsn)
       if (batches?.delete(start) === true && batches.size === 0) this.batches.delete(lsn)
     }
-    oldest.lsns = []
-    oldest.batches = []
-    oldest.used = 0
-    this.slabs.push(oldest)
     return oldest
   }
 }

@@ -1,6 +1,7 @@
 // Rebuilds the state that the brokers had at a past moment, in a store of its own (docs/internals/design/history.md).
 // It loads the newest base before that moment, and replays the entries in between. It never skips what it cannot read.
 
+import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { isPromotionGap, resumePosition } from '../../../../loglets/chain.ts'
 import { LogletLostError } from '../../../../loglets/contract.ts'
 import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
@@ -64,7 +65,8 @@ export async function rebuildPast(options: RebuildOptions, target: PastTarget): 
       else throw error
       continue
     }
-    const machine = new StateMachine(store, applications)
+    // It serves no reads of an application's rows, so it needs no caches.
+    const machine = new StateMachine(store, applications, new CachePool(0))
     const time = options.correctTime(latestTime(machine), machine.applied - 1)
     // A state that has applied discarded entries belongs to another history.
     const isDiscarded = resumePosition(log.chain, machine.applied) > machine.applied

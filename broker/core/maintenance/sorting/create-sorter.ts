@@ -7,7 +7,7 @@ import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { DataDirectory } from '../../host/data-directory.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
-import { defaultBudgetBytes, type MemoryBudget } from '../../load/memory-budget.ts'
+import { budgetBytes, type MemoryBudget } from '../../load/memory-budget.ts'
 import { splitByPartition } from '../../state/entry/entry-pieces.ts'
 import { sortedFilesLevel } from '../../state/feature-level.ts'
 import { SortThread } from './sort-thread.ts'
@@ -34,12 +34,11 @@ export function createSorter(options: SorterOptions): FileSorter {
   const { dirs, directory, settings, logger } = options
   const thread = new SortThread()
   const isMainThreadBusy = watchMainThread()
-  const budgetBytes = settings.memoryBudgetBytes || defaultBudgetBytes()
   return new FileSorter({
     dirs,
     clock: nodeClock,
     split: splitByPartition,
-    windowBytes: Math.min(windowBytesMax, budgetBytes * windowShare),
+    windowBytes: Math.min(windowBytesMax, budgetBytes(settings.memoryBudgetBytes) * windowShare),
     isEnabled: () =>
       settings.sortFiles && !settings.readOnly && directory.level() >= sortedFilesLevel,
     isBusy: () => isMainThreadBusy() || options.budget?.()?.isOverSoftLimit === true,

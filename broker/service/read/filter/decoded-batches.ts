@@ -1,6 +1,8 @@
 // Decodes batches for filters, and caches the records, so that the readers of a batch share one decoding. Of a batch
 // with several parts (batch-part.ts), the cache has the first one and the one that was decoded last.
 
+import { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
@@ -9,7 +11,6 @@ import { walkPart } from '../../../core/batches/batch-part.ts'
 import { readStoredHeader } from '../../../core/batches/stored-batch.ts'
 import type { GapItem, ReadItem } from '../../../core/engine/read/reader.ts'
 import type { TopicIdPartition } from '../../../core/state/topics/topics.ts'
-import { GenerationalCache } from './generational-cache.ts'
 import { PackedRecords } from './packed-records.ts'
 
 export type BatchItem = Exclude<ReadItem, GapItem>
@@ -28,7 +29,6 @@ export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'lsn' | 'timest
   readonly isCompressed: boolean
 }
 
-const cacheBytesMax = (): number => scaleToMemoryLimit(64 << 20)
 const entryOverheadBytes = 512
 /** A decompressed batch can take 64 MiB. */
 const decodingsMax = 2
@@ -40,9 +40,13 @@ const headerBytesMin = 2
 export class DecodedBatches {
   /** The number of batches that were decoded since the start. */
   decodings = 0
-  private readonly cache = new GenerationalCache<DecodedBatch>(cacheBytesMax())
+  private readonly cache: ByteCache<string, DecodedBatch>
   private readonly inFlight = new Map<string, Promise<DecodedBatch>>()
   private readonly slots = new WeightedSemaphore(decodingsMax)
+
+  constructor(pool: CachePool) {
+    this.cache = new ByteCache({ pool, name: 'decoded', bytesMax: scaleToMemoryLimit(64 << 20) })
+  }
 
   /** The count distinguishes a batch from its version after compaction. */
   static keyOf({ topicId, partition }: TopicIdPartition, offset: number, count: number): string {

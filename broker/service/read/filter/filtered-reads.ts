@@ -1,5 +1,6 @@
 // The state that the filtered reads of a broker share: decoded batches, hashes, and a dispatcher for each partition.
 
+import type { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import type { StateView } from '../../../core/api.ts'
 import type { BrokerLogger } from '../../../core/host/logger.ts'
 import type { Timers } from '../../../core/host/timers.ts'
@@ -20,18 +21,21 @@ export class FilteredReads implements ScanSources, TailSources {
   readonly timers: Timers
   readonly records: RecentRecords
   readonly longScans: LongScans
-  readonly batches = new DecodedBatches()
-  readonly hashes = new HashCache()
+  readonly batches: DecodedBatches
+  readonly hashes: HashCache
   readonly scans = new Map<string, Promise<void>>()
   private readonly tails = new Map<PartitionState, Tail>()
 
   constructor(
     broker: FilteredReads['broker'],
     timers: Timers,
+    caches: CachePool,
     indexes?: ScanSources['indexes'],
     logger?: BrokerLogger,
   ) {
-    this.records = new RecentRecords(broker)
+    this.batches = new DecodedBatches(caches)
+    this.hashes = new HashCache(caches)
+    this.records = new RecentRecords(broker, caches)
     this.longScans = new LongScans(broker, logger)
     this.indexes = indexes
     this.broker = broker

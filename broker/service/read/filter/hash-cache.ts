@@ -3,14 +3,14 @@
 //
 // A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
 
+import { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import type { TopicIdPartition } from '../../../core/state/topics/topics.ts'
-import { GenerationalCache } from './generational-cache.ts'
 import type { Field } from './record-filter.ts'
 
 const pageOffsets = 1024
 const pageBytes = pageOffsets * Int32Array.BYTES_PER_ELEMENT
-const cacheBytesMax = (): number => scaleToMemoryLimit(32 << 20)
 const unknownHash = 0
 /** Bounds the time of one search, to about 0.3 ms. */
 const searchedOffsetsMax = 256 * pageOffsets
@@ -26,7 +26,11 @@ export interface Candidates {
 }
 
 export class HashCache {
-  private readonly pages = new GenerationalCache<Int32Array>(cacheBytesMax())
+  private readonly pages: ByteCache<string, Int32Array>
+
+  constructor(pool: CachePool) {
+    this.pages = new ByteCache({ pool, name: 'hashes', bytesMax: scaleToMemoryLimit(32 << 20) })
+  }
 
   of({ topicId, partition }: TopicIdPartition, { name }: Field): FieldHashes {
     return new FieldHashes(this.pages, `${topicId}/${partition}/${name}/`)
@@ -35,13 +39,13 @@ export class HashCache {
 
 /** The hashes of one field in one partition. */
 export class FieldHashes {
-  private readonly pages: GenerationalCache<Int32Array>
+  private readonly pages: ByteCache<string, Int32Array>
   private readonly prefix: string
   /** The page of the last access. */
   private start = -pageOffsets
   private page: Int32Array | undefined
 
-  constructor(pages: GenerationalCache<Int32Array>, prefix: string) {
+  constructor(pages: ByteCache<string, Int32Array>, prefix: string) {
     this.pages = pages
     this.prefix = prefix
   }

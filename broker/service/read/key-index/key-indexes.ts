@@ -1,6 +1,8 @@
 // The key indexes of a broker, and the background task that keeps them up to date (docs/internals/design/key-index.md).
 // Each topic has a directory, which is named after its id.
 
+import { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
+import type { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { abortable, withTimeout } from '../../../../wire/async/abortable.ts'
 import { forEachConcurrent } from '../../../../wire/async/map-concurrent.ts'
@@ -10,7 +12,6 @@ import type { Task } from '../../../core/host/background-tasks.ts'
 import type { BrokerLogger } from '../../../core/host/logger.ts'
 import { addTo } from '../../../core/state/set-map.ts'
 import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
-import { GenerationalCache } from '../filter/generational-cache.ts'
 import { MemoryRun } from './memory-run.ts'
 import { PartitionIndex } from './partition-index.ts'
 import { postingBytes } from './run.ts'
@@ -37,7 +38,6 @@ interface IndexedTopic {
 const intervalMs = 1000
 const retryMsMax = 10_000
 const concurrency = 8
-const cacheBytesMax = (): number => scaleToMemoryLimit(4 << 20)
 const postingsInMemoryMax = (): number => scaleToMemoryLimit(16 << 20) / postingBytes
 /** A run of at least this many batch bytes is stored at this age, so that little is read again after a crash. */
 const agedRun = { batchBytes: 256 << 10, ms: 60_000 }
@@ -61,13 +61,13 @@ export class KeyIndexes {
   private updating: Promise<void> | undefined
   private isClosing = false
 
-  constructor(broker: IndexedBroker, files: RunFiles, logger: BrokerLogger) {
+  constructor(broker: IndexedBroker, files: RunFiles, pool: CachePool, logger: BrokerLogger) {
     this.broker = broker
     this.logger = logger
     this.context = {
       broker,
       files,
-      cache: new GenerationalCache(cacheBytesMax()),
+      cache: new ByteCache({ pool, name: 'key_index', bytesMax: scaleToMemoryLimit(4 << 20) }),
       reads: new WeightedSemaphore(concurrency),
       memory: { postings: 0, postingsMax: postingsInMemoryMax() },
       signal: this.stopping.signal,

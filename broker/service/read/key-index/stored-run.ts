@@ -5,9 +5,9 @@
 //   fence   u32 hash and u32 offset of the page's first posting · u32 CRC of the page
 //   footer  an f64 for each of `footerFields` · f64 CRC of the footer
 
+import type { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
 import type { RecordLocation } from '../../../core/engine/read/record-reads.ts'
-import type { GenerationalCache } from '../filter/generational-cache.ts'
 import type { HistoryStamp } from './history-stamp.ts'
 import {
   collectPostings,
@@ -22,7 +22,7 @@ import type { RunFiles } from './run-files.ts'
 export interface RunStorage {
   readonly files: RunFiles
   /** Pages and fences. */
-  readonly cache: GenerationalCache<Uint32Array>
+  readonly cache: ByteCache<string, Uint32Array>
 }
 
 interface Footer extends RunSummary, HistoryStamp {

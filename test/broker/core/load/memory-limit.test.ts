@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { defaultBudgetBytes } from '../../../../broker/core/load/memory-budget.ts'
+import { budgetBytes } from '../../../../broker/core/load/memory-budget.ts'
 import {
   declareMemoryLimit,
   heapLimitBytes,
@@ -67,7 +67,7 @@ it.each([
 it('sizes the heap, the budget and the caches for a declared limit, until it is withdrawn', () => {
   const detected = memoryLimitBytes()
   const withdraw = declareMemoryLimit(512 << 20)
-  const sizes = [heapLimitBytes(), defaultBudgetBytes(), scaleToMemoryLimit(64 << 20)]
+  const sizes = [heapLimitBytes(), budgetBytes(0), scaleToMemoryLimit(64 << 20)]
   withdraw()
   expect(sizes).toEqual([256 << 20, 64 << 20, 16 << 20])
   expect(memoryLimitBytes()).toBe(detected)

@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { RegistryClient } from '../../../../broker/core/schemas/registry-client.ts'
 import { SchemaCache } from '../../../../broker/core/schemas/schema-cache.ts'
+import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import {
   type MockRegistry,
   startMockRegistry,
@@ -22,7 +23,9 @@ async function setUp(urlOf = (url: string): string => url) {
     return registry.close()
   })
   const logged: string[] = []
-  const cache = new SchemaCache(new RegistryClient(urlOf(registry.url)), line => logged.push(line))
+  const cache = new SchemaCache(new RegistryClient(urlOf(registry.url)), new CachePool(), line =>
+    logged.push(line),
+  )
   const advance = (ms: number): void => {
     now += ms
   }

@@ -1,8 +1,7 @@
 // Owners in the heap that may grow, because the test does not reach their bound. Each entry names that bound.
 
 export const boundedOwners: Readonly<Record<string, string>> = {
-  'BatchConverter.cache': 'convertedBytesMax',
-  'BatchSlicer.cache': 'indexedBytesMax',
+  'ByteCache.entries': 'its bytesMax, and the memory budget',
   'CrashLoops.disconnects': 'groupsMax',
   'FetchSessionCache.sessions': 'sessionsMax',
   'FetchSessionCache.detached': 'sessionsMax',
