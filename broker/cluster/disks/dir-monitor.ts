@@ -3,6 +3,7 @@
 //
 //   healthy ── a call hangs, but the other nodes' disks respond ──► failed ── the call returns ──► suspect
 //      └────── saturated, and three probes are slow ──────────────► slow ──── a probe is fast ───► suspect
+//   slow ───── a call hangs ──► failed ── the call returns ──► slow
 //   suspect ── two probes are fast, and the probation has ended ──► healthy
 //
 // The load only triggers probes, because a saturated disk looks like a slow one. Each verdict compares the same probe
@@ -65,6 +66,8 @@ export class DirMonitor {
   private readonly probation = new Probation()
   /** `suspect` until enough probes were fast. */
   private state: Exclude<DiskCondition, 'full'> = 'healthy'
+  /** A slow disk lags until one sync takes as long as a hung call. That it returns shows no recovery. */
+  private afterStall: 'slow' | 'suspect' = 'suspect'
   private reference: Reference | undefined
   private slowProbes = 0
   private fastProbes = 0
@@ -88,7 +91,7 @@ export class DirMonitor {
   measure(): void {
     const now = this.options.clock.now()
     this.load = this.meter.measure(this.dir.io.syncMeter, now)
-    if (this.state === 'failed' && this.dir.io.pendingMs < hungIoMs) this.state = 'suspect'
+    if (this.state === 'failed' && this.dir.io.pendingMs < hungIoMs) this.state = this.afterStall
     if (this.state === 'healthy') this.probation.onHealthy(now)
     else this.probation.onFailed(now)
   }
@@ -140,6 +143,7 @@ export class DirMonitor {
     const peers = await this.options.probePeers(smallBytesMax)
     const referenceMs = median([hungIoMs, ...peers.map(({ ms }) => ms)]) as number
     if (this.isStalled && 3 * referenceMs < hungIoMs) {
+      this.afterStall = this.state === 'slow' ? 'slow' : 'suspect'
       this.state = 'failed'
       this.slowProbes = 0
       this.fastProbes = 0

@@ -120,6 +120,16 @@ it('a slow disk stays slow without a load, probes only itself, and recovers once
     expect(await node.runFor(70_000)).toEqual(['slow', 'suspect', 'healthy'])
   }))
 
+it('a slow disk is still slow after a call that took as long as a hung one', () =>
+  simulate(async node => {
+    node.device.bytesPerMs = 40
+    await node.runFor(30_000)
+    node.isHung = true
+    expect(await node.runFor(10_000)).toEqual(['slow', 'failed'])
+    node.isHung = false
+    expect(await node.runFor(60_000)).toEqual(['failed', 'slow'])
+  }))
+
 it('a delay of its own event loop does not make a disk slow', () =>
   simulate(async node => {
     node.device.syncMs = 600

@@ -10,6 +10,11 @@ import { DiskCluster, type DiskClusterOptions } from './disk-cluster.ts'
 
 const waitMs = 90_000
 const options = { timeout: 300_000 }
+/**
+ * For each producer. It saturates the disks with a queue of under half a second. A seal creates replicas with several
+ * syncs that each wait in that queue, and gives up after 3 s.
+ */
+const inFlightBytes = 128_000
 const spec = 'striped:auto:native'
 
 /** Runs `work` under load, and then checks that no write has failed and no record is lost. */
@@ -19,7 +24,7 @@ async function underLoad(
 ): Promise<void> {
   const cluster = await DiskCluster.start({ ...shape, spec, diskMb: 1 })
   await until(async () => (await cluster.openSegment()).leaves.length === shape.nodes, waitMs)
-  cluster.load.start(256_000)
+  cluster.load.start(inFlightBytes)
   await work(cluster)
   await cluster.load.stop()
   expect(cluster.load.errors).toEqual([])
@@ -51,9 +56,12 @@ it('the log leaves a disk while it is hung, full or slow, and returns afterwards
       await admin.sealLog()
       const { leaves } = await cluster.openSegment()
       expect(leaves.map(({ servers }) => servers.length)).toEqual([3, 3, 3, 3])
-      expect((await admin.describeCluster()).nodes).toContainEqual(
-        expect.objectContaining({ node: `n${node}`, disk }),
-      )
+      // The log also leaves a slow disk if its backlog makes one sync look hung. The probes then find it slow.
+      await until(async () => {
+        const { nodes } = await admin.describeCluster()
+        return nodes.some(each => each.node === `n${node}` && each.disk === disk)
+      }, waitMs)
+      expect(await cluster.isUsed(`n${node}`)).toBe(false)
       cluster.setFaults({})
       await until(() => cluster.isUsed(`n${node}`), waitMs)
     }
@@ -65,8 +73,8 @@ it('without a spare node, health names the disk that limits the log', options, (
     const { index } = await cluster.openSegment()
     const path = directoryOf(cluster, 2)
     cluster.setFaults({ [path]: 0.4 })
-    await until(async () => (await findingOf(cluster, 'DISK_SLOW')) !== undefined, waitMs)
-    expect(await findingOf(cluster, 'DISK_SLOW')).toContain(`${path} on node n2, or add a node`)
+    const finding = await until(() => findingOf(cluster, 'DISK_SLOW'), waitMs)
+    expect(finding).toContain(`${path} on node n2, or add a node`)
     expect((await cluster.openSegment()).index).toBe(index)
   }),
 )
