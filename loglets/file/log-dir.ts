@@ -14,6 +14,7 @@ import {
 } from '../../wire/bytes/incompressible.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
 import { AppendSyncs } from './append-syncs.ts'
+import { DiskPacer } from './disk-pacer.ts'
 import { IoMonitor } from './io-monitor.ts'
 import { isNoSpace } from './segment-create.ts'
 import type { SortableFiles } from './sorted/sortable-files.ts'
@@ -48,6 +49,7 @@ export class LogDir {
   readonly disk: Disk
   readonly io: IoMonitor
   readonly appendSyncs: AppendSyncs
+  readonly pacer: DiskPacer
   /** The files of its open loglets and replicas. */
   readonly sortable = new Set<SortableFiles>()
   isCordoned = false
@@ -82,6 +84,7 @@ export class LogDir {
     this.io = new IoMonitor(disk, path, clock)
     this.disk = this.io.disk
     this.appendSyncs = new AppendSyncs(clock)
+    this.pacer = new DiskPacer(clock)
     this.clock = clock
     this.problem = problem
     this.isOpen = problem === undefined

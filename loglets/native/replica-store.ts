@@ -11,7 +11,7 @@ import type { CachePool } from '../cache/cache-pool.ts'
 import { LogletExistsError, LogletLostError, type LogletParams } from '../contract.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
 import type { FileLogletProvider } from '../file/file-provider.ts'
-import { dataDirId } from '../file/log-dir.ts'
+import { dataDirId, type LogDir } from '../file/log-dir.ts'
 import { syncIntervalOf } from '../file/sync-interval.ts'
 import { makeDir } from '../metastore/atomic-file.ts'
 import type { Message, NodeId } from '../ports/net.ts'
@@ -221,6 +221,11 @@ export class ReplicaStore {
       await this.resetMetadata(id, {})
       await (this.options.dirs?.remove(id) ?? this.options.files.clear(id, metadataFileName))
     })
+  }
+
+  /** The log directory of a replica, unless that is lost or the store has none. */
+  dirOf(id: string): LogDir | undefined {
+    return this.options.dirs?.find(this.known.get(id)?.metadata.dir ?? dataDirId)
   }
 
   /** Creates an empty, sealed replica in the log directory `dir`, unless a request has just created one. */

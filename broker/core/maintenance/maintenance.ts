@@ -3,6 +3,7 @@
 import { isStoreFull } from '../../../loglets/block/ballast.ts'
 import { type Segment, segmentAt } from '../../../loglets/chain.ts'
 import type { Lsn } from '../../../loglets/contract.ts'
+import { DiskPacer, type Throttle } from '../../../loglets/file/disk-pacer.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isChosen } from '../config/retention-defaults.ts'
 import type { BrokerOptions, BrokerSettings } from '../engine/broker-options.ts'
@@ -17,7 +18,6 @@ import type { Finding } from '../host/health.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
 import { Headroom } from './cleaner/headroom.ts'
-import { IoThrottle } from './cleaner/io-throttle.ts'
 import { SparseSegments } from './cleaner/sparse-segments.ts'
 import { BlockMerger } from './merging/block-merger.ts'
 import { isExpiring } from './merging/merge-plan.ts'
@@ -45,6 +45,9 @@ export interface MaintenanceDependencies extends TaskContext {
   readonly canClean: () => boolean
 }
 
+/** The cleaner appends too, so it pauses only for clients whose writes queue. This backlog is normal under load. */
+const backlogBytesBusy = 2 << 20
+
 export class Maintenance {
   readonly cleaner: Cleaner
   readonly tiering: Tiering | undefined
@@ -57,7 +60,12 @@ export class Maintenance {
   constructor(options: BrokerOptions, settings: BrokerSettings, deps: MaintenanceDependencies) {
     const { clock, log, logger } = options
     const { backlogBytes, canClean, tasks, liveBatches, logOperations, machine, trimmer } = deps
-    const bytesPerSecond = settings.logCleanerIoMaxBytesPerSecond
+    const pacer = options.dataDir?.pacer ?? new DiskPacer(clock)
+    const createThrottle = (): Throttle =>
+      pacer.throttle(
+        settings.logCleanerIoMaxBytesPerSecond,
+        () => backlogBytes() > backlogBytesBusy,
+      )
     const bytesOf = (segment: Segment): number => logOperations.bytesOf(segment)
     const intervalMs = settings.retentionCheckIntervalMs
     const common = { ...deps, clock, log, logger, bytesOf, intervalMs }
@@ -77,7 +85,7 @@ export class Maintenance {
       reclaimBytesMin: settings.reclaimBytesMin,
       targetPercent: settings.logSizeTargetPercent,
       isTiered: lsn => this.tiering?.hasMoved(segmentAt(log.chain, lsn as Lsn)) === true,
-      throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
+      throttle: createThrottle(),
       keyBytesMax: settings.logCleanerDedupeBufferSize,
       tailBytes: settings.logCleanerTailBytes,
       isLeader: canClean,
@@ -105,7 +113,7 @@ export class Maintenance {
         const before = Math.min(end, machine.locationsCompleteBelow)
         return (await liveBatches.first({ lsn: start, start: 0 }, before, signal)) !== undefined
       },
-      throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
+      throttle: createThrottle(),
       reporter: tasks.reporterOf('block-merge'),
     })
     if (settings.tierTo === '') return
@@ -132,7 +140,7 @@ export class Maintenance {
       isInWindow: ({ start, end = Infinity }) => deps.window.holdsRange('log', log, start, end),
       checkSpec: spec => logOperations.checkSpec(spec),
       reporters: { seal: tasks.reporterOf('tier-seal'), cleanup: tasks.reporterOf('tier-cleanup') },
-      throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
+      throttle: createThrottle(),
     })
   }
 

@@ -9,8 +9,8 @@ import type { Clock, DiskFile } from '../../ports/ports.ts'
 import type { LogDir } from '../log-dir.ts'
 import type { LogDirs } from '../log-dirs.ts'
 import { isNoSpace } from '../segment-create.ts'
-import { Pacer, SortPausedError } from './pacer.ts'
 import { findReasonToSkip, type SortOutcome, type SortRequest } from './sort-file.ts'
+import { SortIo, SortPausedError } from './sort-io.ts'
 import type { ClosedFile, OpenFile, SortableFiles } from './sortable-files.ts'
 
 export interface FileSorterOptions {
@@ -153,9 +153,9 @@ export class FileSorter {
     }
     return this.attempt(files, segment.path, async () => {
       const outcome = await files.sort(file, stop, async (source, target, signal) => {
-        const pacer = new Pacer({ clock, dir, hasCapacity, onWritten }, signal)
-        const reason = await findReasonToSkip(pacer.pace(source), request, split)
-        return reason ?? sortFile(pacer.pace(source), pacer.pace(target), request, signal)
+        const io = new SortIo({ clock, dir, hasCapacity, onWritten }, signal)
+        const reason = await findReasonToSkip(io.wrap(source), request, split)
+        return reason ?? sortFile(io.wrap(source), io.wrap(target), request, signal)
       })
       if (outcome !== undefined) this.outcomes[outcome]++
     })

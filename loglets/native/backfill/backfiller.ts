@@ -61,7 +61,7 @@ export class Backfiller {
       const current = await (end === undefined ? replicas.get(id) : this.openSealed(request, end))
       if (trimmed > current.state.trimmed) await current.trim(trimmed)
       if (current.files.unchecked.length > 0 && !(await scrubber.check(id, current))) return
-      const home = dirs?.find(replicas.known.get(id)?.metadata.dir ?? dataDirId)
+      const home = replicas.dirOf(id)
       const dir = home && this.chooseDir(request, current, home, targets)
       const replica =
         dir === undefined || dir === home ? current : await replicas.openFuture(id, dir.id)
@@ -143,7 +143,7 @@ export class Backfiller {
 
   /** Copies a prefix of the range. */
   private async writeFile(step: Step, [from, to]: Range): Promise<void> {
-    const { pacer, stats } = this.options
+    const { chunks, stats } = this.options
     const { replica, dir, isOver } = step
     const writer = new BackfillWriter(replica.files.location, from)
     const copyChunk = async (maxBytes: number): Promise<boolean> => {
@@ -170,7 +170,7 @@ export class Backfiller {
     let blocked: BackfillBlockedError | undefined
     try {
       try {
-        while (await pacer.run(copyChunk));
+        while (await chunks.run(dir, copyChunk));
       } catch (error) {
         // What was written so far is intact.
         if (!(error instanceof BackfillBlockedError)) throw error

@@ -6,8 +6,8 @@ import type { Clock } from '../../ports/ports.ts'
 import { countField, NativeError, nativeErrors } from '../messages.ts'
 import type { ReplicaStore } from '../replica-store.ts'
 import { BackfillBlockedError, Backfiller } from './backfiller.ts'
+import { ChunkQueue } from './chunk-queue.ts'
 import { Inventory } from './inventory.ts'
-import { Pacer } from './pacer.ts'
 import {
   type InventoryPage,
   parseBackfillRequest,
@@ -62,12 +62,13 @@ export class RepairService {
     this.options = options
     this.replicas = replicas
     this.inventory = new Inventory(replicas, clock)
-    const createPacer = (): Pacer => new Pacer(clock, () => clock.now() < this.busyUntil, signal)
+    const createQueue = (): ChunkQueue =>
+      new ChunkQueue(clock, () => clock.now() < this.busyUntil, signal)
     const shared = { replicas, clock, signal, stats: this.stats }
     const onError = (id: string, error: Error): void => options.onScrubError?.(id, error)
-    const scrubber = new Scrubber({ ...shared, pacer: createPacer(), onGap, onError })
+    const scrubber = new Scrubber({ ...shared, chunks: createQueue(), onGap, onError })
     this.scrubber = scrubber
-    this.backfiller = new Backfiller({ ...shared, pacer: createPacer(), net, scrubber })
+    this.backfiller = new Backfiller({ ...shared, chunks: createQueue(), net, scrubber })
     this.unregisters = [
       net.handle(repairVerbs.inventory, (_, request) => this.listChanges(request)),
       net.handle(repairVerbs.backfill, (_, request) => this.backfill(request)),

@@ -11,13 +11,13 @@ import { type Ranges, span, union } from '../../ranges.ts'
 import type { Replica } from '../replica.ts'
 import { itemEnd } from '../replica-files.ts'
 import type { ReplicaStore } from '../replica-store.ts'
-import type { Pacer } from './pacer.ts'
+import type { ChunkQueue } from './chunk-queue.ts'
 import type { RepairStats, VerifyPage } from './repair-messages.ts'
 
 export interface ScrubberOptions {
   readonly replicas: ReplicaStore
   readonly clock: Clock
-  readonly pacer: Pacer
+  readonly chunks: ChunkQueue
   readonly stats: RepairStats
   readonly signal: AbortSignal
   /** Called after a read has found a gap. */
@@ -168,12 +168,12 @@ export class Scrubber {
     to: number,
     maxBytes?: number,
   ): Promise<Chunk> {
-    const { pacer, clock, signal, onGap } = this.options
+    const { chunks, clock, replicas, signal, onGap } = this.options
     let next = from + 1
     let bytes = 0
     let isGap = true
     try {
-      for (const item of await pacer.run(chunkBytes =>
+      for (const item of await chunks.run(replicas.dirOf(id), chunkBytes =>
         replica.read(from, to, maxBytes ?? chunkBytes),
       )) {
         next = itemEnd(item)

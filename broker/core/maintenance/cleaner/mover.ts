@@ -1,16 +1,16 @@
 // Proposes batch relocations in small groups, so that they do not delay client requests.
 
+import type { Throttle } from '../../../../loglets/file/disk-pacer.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import type { Move } from '../../state/commands.ts'
 import type { TaskContext } from '../task-context.ts'
 import type { Headroom } from './headroom.ts'
-import type { IoThrottle } from './io-throttle.ts'
 
 export interface MoverOptions extends TaskContext {
   readonly log: VirtualLog
   readonly clock: Clock
-  readonly throttle: IoThrottle
+  readonly throttle: Throttle
   /** Without it, the storage counts as unlimited. */
   readonly headroom?: Headroom
   /** Runs work only while the log is entirely on durable loglets. @throws THROTTLED */

@@ -8,13 +8,13 @@
 // leader.
 
 import { lastSegment, type Segment, segmentByIndex } from '../../../../loglets/chain.ts'
+import type { Throttle } from '../../../../loglets/file/disk-pacer.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../../wire/async/backoff.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
-import type { IoThrottle } from '../cleaner/io-throttle.ts'
 import { segmentAgeMs } from '../segment-age.ts'
 import { type BlockUsage, isFragmented, isSealDue } from './merge-plan.ts'
 
@@ -33,7 +33,7 @@ export interface BlockMergerOptions {
   readonly isTiered: (segment: Segment) => boolean
   /** Whether the segment has records that retention will keep for a while. They are at least `ageMs` old. */
   readonly isRetained: (segment: Segment, ageMs: number, signal: AbortSignal) => Promise<boolean>
-  readonly throttle: IoThrottle
+  readonly throttle: Throttle
   readonly reporter: TaskReporter
   readonly logger: BrokerLogger | undefined
 }

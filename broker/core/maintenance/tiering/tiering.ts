@@ -6,6 +6,7 @@
 // while the log keeps growing on primary storage.
 
 import type { Segment } from '../../../../loglets/chain.ts'
+import type { Throttle } from '../../../../loglets/file/disk-pacer.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { leafKindOf } from '../../../../loglets/spec.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
@@ -13,7 +14,6 @@ import { sleepUnless } from '../../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../../wire/async/backoff.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
-import type { IoThrottle } from '../cleaner/io-throttle.ts'
 import type { SparseSegments } from '../cleaner/sparse-segments.ts'
 import { segmentAgeMs } from '../segment-age.ts'
 import {
@@ -51,7 +51,7 @@ export interface TieringOptions extends TierLimits {
   readonly isInWindow?: (segment: Segment) => boolean
   /** @throws if any broker could not read segments with this spec */
   readonly checkSpec: (spec: string) => Promise<void>
-  readonly throttle: IoThrottle
+  readonly throttle: Throttle
   /** Failed moves are reported in {@link TieringState}. */
   readonly reporters: Readonly<Record<'seal' | 'cleanup', TaskReporter>>
   readonly logger: BrokerLogger | undefined

@@ -10,10 +10,10 @@ import {
   abortedRetentionMs,
 } from '../../../../../broker/core/maintenance/cleaner/aborted-batches.ts'
 import { Compaction } from '../../../../../broker/core/maintenance/cleaner/compaction.ts'
-import { IoThrottle } from '../../../../../broker/core/maintenance/cleaner/io-throttle.ts'
 import type { Command } from '../../../../../broker/core/state/commands.ts'
 import { integrityLevel } from '../../../../../broker/core/state/feature-level.ts'
 import { compactedTransactionsMax } from '../../../../../broker/core/state/transactions/transaction-ends.ts'
+import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import { ManualMachine } from '../../../../support/broker/core/engine/manual-machine.ts'
 import { transactionalBatch } from '../../engine/kafka-batches.ts'
@@ -28,7 +28,7 @@ class World {
     machine: this.fed.machine,
     log: this.fed.log,
     clock: { ...nodeClock, sleep: async () => {} },
-    throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e12, backlogBytes: () => 0 }),
+    throttle: new DiskPacer(nodeClock).throttle(1e12, () => false),
     now: () => this.fed.stamp,
     isLeader: () => true,
     whileDurable: <T>(work: () => Promise<T>) => work(),

@@ -7,13 +7,13 @@ import { readStoredHeader } from '../../../../../broker/core/batches/stored-batc
 import { Reader, type ReadItem } from '../../../../../broker/core/engine/read/reader.ts'
 import { TailCache } from '../../../../../broker/core/engine/read/tail-cache.ts'
 import { Compaction } from '../../../../../broker/core/maintenance/cleaner/compaction.ts'
-import { IoThrottle } from '../../../../../broker/core/maintenance/cleaner/io-throttle.ts'
 import { hashWords, KeyHash } from '../../../../../broker/core/maintenance/cleaner/key-hash.ts'
 import { KeyMap } from '../../../../../broker/core/maintenance/cleaner/key-map.ts'
 import type { Command } from '../../../../../broker/core/state/commands.ts'
 import { partitionKey } from '../../../../../broker/core/state/store/keys.ts'
 import { expectedLossMark } from '../../../../../broker/core/state/topics/lost-ranges.ts'
 import { unpackTrusted } from '../../../../../broker/core/state/trusted-frame.ts'
+import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../../../loglets/ports/ports.ts'
 import { packFrame } from '../../../../../wire/frames/frame.ts'
@@ -41,7 +41,7 @@ function compactionOf(
 ): Compaction {
   const { keyBytes = 1 << 20, tailBytes = 0, before, isTiered = false } = options
   const { clock = { ...nodeClock, sleep: async () => {} } } = options
-  const pace = new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e12, backlogBytes: () => 0 })
+  const pace = new DiskPacer(nodeClock).throttle(1e12, () => false)
   return new Compaction({
     machine: fed.machine,
     log: fed.log,

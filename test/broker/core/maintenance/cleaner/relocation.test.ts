@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest'
 import { LiveBatches } from '../../../../../broker/core/engine/read/live-batches.ts'
 import { Reader } from '../../../../../broker/core/engine/read/reader.ts'
 import { TailCache } from '../../../../../broker/core/engine/read/tail-cache.ts'
-import { IoThrottle } from '../../../../../broker/core/maintenance/cleaner/io-throttle.ts'
 import {
   Relocation,
   type RelocationOptions,
@@ -16,6 +15,7 @@ import { compareLocations } from '../../../../../broker/core/state/index/locatio
 import { StateMachine } from '../../../../../broker/core/state/state-machine.ts'
 import { metaKey, prefixRange } from '../../../../../broker/core/state/store/keys.ts'
 import type { IndexEntry } from '../../../../../broker/core/state/topics/topics.ts'
+import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import type { VirtualLog } from '../../../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, packFrame, readBatchHeader, unpackFrame } from '../../../../../wire/index.ts'
@@ -47,7 +47,7 @@ function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = 
     machine: fed.machine,
     log: fed.log,
     liveBatches: new LiveBatches(fed.machine, nodeClock),
-    throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
+    throttle: new DiskPacer(nodeClock).throttle(1e9, () => false),
     clock: nodeClock,
     now: () => fed.stamp,
     targetPercent: 200,

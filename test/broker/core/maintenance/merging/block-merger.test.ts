@@ -2,7 +2,6 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { SegmentMoves } from '../../../../../broker/core/engine/segment-moves.ts'
-import { IoThrottle } from '../../../../../broker/core/maintenance/cleaner/io-throttle.ts'
 import {
   BlockMerger,
   type BlockMergerOptions,
@@ -11,6 +10,7 @@ import { BlockLogletProvider } from '../../../../../loglets/block/block-provider
 import { type BlockStore, StoreError } from '../../../../../loglets/block/block-store.ts'
 import { isBlockKey } from '../../../../../loglets/block/keys.ts'
 import { lsn } from '../../../../../loglets/contract.ts'
+import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { MemoryMetaStore } from '../../../../../loglets/metastore/memory.ts'
 import { nodeClock, nodeRandom } from '../../../../../loglets/ports/node-clock.ts'
 import { LogletRegistry } from '../../../../../loglets/registry.ts'
@@ -82,7 +82,7 @@ class Process {
       isLeader: () => true,
       isTiered: () => false,
       isRetained: async () => true,
-      throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
+      throttle: new DiskPacer(nodeClock).throttle(1e9, () => false),
       reporter: {
         succeeded: () => process.errors.splice(0),
         failed: ({ message }) => process.errors.push(message),

@@ -1,13 +1,13 @@
 // Tiering with a simulated clock, a real log, and storage that fails on demand.
 
 import { afterEach, describe, expect, it } from 'vitest'
-import { IoThrottle } from '../../../../../broker/core/maintenance/cleaner/io-throttle.ts'
 import { tierFindings } from '../../../../../broker/core/maintenance/tiering/tier-health.ts'
 import {
   Tiering,
   type TieringOptions,
 } from '../../../../../broker/core/maintenance/tiering/tiering.ts'
 import type { LogletProvider, Lsn } from '../../../../../loglets/contract.ts'
+import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { MemoryLogletProvider } from '../../../../../loglets/memory/memory-provider.ts'
 import { MemoryMetaStore } from '../../../../../loglets/metastore/memory.ts'
 import { nodeClock, nodeRandom } from '../../../../../loglets/ports/node-clock.ts'
@@ -96,7 +96,7 @@ async function world(options: Partial<TieringOptions> = {}) {
     sparse: { find: async () => undefined, isSparse: async () => false, empty: async () => false },
     ensureCheckpoint: async () => {},
     checkSpec: async () => tiered.provider.prove?.({ kind: 'cheap', options: {} }),
-    throttle: new IoThrottle({ clock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
+    throttle: new DiskPacer(clock).throttle(1e9, () => false),
     reporters: { seal: ignored, cleanup: ignored },
     logger: undefined,
     ...options,

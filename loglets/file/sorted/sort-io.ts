@@ -1,15 +1,13 @@
-// Limits the I/O of one sort to what a disk and the process can spare. All its calls go through here.
-//
-//   while the disk or the process is busy   no call starts, and after `pauseMsMax` the sort is given up
-//   while the disk gets appends             the calls take a quarter of the time
-//   always                                  a call is short, and a write is synced, so an append waits for little
+// The I/O of one sort. It divides each call into short steps for the disk's pacer, and syncs each write, so that an
+// append waits for little. While the disk or the process is busy, no step starts, and after `pauseMsMax` the sort is
+// abandoned.
 
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import type { Clock, DiskFile, FileRange } from '../../ports/ports.ts'
 import { readRanges } from '../../ports/read-ranges.ts'
 import type { LogDir } from '../log-dir.ts'
 
-export interface PacerOptions {
+export interface SortIoOptions {
   readonly clock: Clock
   readonly dir: LogDir
   readonly hasCapacity: () => boolean
@@ -23,28 +21,28 @@ export class SortPausedError extends Error {
 
 const pollMs = 100
 const pauseMsMax = 10_000
-const idleRatio = 3
+/** The disk counts as getting appends for this long after one. */
+const appendsMs = 100
 /** The size of a call adapts to the disk, so that it takes about this long. */
 const stepMs = 20
 const stepBytesMin = 32 << 10
 const stepBytesMax = 1 << 20
 
-export class Pacer {
-  private readonly options: PacerOptions
+export class SortIo {
+  private readonly options: SortIoOptions
   private readonly signal: AbortSignal
   private readonly stepBytes = { read: stepBytesMin, write: stepBytesMin }
   private appendedBytes: number
-  /** The idle time that the calls so far require. It is taken in portions, since timers are coarse. */
-  private owedMs = 0
+  private appendedAt = Number.NEGATIVE_INFINITY
 
-  constructor(options: PacerOptions, signal: AbortSignal) {
+  constructor(options: SortIoOptions, signal: AbortSignal) {
     this.options = options
     this.signal = signal
     this.appendedBytes = options.dir.writtenBytes
   }
 
   /** Its calls reject with the signal's reason, or with {@link SortPausedError}. */
-  pace(file: DiskFile): DiskFile {
+  wrap(file: DiskFile): DiskFile {
     return {
       read: (at, length) => this.read(file, [{ at, length }]),
       readRanges: ranges => this.read(file, ranges),
@@ -90,27 +88,32 @@ export class Pacer {
   private async step<T>(call: () => Promise<T>, kind?: 'read' | 'write'): Promise<T> {
     const { clock, dir } = this.options
     await this.waitForCapacity()
-    const start = clock.now()
-    const result = await call()
-    const ms = clock.now() - start
-    if (kind !== undefined) {
-      const factor = Math.min(2, Math.max(0.5, (stepMs + dir.appendSyncs.fastestMs) / ms))
-      const bytes = Math.min(stepBytesMax, Math.round(this.stepBytes[kind] * factor))
-      this.stepBytes[kind] = Math.max(stepBytesMin, bytes)
+    const timed = async (): Promise<T> => {
+      const start = clock.now()
+      const result = await call()
+      if (kind !== undefined) this.resize(kind, clock.now() - start)
+      return result
     }
-    this.owedMs += idleRatio * ms
-    return result
+    return dir.pacer.run(timed, () => this.hasAppends(), this.signal)
+  }
+
+  private resize(kind: 'read' | 'write', ms: number): void {
+    const targetMs = stepMs + this.options.dir.appendSyncs.fastestMs
+    const factor = Math.min(2, Math.max(0.5, targetMs / ms))
+    const bytes = Math.min(stepBytesMax, Math.round(this.stepBytes[kind] * factor))
+    this.stepBytes[kind] = Math.max(stepBytesMin, bytes)
+  }
+
+  private hasAppends(): boolean {
+    const { clock, dir } = this.options
+    if (dir.writtenBytes > this.appendedBytes) this.appendedAt = clock.now()
+    this.appendedBytes = dir.writtenBytes
+    return clock.now() - this.appendedAt < appendsMs
   }
 
   private async waitForCapacity(): Promise<void> {
     const { signal } = this
     const { clock, dir, hasCapacity } = this.options
-    if (this.owedMs >= stepMs) {
-      const hasAppends = dir.writtenBytes > this.appendedBytes
-      this.appendedBytes = dir.writtenBytes
-      if (hasAppends) await sleepUnless(clock, Math.min(this.owedMs, pauseMsMax), signal)
-      this.owedMs = 0
-    }
     for (const since = clock.now(); !signal.aborted && !hasCapacity(); ) {
       if (clock.now() - since >= pauseMsMax || dir.state !== 'online') throw new SortPausedError()
       await sleepUnless(clock, pollMs, signal)
