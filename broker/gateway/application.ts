@@ -10,7 +10,7 @@ import type { StateApplication } from '../core/state/application.ts'
 import type { MetricRegistry } from '../core/stats/metric-registry.ts'
 import type { ApplicationContext } from '../service/application-context.ts'
 import type { Caller } from '../service/caller.ts'
-import type { Restorer, ServiceContext } from '../service/context.ts'
+import type { HandlerContext, Restorer } from '../service/context.ts'
 import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { HttpRequest } from './http/request.ts'
 import type { Route } from './http/routes.ts'
@@ -96,7 +96,7 @@ export interface Services
 /** Starts the applications and combines their services. @throws if two operations have the same name */
 export function startApplications(
   applications: readonly Application[],
-  context: ServiceContext,
+  context: HandlerContext,
 ): Services {
   const services = applications.map(application => application.start(context))
   const operations: Record<string, SessionOperation> = Object.fromEntries(builtInOperations)

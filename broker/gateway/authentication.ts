@@ -10,7 +10,7 @@ import { readScope } from '../core/security/scope.ts'
 import { tokenVersionFor } from '../core/security/scoped-tokens.ts'
 import { checkSubject, isMinter } from '../core/security/subject.ts'
 import { readKeysLevel, subjectsLevel } from '../core/state/feature-level.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { principalReply } from './hello.ts'
 import type { Session } from './session.ts'
 
@@ -28,7 +28,7 @@ export function parseMintRequest(frame: Frame): MintRequest {
 
 /** Replaces the connection's credential before it expires. */
 export async function authenticate(
-  context: ServiceContext,
+  context: HandlerContext,
   token: string | undefined,
   session: Session,
 ): Promise<Frame> {
@@ -40,7 +40,7 @@ export async function authenticate(
  * @throws AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, and the errors of `Authenticator.mint`
  */
 export async function mintToken(
-  context: ServiceContext,
+  context: HandlerContext,
   { scope, ttlMs, subject }: MintRequest,
   { principal }: Session,
 ): Promise<ServiceResponse<'mintToken'>> {
@@ -56,7 +56,7 @@ export async function mintToken(
 }
 
 async function withSubject(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   principal: Principal,
   subject: string,
 ): Promise<Principal> {

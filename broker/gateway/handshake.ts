@@ -4,7 +4,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
 import { anonymous, type Principal } from '../core/security/principal.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
 import { HistoryTracker } from './history-tracker.ts'
 
@@ -29,14 +29,14 @@ export class Handshake {
   client: ClientInfo = { name: '', kafkaCodecs: [] }
   /** Set if the client tracks the log's history. */
   history: HistoryTracker | undefined
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly connection: PendingConnection
   /** Messages that arrived during authentication. */
   private waiting: Uint8Array[] | undefined
   private ended = false
   private readonly cancelTimeout: () => void
 
-  constructor(context: ServiceContext, connection: PendingConnection) {
+  constructor(context: HandlerContext, connection: PendingConnection) {
     this.context = context
     this.connection = connection
     const { helloTimeoutMs } = context.settings

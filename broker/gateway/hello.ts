@@ -10,7 +10,7 @@ import { wireLimits } from '../../wire/limits.ts'
 import { writeFrameBytesMax } from '../core/config/settings.ts'
 import type { Principal } from '../core/security/principal.ts'
 import type { BalanceRequest } from '../service/balance/balanced-client.ts'
-import type { BrokerAddress, ServiceContext } from '../service/context.ts'
+import type { BrokerAddress, ClusterContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 /** The operations and fields that older brokers lack, and that a client may use only if they are announced. */
@@ -89,12 +89,12 @@ export function principalReply({ name, expiresAt }: Principal, clock: Clock): Fr
 }
 
 /** The `brokers` of the hello response and of the push. */
-export function failoverBrokers({ brokers, cluster }: ServiceContext): readonly BrokerAddress[] {
+export function failoverBrokers({ brokers, cluster }: ClusterContext): readonly BrokerAddress[] {
   const live = brokers()
   return live.length === 0 ? live : (cluster?.brokers.forFailover() ?? live)
 }
 
-export function helloReply(context: ServiceContext, principal: Principal): Frame {
+export function helloReply(context: ClusterContext, principal: Principal): Frame {
   const { settings, serverId, version } = context
   const brokers = failoverBrokers(context)
   const { frameBytesMax, batchBytesMax, recordsPerPublishMax, requestsInFlightMax } = settings

@@ -14,7 +14,7 @@ import {
   isSliceOver,
   mustYield,
 } from '../core/load/request-scheduler.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { isJoinRequest } from './join-priority.ts'
 
 /** A client is muted for `shedMuteMs` if more than this many of its writes per second are shed due to overload. */
@@ -47,7 +47,7 @@ export interface MessageHandler {
 
 export class InboundFlow implements Input {
   readonly memory: InputMemory
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly socket: ServerSocket
   private readonly handler: MessageHandler
   private requests = 0
@@ -67,7 +67,7 @@ export class InboundFlow implements Input {
   private sheds = 0
   private shedsSince = 0
 
-  constructor(context: ServiceContext, socket: ServerSocket, handler: MessageHandler) {
+  constructor(context: HandlerContext, socket: ServerSocket, handler: MessageHandler) {
     this.context = context
     this.socket = socket
     this.handler = handler

@@ -13,7 +13,7 @@ import type { Settings } from '../core/config/settings.ts'
 import { type QueueSample, sendBufferBytesMax } from '../core/host/kernel-send-queues.ts'
 import type { LoadControl } from '../core/load/load-control.ts'
 import { ResponseMemory, type SendBuffer } from '../core/load/response-memory.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { fragmentsOf } from './fragments.ts'
 
 export type OutputSocket = Pick<
@@ -55,7 +55,7 @@ export class Output implements SendBuffer {
   private oversizedBytes = 0
   private readonly clock: Clock
 
-  constructor(socket: OutputSocket, { broker, load, settings }: ServiceContext) {
+  constructor(socket: OutputSocket, { broker, load, settings }: HandlerContext) {
     this.clock = broker.clock
     this.socket = socket
     this.settings = settings

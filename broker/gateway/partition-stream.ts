@@ -12,7 +12,7 @@ import {
   type TopicState,
 } from '../core/state/topics/topics.ts'
 import type { Caller } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext, ShareContext } from '../service/context.ts'
 import { FilterCursor } from '../service/read/filter/filter-cursor.ts'
 import type { ScanTarget } from '../service/read/filter/filter-scan.ts'
 import type { RecordFilter } from '../service/read/filter/record-filter.ts'
@@ -52,7 +52,7 @@ export class PartitionStream {
   isAtTail: boolean
   /** Average size of the last read's batches, gaps included; 0 before the first read. */
   batchBytes = 0
-  private readonly context: ServiceContext
+  private readonly context: ReadContext & ShareContext
   private readonly subscriber: Subscriber
   private readonly state: PartitionState
   private readonly until: number | undefined
@@ -68,7 +68,7 @@ export class PartitionStream {
 
   /** `onChange` is called when the partition gets records, or its topic changes. The stream MUST be closed. */
   constructor(
-    context: ServiceContext,
+    context: ReadContext & ShareContext,
     subscriber: Subscriber,
     { topic, partition, next, until, asOf, format, target, isSliced }: StreamStart,
     onChange: () => void,
@@ -248,7 +248,7 @@ function trimmedGap(offset: number, next: number, end: number): PackedRead {
 
 /** The error for the client of a failed stream. Reports denials and internal errors. */
 export function toStreamError(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   subscriber: Subscriber,
   error: unknown,
 ): LogloomError {

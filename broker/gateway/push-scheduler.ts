@@ -6,7 +6,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../core/load/account.ts'
 import { type ReadQuota, withinQuota } from '../core/load/read-quota.ts'
 import type { ResponseMemory } from '../core/load/response-memory.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext } from '../service/context.ts'
 import type { Pushable } from '../service/read/push-loop.ts'
 import { smallReadBytes } from '../service/read/read-size.ts'
 import { Replay } from '../service/read/replay/replay.ts'
@@ -58,7 +58,7 @@ const catchUpReadingShare = 3 / 8
 const grantMsMax = 100
 
 export class PushScheduler implements Pushable {
-  private readonly context: ServiceContext
+  private readonly context: ReadContext
   private readonly output: PushOutput
   private readonly account: Account
   private readonly abort: () => void
@@ -82,7 +82,7 @@ export class PushScheduler implements Pushable {
   private resumeAt: number | undefined
 
   /** `abort` closes the connection after an internal error. */
-  constructor(context: ServiceContext, output: PushOutput, account: Account, abort: () => void) {
+  constructor(context: ReadContext, output: PushOutput, account: Account, abort: () => void) {
     this.abort = abort
     this.context = context
     this.output = output

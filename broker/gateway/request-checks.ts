@@ -6,7 +6,7 @@ import type { LogloomError } from '../../wire/errors.ts'
 import { peerSubprotocol } from '../../wire/transport/peer-socket.ts'
 import { type HostRules, hostAllowed, originAllowed } from '../core/security/origin.ts'
 import { hasSecret } from '../core/security/url-secrets.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { parseEventRequest } from './cloud-events/event-request.ts'
 import { errorBody, invalid } from './http/http-error.ts'
 
@@ -83,7 +83,7 @@ export function rejectMalformed(
 /** The additional checks for an upgrade. */
 export function checkUpgrade(
   request: IncomingMessage,
-  context: ServiceContext,
+  context: HandlerContext,
 ): Rejection | undefined {
   return checkNotPeer(request) ?? checkEventRequest(request) ?? checkUpgradeRate(request, context)
 }
@@ -111,7 +111,7 @@ function checkNotPeer(request: IncomingMessage): Rejection | undefined {
 
 function checkUpgradeRate(
   request: IncomingMessage,
-  { load, settings }: ServiceContext,
+  { load, settings }: HandlerContext,
 ): Rejection | undefined {
   if (load.connectionLimiter.mayUpgrade(request.socket)) return undefined
   const { handshakesPerSecondMax } = settings

@@ -10,7 +10,7 @@ import type { Access } from '../core/security/authorizer.ts'
 import type { Principal } from '../core/security/principal.ts'
 import { userKey } from '../core/security/subject.ts'
 import type { MemberCaller } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext } from '../service/context.ts'
 import { Memberships } from '../service/groups/memberships.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
 import { type LaneSlot, Lanes, type LaneTarget } from '../service/write/lanes.ts'
@@ -48,7 +48,7 @@ export class Session implements MemberCaller, Receiver {
   access: Access | undefined
   principal: Principal
   isClosing = false
-  private readonly context: ServiceContext
+  private readonly context: ReadContext
   private readonly connection: SessionConnection
   private failedAuthentications = 0
   private lanes: Lanes | undefined
@@ -57,7 +57,7 @@ export class Session implements MemberCaller, Receiver {
   private reauthorizeListeners: Set<() => void> | undefined
 
   constructor(
-    context: ServiceContext,
+    context: ReadContext,
     connection: SessionConnection,
     client: ClientInfo,
     principal: Principal,

@@ -5,7 +5,7 @@ import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { isSliceOver } from '../core/load/request-scheduler.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 
 /** Pings and pongs that a client may send per half-second check interval. */
 const pingsPerSweepMax = 50
@@ -15,7 +15,7 @@ const discardBytesMax = 8 << 20
 const progressBytes = 128 << 10
 
 export class SocketMonitor {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly socket: ServerSocket
   private pings = 0
   private gotPong = true
@@ -27,7 +27,7 @@ export class SocketMonitor {
   private partialSince: number | undefined
   private partialSinceBytes = 0
 
-  constructor(context: ServiceContext, socket: ServerSocket) {
+  constructor(context: HandlerContext, socket: ServerSocket) {
     this.context = context
     this.socket = socket
   }

@@ -7,7 +7,7 @@ import { clusterName } from '../core/security/grant.ts'
 import { identityOf } from '../core/security/principal.ts'
 import type { RenderMetrics } from '../core/stats/metric-registry.ts'
 import { healthFor } from '../service/admin/log-admin.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { AdminContext, ClusterContext } from '../service/context.ts'
 import { eventSubprotocol, isEventPath } from './cloud-events/event-request.ts'
 import { type ConsoleFile, consoleHeaders, readConsoleFiles } from './console-files.ts'
 import type { InFlightRequests } from './http/in-flight-requests.ts'
@@ -16,13 +16,17 @@ import { Scrapes } from './scrapes.ts'
 import { statusPage, statusPageHeaders } from './status-page.ts'
 
 export class StatusRoutes {
-  private readonly context: ServiceContext
+  private readonly context: ClusterContext & AdminContext
   private readonly requests: InFlightRequests
   private readonly scrapes: Scrapes
   /** Loaded on the first request. */
   private consoleFiles: ReadonlyMap<string, ConsoleFile> | undefined
 
-  constructor(context: ServiceContext, requests: InFlightRequests, metrics: RenderMetrics) {
+  constructor(
+    context: ClusterContext & AdminContext,
+    requests: InFlightRequests,
+    metrics: RenderMetrics,
+  ) {
     this.context = context
     this.requests = requests
     this.scrapes = new Scrapes(metrics, context.broker.clock, context.settings.slowConsumerMs)
@@ -114,7 +118,7 @@ interface Authenticated {
 }
 
 async function authenticateHttp(
-  { authenticator, authorizer }: ServiceContext,
+  { authenticator, authorizer }: ClusterContext & AdminContext,
   request: IncomingMessage,
 ): Promise<Authenticated> {
   if (!authenticator.required) return {}
@@ -129,7 +133,7 @@ async function authenticateHttp(
 
 /** Metrics require the describe permission on the cluster. Returns the denial, or undefined if access is granted. */
 async function checkMetricsAccess(
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   request: IncomingMessage,
 ): Promise<Denied | undefined> {
   const { access, denied } = await authenticateHttp(context, request)

@@ -13,7 +13,7 @@ import type { TimelineToken } from '../core/state/history/timeline-token.ts'
 import { beginningOf } from '../core/state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../core/state/topics/topics.ts'
 import type { Caller } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext, ShareContext } from '../service/context.ts'
 import { asOfPosition } from '../service/read/as-of.ts'
 import { startOffset } from '../service/read/fetch.ts'
 import { LastMatches } from '../service/read/filter/last-matches.ts'
@@ -99,7 +99,7 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
 }
 
 export async function subscribe(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   request: SubscribeRequest,
   caller: SubscribingCaller,
 ): Promise<Frame> {
@@ -155,7 +155,7 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
 
 /** Each partition succeeds or fails on its own, in a push that follows the response. */
 export async function subscribeMany(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   request: SubscribeManyRequest,
   caller: SubscribingCaller,
 ): Promise<Frame> {
@@ -214,7 +214,7 @@ export async function subscribeMany(
 }
 
 async function createSet(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   request: SubscribeManyRequest,
   caller: Receiver,
 ): Promise<SubscriptionSet> {
@@ -237,7 +237,7 @@ function authorize(
 }
 
 async function resolveStart(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   wanted: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
@@ -250,7 +250,7 @@ async function resolveStart(
 }
 
 async function resolveManagedStart(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   manager: ManagedTopicHooks,
   request: SubscribeRequest,
   format: ReadFormat,
@@ -265,7 +265,7 @@ async function resolveManagedStart(
 }
 
 async function startIn(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   topic: TopicState,
   { partition, from, resumed, timeline, until: limit, filter, sliced }: WantedPartition,
   asOf: number | undefined,
@@ -300,7 +300,7 @@ async function startIn(
 }
 
 function warnOfLongScan(
-  { filtered }: ServiceContext,
+  { filtered }: ReadContext & ShareContext,
   caller: SubscribingCaller,
   { target }: StreamStart,
 ): void {
@@ -312,7 +312,7 @@ function found(start: ResolvedStart): StreamStart {
   return start.search === undefined ? start : { ...start, next: start.search.offset }
 }
 
-function startFields(context: ServiceContext, start: ResolvedStart): Frame {
+function startFields(context: ReadContext & ShareContext, start: ResolvedStart): Frame {
   const { next, partition, topic, until } = found(start)
   const end =
     start.search?.end ?? until ?? lastStableOffset(context.topics.partition(topic, partition))
@@ -334,7 +334,7 @@ export function parseUnsubscribe(frame: Frame): UnsubscribeRequest {
 }
 
 export function unsubscribe(
-  _context: ServiceContext,
+  _context: ReadContext & ShareContext,
   { sub, slots }: UnsubscribeRequest,
   { pushes }: { readonly pushes: PushScheduler },
 ): Frame {

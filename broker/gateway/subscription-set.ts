@@ -10,7 +10,7 @@ import { deliveryHeaderBytesMax, packDeliveryHeader } from '../../wire/batches/b
 import { LogloomError } from '../../wire/errors.ts'
 import { arrayHeader, type Frame, packFramePrefix, packItems } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext, ShareContext } from '../service/context.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import { PartitionStream, type StreamStart, toStreamError } from './partition-stream.ts'
 import { type PushSource, pushBytesMin } from './push-scheduler.ts'
@@ -41,7 +41,7 @@ export class SubscriptionSet implements PushSource {
   readonly id: number
   /** The log position of a point-in-time subscription. */
   readonly asOf: number | undefined
-  private readonly context: ServiceContext
+  private readonly context: ReadContext & ShareContext
   private readonly receiver: Receiver
   private readonly members = new Map<number, Member>()
   /** The members that may have something to push, longest-waiting first. */
@@ -59,7 +59,7 @@ export class SubscriptionSet implements PushSource {
   private ended = false
 
   constructor(
-    context: ServiceContext,
+    context: ReadContext & ShareContext,
     receiver: Receiver,
     id: number,
     { asOf, credit }: { readonly asOf: number | undefined; readonly credit: number },

@@ -4,7 +4,7 @@
 import { sliceClock } from '../../wire/async/time-slice.ts'
 import { type Frame, packFramePrefix } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ReadContext, ShareContext } from '../service/context.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import {
   PartitionStream,
@@ -22,7 +22,7 @@ export interface Receiver extends Subscriber {
 
 export class Subscription implements PushSource {
   readonly id: number
-  private readonly context: ServiceContext
+  private readonly context: ReadContext & ShareContext
   private readonly receiver: Receiver
   private readonly stream: PartitionStream
   private credit: number
@@ -30,7 +30,7 @@ export class Subscription implements PushSource {
   private ended = false
 
   constructor(
-    context: ServiceContext,
+    context: ReadContext & ShareContext,
     receiver: Receiver,
     id: number,
     start: StreamStart,

@@ -9,7 +9,7 @@ import type { ByteRateKind } from '../core/security/client-quota.ts'
 import type { Principal } from '../core/security/principal.ts'
 import type { Output } from '../gateway/output.ts'
 import type { Caller } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ClusterContext, ReadContext } from '../service/context.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
 import { type LaneSlot, noLane } from '../service/write/lanes.ts'
 import { FetchReader } from './fetch/fetch-reader.ts'
@@ -47,7 +47,7 @@ export class KafkaCaller implements Caller {
   readonly firstBatches = new FirstBatches()
   readonly fetchReader: FetchReader
   readonly readReplicas: ReadReplicas
-  private readonly context: ServiceContext
+  private readonly context: ReadContext & ClusterContext
   private readonly connection: CallerConnection
   private readonly clock: Clock
   /** The client quota that last throttled this connection. */
@@ -55,7 +55,11 @@ export class KafkaCaller implements Caller {
   private readonly closeListeners = new Set<() => void>()
   private readonly reauthorizeListeners = new Set<() => void>()
 
-  constructor(context: ServiceContext, principal: Principal, connection: CallerConnection) {
+  constructor(
+    context: ReadContext & ClusterContext,
+    principal: Principal,
+    connection: CallerConnection,
+  ) {
     const { address } = connection
     this.connection = connection
     this.context = context

@@ -11,7 +11,7 @@ import { pickTopology } from '../../loglets/native/topology.ts'
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import { parseKafkaAddress } from '../core/config/kafka-address.ts'
 import type { TopicState } from '../core/state/topics/topics.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ClusterContext } from '../service/context.ts'
 import { findDuplicates } from './find-duplicates.ts'
 import { assignNodeIds, hashNodeId } from './node-ids.ts'
 import { firstSlot, PartitionPlacement } from './partition-placement.ts'
@@ -51,13 +51,13 @@ const standalonePlacement = new PartitionPlacement(
 )
 
 export class ClusterMetadata {
-  private readonly context: ServiceContext
+  private readonly context: ClusterContext
   private readonly topicIds = new WeakMap<TopicState, string>()
   /** The nodes and addresses that a message has named. */
   private readonly warned = new Set<string>()
   private byId: ReadonlyMap<string, TopicState> = new Map()
 
-  constructor(context: ServiceContext) {
+  constructor(context: ClusterContext) {
     this.context = context
   }
 

@@ -4,7 +4,7 @@
 import { configSources } from '../../wire/kafka/messages/configs.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { describeTopicSettings } from '../core/config/topic-settings.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import type { BrokerNode, ReplicationDefaults } from './cluster-metadata.ts'
 import { formatValue } from './config-values.ts'
 
@@ -100,7 +100,7 @@ export interface DescribedConfig {
 
 /** All configs of a topic with these overrides. */
 export function describeTopicConfigs(
-  { applications, settings }: ServiceContext,
+  { applications, settings }: HandlerContext,
   config: Readonly<Record<string, string>>,
   { minInSyncReplicas }: ReplicationDefaults,
 ): readonly DescribedConfig[] {

@@ -13,7 +13,7 @@ import { evictOldest } from '../../wire/lru.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
 import { isDecision, type ProposalOutcome } from '../core/engine/proposal.ts'
 import { isSequenceAfter } from '../core/state/producers/lane.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { type ProduceCommand, proposeBatches } from '../service/write/append.ts'
 
 interface Batch {
@@ -49,7 +49,7 @@ export class FirstBatches {
   }
 
   /** Proposes the batches in order. Never rejects: an error is its batch's outcome. */
-  propose(context: ServiceContext, batches: readonly Batch[]): Promise<readonly ProposalOutcome[]> {
+  propose(context: HandlerContext, batches: readonly Batch[]): Promise<readonly ProposalOutcome[]> {
     const commands = batches.map(({ command }) => command)
     if (!commands.some(command => mayBeFirst(context, command))) {
       if (this.failed.size > 0) for (const batch of batches) this.failed.delete(batchLane(batch))
@@ -64,7 +64,7 @@ export class FirstBatches {
   }
 
   /** Proposes a batch that may be the first of its lane, unless an earlier one has failed. */
-  private guardFirst(context: ServiceContext, batch: Batch): Promise<readonly ProposalOutcome[]> {
+  private guardFirst(context: HandlerContext, batch: Batch): Promise<readonly ProposalOutcome[]> {
     const { command } = batch
     const lane = batchLane(batch)
     // This happens only if both batches are in one request.
@@ -115,7 +115,7 @@ export class FirstBatches {
   }
 }
 
-function mayBeFirst({ broker }: ServiceContext, command: ProduceCommand): boolean {
+function mayBeFirst({ broker }: HandlerContext, command: ProduceCommand): boolean {
   const { header } = command
   if (header.producerId === 0 || header.kafka?.transactional === true) return false
   return !broker.enforcesSequence(header.producerId, header.producerEpoch, command)

@@ -5,7 +5,7 @@
 // while. franz-go does not return in time, which is what `kafkaRackRedirects` is for.
 
 import type { PartitionState } from '../core/state/topics/topics.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { ClusterContext } from '../service/context.ts'
 import type { BrokerNode, ClusterMetadata, Endpoint } from './cluster-metadata.ts'
 import { firstSlot } from './partition-placement.ts'
 
@@ -43,12 +43,12 @@ export class ReadReplicas {
   rack = ''
   /** See rack-metadata.ts. */
   leaderRotations = 0
-  private readonly context: ServiceContext
+  private readonly context: ClusterContext
   private readonly redirects = new WeakMap<PartitionState, Redirect>()
   private nextCheckAt = Number.NEGATIVE_INFINITY
   private hasWarned = false
 
-  constructor(context: ServiceContext) {
+  constructor(context: ClusterContext) {
     this.context = context
   }
 

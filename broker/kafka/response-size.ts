@@ -27,7 +27,7 @@ import {
   describeTransactions,
   listTransactions,
 } from '../../wire/kafka/messages/transactions.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { AdminContext } from '../service/context.ts'
 import {
   aclRows,
   allGroupRows,
@@ -56,7 +56,7 @@ const documentedConfigRows = 30
 /** This many numbers in a list of partitions count as one row. */
 const numbersPerRow = 16
 
-type Estimate<Q> = (context: ServiceContext, request: Q, ctx: RequestContext) => number
+type Estimate<Q> = (context: AdminContext, request: Q, ctx: RequestContext) => number
 
 function estimate<A extends Api<unknown, never>>(api: A, rows: Estimate<RequestOf<A>>) {
   return [api.key, rows as Estimate<unknown>] as const

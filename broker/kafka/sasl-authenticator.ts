@@ -10,7 +10,7 @@ import {
 } from '../../wire/kafka/codec/api.ts'
 import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
 import type { Principal } from '../core/security/principal.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import { apiVersionsResponse } from './apis.ts'
 import { kafkaError } from './errors.ts'
 import { beginSasl, mechanismNames, type SaslExchange } from './sasl.ts'
@@ -24,13 +24,13 @@ export interface SaslStep {
 }
 
 export class SaslAuthenticator {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly address: string
   private exchange: SaslExchange | undefined
   /** After SaslHandshake v0, tokens are sent with only a length prefix and no request header. */
   private usesRawTokens = false
 
-  constructor(context: ServiceContext, address: string) {
+  constructor(context: HandlerContext, address: string) {
     this.context = context
     this.address = address
   }

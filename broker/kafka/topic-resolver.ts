@@ -5,18 +5,18 @@
 
 import { uuidText } from '../../wire/kafka/codec/writer.ts'
 import type { PartitionState, TopicState } from '../core/state/topics/topics.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext } from '../service/context.ts'
 import type { Creator } from '../service/topic-directory.ts'
 import type { ClusterMetadata } from './cluster-metadata.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 export class TopicResolver {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly metadata: ClusterMetadata
   private catchingUp: Promise<void> | undefined
   private loadingIds: Promise<void> | undefined
 
-  constructor(context: ServiceContext, metadata: ClusterMetadata) {
+  constructor(context: HandlerContext, metadata: ClusterMetadata) {
     this.context = context
     this.metadata = metadata
   }

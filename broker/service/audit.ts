@@ -6,7 +6,7 @@ import { redactSpec } from '../../loglets/spec.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { wireLimits } from '../../wire/limits.ts'
-import type { ServiceContext } from './context.ts'
+import type { HandlerContext } from './context.ts'
 
 /** The request's fields; empty if it could not be parsed. */
 export type Subject = Readonly<Record<string, unknown>>
@@ -92,18 +92,18 @@ const rejectedEarly: ReadonlySet<string> = new Set([
   'LIMIT_EXCEEDED',
 ])
 
-function selectorOf({ applications }: ServiceContext, op: string): FieldSelector | undefined {
+function selectorOf({ applications }: HandlerContext, op: string): FieldSelector | undefined {
   const keys = applications.operations[op]?.auditedFields
   return keys === undefined ? audited.get(op) : fields(...keys)
 }
 
-export function isAudited(context: ServiceContext, op: string): boolean {
+export function isAudited(context: HandlerContext, op: string): boolean {
   return selectorOf(context, op) !== undefined
 }
 
 /** The log line for a request that returned `reply` or failed with `error`. */
 export function auditLine(
-  context: ServiceContext,
+  context: HandlerContext,
   op: string,
   request: Subject,
   error: LogloomError | undefined,

@@ -1,4 +1,4 @@
-// The dependencies that all request handlers share, and the signature of a handler.
+// The dependencies of request handlers, grouped by the kind of request, and the signature of a handler.
 
 import type { Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
@@ -128,56 +128,20 @@ export interface Restorer {
   checkRestore?(restore: string): void
 }
 
-export interface ServiceContext extends ApplicationContext {
+/** What each handler has. One that needs more takes one of the contexts below. */
+export interface HandlerContext extends ApplicationContext {
   readonly applications: ApplicationHooks & {
     readonly topicSettings: TopicSettings
     readonly capabilities: Frame
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
     readonly restorers: ReadonlyMap<string | undefined, Restorer>
   }
-  readonly cordon: Cordon | undefined
-  /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
-  readonly directory?: { readonly path: string; readonly copyId: string | undefined } | undefined
   readonly broker: BrokerCore
-  readonly version: string
-  readonly serverId: string
   readonly stats: GatewayStats
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory
-  readonly idempotencyMarkers: IdempotencyMarkers
-  readonly reads: SharedReads
-  readonly filtered: FilteredReads
-  readonly pushLoop: PushLoop
-  readonly readAhead: ReadAheadBudget
-  readonly converter: BatchConverter
-  readonly slicer: BatchSlicer
-  /** Undefined without `schemaRegistryUrl`. */
-  readonly schemas: SchemaDecoder | undefined
   readonly shareWorkers: ShareWorkers
-  readonly lockExtensions: LockExtensions
-  readonly workerDisconnects: DisconnectReporter
-  readonly joins: JoinBatcher
-  readonly disconnectedMembers: DisconnectedMembers
-  readonly crashLoops: CrashLoops
-  readonly snapshots: SnapshotImageCache
   readonly load: LoadControl
-  /** The brokers that clients can use, including this one; empty for a standalone broker. */
-  readonly brokers: () => readonly BrokerAddress[]
-  /** All nodes of the cluster; empty for a standalone broker. */
-  readonly nodes: () => readonly ClusterNodeStatus[]
-  /** This node's log directories; empty for a broker that keeps nothing on disk. */
-  readonly logDirs: () => readonly LogDirStatus[]
-  /** Undefined for a standalone broker. */
-  readonly cluster: ClusterChanges | undefined
-  /** Overrides the cluster id that Kafka clients see. */
-  readonly kafkaClusterId?: string | undefined
-  /** See `Chain.copyId`. */
-  readonly storageCopyId?: string | undefined
-  readonly kafkaNodeIds?: (() => StoredNodeIds | undefined) | undefined
-  /** Monotonic time in ms. */
-  readonly startedAt: number
-  /** Oldest first. */
-  readonly connections: () => Iterable<OpenConnection>
   readonly authorizer: Authorizer
   readonly onDenied: (denial: Denial) => void
   /** Writes a line to the audit log, see audit.ts. */
@@ -187,6 +151,76 @@ export interface ServiceContext extends ApplicationContext {
   readonly onInternalError: (error: unknown, op: string) => void
 }
 
+/** The readers of records, and their buffers. */
+export interface ReadContext extends HandlerContext {
+  readonly reads: SharedReads
+  readonly filtered: FilteredReads
+  readonly pushLoop: PushLoop
+  readonly readAhead: ReadAheadBudget
+  readonly converter: BatchConverter
+  /** Undefined without `schemaRegistryUrl`. */
+  readonly schemas: SchemaDecoder | undefined
+}
+
+/** What a write of records needs. */
+export interface ProduceContext extends HandlerContext {
+  readonly idempotencyMarkers: IdempotencyMarkers
+}
+
+/** The members of consumer groups on this broker. */
+export interface GroupContext extends HandlerContext {
+  readonly joins: JoinBatcher
+  readonly disconnectedMembers: DisconnectedMembers
+  readonly crashLoops: CrashLoops
+}
+
+/** The workers of share groups on this broker. */
+export interface ShareContext extends HandlerContext {
+  readonly slicer: BatchSlicer
+  readonly lockExtensions: LockExtensions
+  readonly workerDisconnects: DisconnectReporter
+}
+
+/** Who this broker is, and which other nodes it knows. */
+export interface ClusterContext extends HandlerContext {
+  readonly version: string
+  readonly serverId: string
+  /** The brokers that clients can use, including this one; empty for a standalone broker. */
+  readonly brokers: () => readonly BrokerAddress[]
+  /** All nodes of the cluster; empty for a standalone broker. */
+  readonly nodes: () => readonly ClusterNodeStatus[]
+  /** Undefined for a standalone broker. */
+  readonly cluster: ClusterChanges | undefined
+  /** Overrides the cluster id that Kafka clients see. */
+  readonly kafkaClusterId?: string | undefined
+  /** See `Chain.copyId`. */
+  readonly storageCopyId?: string | undefined
+  readonly kafkaNodeIds?: (() => StoredNodeIds | undefined) | undefined
+  /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
+  readonly directory?: { readonly path: string; readonly copyId: string | undefined } | undefined
+}
+
+/** What operators inspect and change. */
+export interface AdminContext extends HandlerContext {
+  readonly cordon: Cordon | undefined
+  /** This node's log directories; empty for a broker that keeps nothing on disk. */
+  readonly logDirs: () => readonly LogDirStatus[]
+  readonly snapshots: SnapshotImageCache
+  /** Monotonic time in ms. */
+  readonly startedAt: number
+  /** Oldest first. */
+  readonly connections: () => Iterable<OpenConnection>
+}
+
+/** All parts, for the listeners and for the code that dispatches requests. */
+export interface ServiceContext
+  extends ReadContext,
+    ProduceContext,
+    GroupContext,
+    ShareContext,
+    ClusterContext,
+    AdminContext {}
+
 export type Handler<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> = (
   context: Context,
   request: R,
@@ -195,8 +229,9 @@ export type Handler<R, C extends Caller = Caller, T = Frame, Context = ServiceCo
 ) => T | Promise<T>
 
 /** The handler of a service operation. */
-export type OpHandler<Op extends keyof Requests> = Handler<
+export type OpHandler<Op extends keyof Requests, Context = HandlerContext> = Handler<
   Requests[Op],
   Caller,
-  HandlerResponse<Op>
+  HandlerResponse<Op>,
+  Context
 >

@@ -2,11 +2,11 @@
 // a range, so no recovery fences them, and the rest of one could commit.
 
 import type { Transaction } from '../core/state/transactions/transaction.ts'
-import type { ServiceContext } from './context.ts'
+import type { HandlerContext } from './context.ts'
 
 /** Aborts those that have a batch below the log position `lostEnd`. */
 export async function abortIfLost(
-  { broker, logger }: ServiceContext,
+  { broker, logger }: HandlerContext,
   open: readonly Transaction[],
   lostEnd: number,
 ): Promise<void> {

@@ -7,7 +7,7 @@ import type { Rejection } from '../core/state/decisions.ts'
 import type { ProducerIdentity } from '../core/state/producers/producer-identity.ts'
 import type { ApplicationContext } from './application-context.ts'
 import type { Caller } from './caller.ts'
-import type { ServiceContext } from './context.ts'
+import type { HandlerContext } from './context.ts'
 import { checkProducerOwner } from './write/producer-owner.ts'
 
 /** Throws a rejected command as a client error. */
@@ -54,7 +54,7 @@ export const noPreparation = (): undefined => undefined
  * `prepare`: `run` MUST propose before its first await, so that the lane keeps its order.
  */
 export async function runOnLane<T, R>(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   { producer }: { readonly producer?: ProducerIdentity | undefined },
   caller: Caller,
   prepare: () => T | Promise<T>,

@@ -18,7 +18,7 @@ import { identityOf } from '../core/security/principal.ts'
 import type { ApplicationContext } from './application-context.ts'
 import { auditLine, isAudited, type Subject } from './audit.ts'
 import type { Call, Caller, Result } from './caller.ts'
-import type { ServiceContext } from './context.ts'
+import type { HandlerContext, ServiceContext } from './context.ts'
 import type { Operation } from './operations.ts'
 import { mayProduce } from './permissions.ts'
 import type { ProduceRequest } from './requests.ts'
@@ -340,7 +340,7 @@ export function chargeQuota(
 }
 
 export function reportDenied(
-  context: ServiceContext,
+  context: HandlerContext,
   { principal, address, name: client }: Pick<Caller, 'principal' | 'address' | 'name'>,
   op: string,
   { details }: LogloomError,
@@ -359,7 +359,7 @@ export function reportDenied(
 }
 
 /** Converts any error to the one sent to the client, and reports internal errors. */
-export function toClientError(context: ServiceContext, error: unknown, op: string): LogloomError {
+export function toClientError(context: HandlerContext, error: unknown, op: string): LogloomError {
   if (error instanceof LogloomError) return error
   const unavailable = asUnavailable(error)
   if (unavailable !== undefined) return unavailable

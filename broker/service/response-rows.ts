@@ -4,14 +4,14 @@
 
 import type { ApplicationContext } from './application-context.ts'
 import type { Call, Caller } from './caller.ts'
-import type { ServiceContext } from './context.ts'
+import type { HandlerContext } from './context.ts'
 
 /** A row as objects and as bytes, while it is encoded. */
 export const rowBytes = 256
 /** Smaller responses need no reservation, so that most requests never wait for one. */
 export const unreservedRowsMax = 64
 
-type Context = Pick<ServiceContext, 'broker'>
+type Context = Pick<HandlerContext, 'broker'>
 
 /** Returns undefined if the response may be built now, otherwise a promise. */
 export function reserveRows(

@@ -2,7 +2,7 @@
 
 import { invalidRequest } from '../../../wire/errors.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../../wire/sql.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { type Query, runQuery } from './query.ts'
 import { sqlError } from './session/errors.ts'
 import type { ScanProgress } from './session/read/log-view.ts'
@@ -23,7 +23,7 @@ interface Page {
 
 export class Cursor {
   isFetching = false
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly onClose: () => void
   private readonly canceled = new AbortController()
   private readonly events: AsyncGenerator<SqlEvent, void>
@@ -34,7 +34,7 @@ export class Cursor {
   private cancelExpiry: (() => void) | undefined
 
   /** `onClose` is called after the last page, an error, `close()`, or when no page is requested in time. */
-  constructor(context: ServiceContext, session: SqlSession, query: Query, onClose: () => void) {
+  constructor(context: HandlerContext, session: SqlSession, query: Query, onClose: () => void) {
     this.context = context
     this.onClose = onClose
     this.events = runQuery(session, query, {

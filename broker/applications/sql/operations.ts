@@ -6,7 +6,7 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import type { AnyOperation } from '../../gateway/application.ts'
 import type { Session } from '../../gateway/session.ts'
 import type { Call } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { anyPrincipal } from '../../service/permissions.ts'
 import { Cursor, pageBytes } from './cursor.ts'
 import { parseQuery, type Query } from './query.ts'
@@ -30,7 +30,7 @@ export function sqlOperations(service: SqlService): Record<string, AnyOperation>
     return cursors
   }
 
-  async function open(context: ServiceContext, query: Query, session: Session, call: Call) {
+  async function open(context: HandlerContext, query: Query, session: Session, call: Call) {
     const sql = await service.open(session, session.account)
     const cursors = cursorsOf(session)
     if (cursors.size >= sqlCursorsMax)
@@ -46,7 +46,7 @@ export function sqlOperations(service: SqlService): Record<string, AnyOperation>
     return fetch(context, id, session, call)
   }
 
-  async function fetch({ broker }: ServiceContext, id: number, session: Session, call: Call) {
+  async function fetch({ broker }: HandlerContext, id: number, session: Session, call: Call) {
     const cursor = cursorsOf(session).get(id)
     if (cursor === undefined)
       throw invalidRequest(
@@ -67,7 +67,7 @@ export function sqlOperations(service: SqlService): Record<string, AnyOperation>
     return page.summary === undefined ? { ...page, cursor: id } : { ...page }
   }
 
-  function close(_: ServiceContext, id: number, session: Session): Frame {
+  function close(_: HandlerContext, id: number, session: Session): Frame {
     cursorsOf(session).get(id)?.close()
     return {}
   }

@@ -1,14 +1,14 @@
 // What the service checks before it proposes a command for a table's topic.
 
 import { applicationsLevel } from '../../core/state/feature-level.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { TopicServiceHooks } from '../../service/topic-hooks.ts'
 import { prepareBatches } from './prepare-batches.ts'
 import { checkSnapshot } from './repair.ts'
 import { checkTableChange, isTable, tableConfig } from './state/topic-rules.ts'
 
-export function tableTopicHooks(context: ServiceContext): TopicServiceHooks {
+export function tableTopicHooks(context: HandlerContext): TopicServiceHooks {
   const { broker } = context
   return {
     owns: isTable,

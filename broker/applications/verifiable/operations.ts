@@ -14,7 +14,7 @@ import {
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { invalid, topicPartitionOf } from '../../gateway/parse/fields.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import { requireDurableLog } from './durability.ts'
@@ -47,7 +47,7 @@ export function verifiableOperations(
   reader: TreeReader,
   hasher: Hasher,
 ): VerifiableOperations {
-  const sign = async (context: ServiceContext, request: TreeRequest): Promise<Frame> => {
+  const sign = async (context: HandlerContext, request: TreeRequest): Promise<Frame> => {
     // Its log is a private fork, which may be outdated.
     if (context.broker.isReadOnly)
       throw new LogloomError(
@@ -124,7 +124,7 @@ export function verifiableOperations(
 
 /** @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION, NOT_VERIFIABLE */
 async function findPartition(
-  context: ServiceContext,
+  context: HandlerContext,
   { topic: name, partition }: PartitionRequest,
 ): Promise<readonly [TopicState, PartitionState]> {
   const source = await existingTopic(context, name)

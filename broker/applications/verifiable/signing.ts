@@ -11,7 +11,7 @@ import { secretFile } from '../../core/security/secret-file.ts'
 import { commandOf } from '../../core/state/application.ts'
 import { heapWeights } from '../../core/state/heap-size.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ClusterContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { type Tree, treeLevels } from './state/tree.ts'
 import {
@@ -41,14 +41,14 @@ const wrongKeyHint =
   'give all brokers the original key with --proof-key-file, or change the key with `logloom proof reset`'
 
 export class Signing {
-  private readonly context: ServiceContext
+  private readonly context: ClusterContext
   private readonly machine: VerifiableMachine
   /** Empty if there is neither a setting nor a data directory. */
   private readonly path: string
   private loaded: SigningKey | undefined
 
   /** @throws INVALID_CONFIG if `proofKeyFile` is set but unusable */
-  constructor(context: ServiceContext) {
+  constructor(context: ClusterContext) {
     const { broker, directory, settings } = context
     this.context = context
     this.machine = broker.machineOf(verifiableState)
@@ -155,7 +155,7 @@ export function checkKeyFile({
   proofKeyFile: path,
   node,
   storage,
-}: ServiceContext['settings']): void {
+}: ClusterContext['settings']): void {
   if (existsSync(path)) readKey(path)
   else if (path !== '' && (node || storage) !== '') {
     const hint = `pass the file that the log's other brokers have; for a new key, ${createHint}`

@@ -5,7 +5,7 @@ import type { BrokerCore } from '../../core/api.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
 import { isHidden, type TopicState } from '../../core/state/topics/topics.ts'
 import { cappedSeries, type MetricRegistry } from '../../core/stats/metric-registry.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { durabilityProblem, durableHint } from './durability.ts'
 import type { Hasher } from './hasher.ts'
 import type { Signing } from './signing.ts'
@@ -62,7 +62,7 @@ export function verifiableFindings(
 
 export function verifiableMetrics(
   registry: MetricRegistry,
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   hasher: Hasher,
 ): void {
   const machine = broker.machineOf(verifiableState)

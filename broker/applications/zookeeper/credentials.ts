@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { clusterName } from '../../core/security/grant.ts'
 import type { Principal } from '../../core/security/principal.ts'
 import { kindOf } from '../../core/security/secrets.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
 import { type Identities, superIdentity } from './state/acl.ts'
 import { limits, overLimit } from './state/limits.ts'
@@ -23,10 +23,10 @@ export class Credentials {
   identities: Identities
   /** Undefined while authentication is off or still missing. */
   principal: Principal | undefined
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly address: string
 
-  constructor(context: ServiceContext, address: string) {
+  constructor(context: HandlerContext, address: string) {
     this.context = context
     this.address = address
     // Behind a proxy all clients have its address, so an `ip` entry would admit them all.

@@ -1,6 +1,6 @@
 // ZooKeeper's four-letter commands, in the formats that its monitoring tools parse.
 
-import type { ServiceContext } from '../../service/context.ts'
+import type { AdminContext, ClusterContext } from '../../service/context.ts'
 import type { Stats } from './metrics.ts'
 import { zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
@@ -12,7 +12,7 @@ const protocolRelease = '3.9.0'
 /** The response to the first four bytes of a connection, or undefined if they are not a command. */
 export function fourLetterResponse(
   command: string,
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   stats: Stats,
 ): string | undefined {
   if (command === 'ruok') return 'imok'
@@ -28,7 +28,7 @@ export function fourLetterResponse(
   return `${report(command, context, stats).join('\n')}\n`
 }
 
-function isServing({ broker }: ServiceContext): boolean {
+function isServing({ broker }: ClusterContext & AdminContext): boolean {
   return (
     broker.levels.has(zookeeperLevel) &&
     broker.machineOf(zookeeperState).unfinishedRestore === undefined &&
@@ -36,7 +36,11 @@ function isServing({ broker }: ServiceContext): boolean {
   )
 }
 
-function report(command: string, context: ServiceContext, stats: Stats): readonly string[] {
+function report(
+  command: string,
+  context: ClusterContext & AdminContext,
+  stats: Stats,
+): readonly string[] {
   const { broker, startedAt } = context
   const machine = broker.machineOf(zookeeperState)
   const { totals } = machine.nodes

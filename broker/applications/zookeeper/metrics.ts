@@ -2,7 +2,7 @@
 
 import { count } from '../../../wire/count.ts'
 import type { MetricRegistry } from '../../core/stats/metric-registry.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { zookeeperState } from './state/machine.ts'
 import { failures, opCodes } from './state/protocol.ts'
 
@@ -33,7 +33,7 @@ export class Stats {
 
 export function zookeeperMetrics(
   registry: MetricRegistry,
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   stats: Stats,
 ): void {
   const machine = broker.machineOf(zookeeperState)

@@ -8,11 +8,11 @@ import { ZooKeeperError } from '../../../loglets/zookeeper/zookeeper.ts'
 import { zookeeperAddress } from '../../../loglets/zookeeper/zookeeper-provider.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { openSession } from '../../core/backends/zookeeper.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { zookeeperState } from './state/machine.ts'
 
 /** @throws INVALID_SPEC */
-export async function rejectOwnCluster(context: ServiceContext, spec: string): Promise<void> {
+export async function rejectOwnCluster(context: HandlerContext, spec: string): Promise<void> {
   if (!(await isOwnCluster(context, spec))) return
   throw new LogloomError(
     'INVALID_SPEC',
@@ -22,7 +22,7 @@ export async function rejectOwnCluster(context: ServiceContext, spec: string): P
   )
 }
 
-async function isOwnCluster({ broker, settings }: ServiceContext, spec: string): Promise<boolean> {
+async function isOwnCluster({ broker, settings }: HandlerContext, spec: string): Promise<boolean> {
   try {
     const { kind, address = '' } = leafOf(parseSpec(spec))
     if (kind !== 'zookeeper') return false

@@ -13,7 +13,7 @@ import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import type { Reservation, ResponseBudget } from '../../core/load/response-memory.ts'
 import { closeCode } from '../../gateway/connection.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { AdminContext, ClusterContext } from '../../service/context.ts'
 import type { Renewals } from '../leases/renewals.ts'
 import { Credentials } from './credentials.ts'
 import { attach, negotiate, passwordBytes, type SessionRequest } from './handshake.ts'
@@ -31,7 +31,7 @@ import { batchLimits, type WriteBatcher } from './write-batcher.ts'
 import { WriteThrottle } from './write-throttle.ts'
 
 export interface Dependencies {
-  readonly context: ServiceContext
+  readonly context: ClusterContext & AdminContext
   readonly stats: Stats
   readonly machine: ZooKeeperMachine
   readonly watches: Watches

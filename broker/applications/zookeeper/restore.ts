@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { propose } from './propose.ts'
 import { zookeeperState } from './state/machine.ts'
@@ -13,7 +13,7 @@ import { type NodeRow, pageNodesMax } from './state/snapshot.ts'
 const zxidMax = 2 ** 52
 
 export async function restorePage(
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   restore: string,
   page: Frame,
 ): Promise<void> {
@@ -28,7 +28,7 @@ export async function restorePage(
 }
 
 /** @throws INVALID_REQUEST if the cluster has nodes of its own */
-export function checkRestore({ broker }: ServiceContext, restore: string): void {
+export function checkRestore({ broker }: HandlerContext, restore: string): void {
   const outcome = broker.machineOf(zookeeperState).checkRestore(restore)
   if (outcome?.ok === false) withRemedy(rejectionError({ ...outcome, decided: false }))
 }

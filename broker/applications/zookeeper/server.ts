@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { count } from '../../../wire/count.ts'
 import { LogThrottle } from '../../core/host/log-throttle.ts'
 import type { SharedPort } from '../../gateway/protocol-detection.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { AdminContext, ClusterContext } from '../../service/context.ts'
 import { proposeLeaseCommand } from '../leases/propose.ts'
 import { Renewals } from '../leases/renewals.ts'
 import { Connection } from './connection.ts'
@@ -18,7 +18,7 @@ import { WriteBatcher } from './write-batcher.ts'
 export class Server {
   private readonly dependencies: Dependencies
 
-  constructor(context: ServiceContext, stats: Stats) {
+  constructor(context: ClusterContext & AdminContext, stats: Stats) {
     const { broker, logger } = context
     const machine = broker.machineOf(zookeeperState)
     const watches = new Watches(stats, context.load.budget.hardBytes)

@@ -10,7 +10,7 @@
 import { type CancelTimer, runAfter, runSoon } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { entryRowsMax } from '../../core/engine/proposer.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { propose } from './propose.ts'
 import type { Writes } from './state/machine.ts'
 import { Failure, opCodes } from './state/protocol.ts'
@@ -31,7 +31,7 @@ const retryMs = 50
 export const lingerMsMax = 4
 
 export class WriteBatcher {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private runs: WriteRun[] = []
   private bytes = 0
   private rows = 0
@@ -40,7 +40,7 @@ export class WriteBatcher {
   private expected = 0
   private cancelLinger: CancelTimer | undefined
 
-  constructor(context: ServiceContext) {
+  constructor(context: HandlerContext) {
     this.context = context
   }
 

@@ -7,12 +7,12 @@
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { Account } from '../../core/load/account.ts'
 import { beginWrite, endWrite } from '../../core/load/client-writes.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 
 export class WriteThrottle {
   /** True from a rejection until `onRetry`. */
   isDelaying = false
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly onRetry: () => void
   /** Quotas do not apply, so each connection gets its own share of the admission window. */
   private readonly account = new Account('zookeeper')
@@ -23,7 +23,7 @@ export class WriteThrottle {
   private writes = 0
   private bytes = 0
 
-  constructor(context: ServiceContext, onRetry: () => void) {
+  constructor(context: HandlerContext, onRetry: () => void) {
     this.context = context
     this.onRetry = onRetry
   }

@@ -6,7 +6,7 @@ import type { ResponseBudget } from '../../core/load/response-memory.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import type { Principal } from '../../core/security/principal.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
 import { type LaneSlot, noLane } from '../../service/write/lanes.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
@@ -21,12 +21,12 @@ export class HttpCaller implements Caller {
   readonly name: string
   readonly address: string
   readonly output: ResponseBudget
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly response: ServerResponse
   private readonly requests: InFlightRequests
 
   constructor(
-    context: ServiceContext,
+    context: HandlerContext,
     principal: Principal,
     { headers, socket }: IncomingMessage,
     response: ServerResponse,

@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { sendBufferBytesMax } from '../../core/host/kernel-send-queues.ts'
 import type { InputMemory } from '../../core/load/input-memory.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { Output } from '../output.ts'
 import { StreamOutput } from '../stream-output.ts'
 
@@ -19,11 +19,11 @@ const slowReadBytes = 300_000
 export class HttpConnections {
   /** Those with an authenticated request in flight. */
   readonly active = new Set<HttpConnection>()
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly inFlight = new WeakMap<Socket, number>()
   private readonly connections = new WeakMap<Socket, HttpConnection>()
 
-  constructor(context: ServiceContext) {
+  constructor(context: HandlerContext) {
     this.context = context
   }
 
@@ -87,10 +87,10 @@ export class HttpConnection {
   blockedWriters = 0
   /** True once the client has completed a large upload. */
   isProven = false
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly socket: Socket
 
-  constructor(context: ServiceContext, socket: Socket) {
+  constructor(context: HandlerContext, socket: Socket) {
     this.context = context
     this.socket = socket
     this.output = new Output(new StreamOutput(socket), context)

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Input, InputMemory } from '../../core/load/input-memory.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import type { HttpConnection } from './http-connection.ts'
 
 /** Less than on a WebSocket, because a client's concurrent requests share its link. */
@@ -27,14 +27,14 @@ export class RequestBody implements Input {
   /** False only while the broker waits for the client. */
   isDelayed = true
   onMemory: () => void = () => {}
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly message: IncomingMessage
   private readonly caller: Pick<Caller, 'onClosing'>
   private readonly connection: HttpConnection
 
   /** It MUST be ended. */
   constructor(
-    context: ServiceContext,
+    context: HandlerContext,
     message: IncomingMessage,
     caller: Pick<Caller, 'onClosing'>,
     connection: HttpConnection,

@@ -16,7 +16,7 @@ import { type ReadPlan, visibleEnd, type WantedRead } from '../../core/engine/re
 import type { ReadAheadReservation } from '../../core/load/read-ahead-budget.ts'
 import { cursorBytes, type IndexCursor } from '../../core/state/index/index-cursor.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ReadContext } from '../../service/context.ts'
 
 export interface FetchLimits {
   readonly maxBytes: number
@@ -41,7 +41,7 @@ export class FetchReader {
   mustWait = false
   /** Called whenever batches have been read from the log. */
   onLoad: (() => void) | undefined
-  private readonly context: ServiceContext
+  private readonly context: ReadContext
   /** Reads with batches from the log, loaded or not, that have not been sent. */
   private held = new Map<PartitionState, PlannedRead>()
   /** Kept between fetches only while the reservation lasts. */
@@ -61,7 +61,7 @@ export class FetchReader {
   private readingAhead: Promise<void> | undefined
   private isEnded = false
 
-  constructor(context: ServiceContext) {
+  constructor(context: ReadContext) {
     this.context = context
   }
 

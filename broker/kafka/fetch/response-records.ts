@@ -15,7 +15,7 @@ import { transcode } from '../../core/batches/transcode.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
 import type { WantedRead } from '../../core/engine/read/read-plan.ts'
 import { batchItem } from '../../core/engine/read/reader.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ReadContext } from '../../service/context.ts'
 import { setBaseOffset } from './base-offset.ts'
 import type { Progress } from './fetch-reader.ts'
 
@@ -40,7 +40,7 @@ const sharedBytesMin = 2048
 export class ResponseRecords {
   /** The size of all partitions' records. */
   bytes = 0
-  private readonly context: ServiceContext
+  private readonly context: ReadContext
   private readonly maxBytes: number
   private readonly pause: typeof yieldIfNeeded
   /** The current partition's chunks, followed by `buffer[start, used)`. */
@@ -50,7 +50,7 @@ export class ResponseRecords {
   private start = 0
   private used = 0
 
-  constructor(context: ServiceContext, maxBytes: number, pause = yieldIfNeeded) {
+  constructor(context: ReadContext, maxBytes: number, pause = yieldIfNeeded) {
     this.pause = pause
     this.context = context
     this.maxBytes = maxBytes

@@ -10,7 +10,7 @@
 import { Knob } from '../../../loglets/knob.ts'
 import { userKey } from '../../core/security/subject.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { kafkaError } from '../errors.ts'
 import { type FetchRequest, FetchSession } from './session.ts'
@@ -40,7 +40,7 @@ interface CachedSession {
 }
 
 export class FetchSessionCache {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly metadata: ClusterMetadata
   private readonly partitionsMax: number
   /** By id, least recently used first. */
@@ -49,7 +49,7 @@ export class FetchSessionCache {
   private readonly detached = new Set<CachedSession>()
   private readonly byCaller = new WeakMap<Caller, CachedSession>()
 
-  constructor(context: ServiceContext, metadata: ClusterMetadata) {
+  constructor(context: HandlerContext, metadata: ClusterMetadata) {
     this.context = context
     this.metadata = metadata
     this.partitionsMax = (context.load.budget.hardBytes * memoryShare) / partitionBytes

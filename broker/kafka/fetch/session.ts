@@ -14,7 +14,7 @@ import {
   type TopicState,
 } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { TopicResolver } from '../topic-resolver.ts'
@@ -62,11 +62,11 @@ export class FetchSession {
   readonly topics = new Map<string, FetchTopic>()
   /** The partitions that a fetch must examine. Those that were served last are at the end. */
   readonly changed = new Set<FetchPartition>()
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly metadata: ClusterMetadata
   private uncommitted = false
 
-  constructor(context: ServiceContext, metadata: ClusterMetadata) {
+  constructor(context: HandlerContext, metadata: ClusterMetadata) {
     this.context = context
     this.metadata = metadata
   }

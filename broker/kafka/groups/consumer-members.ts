@@ -18,7 +18,7 @@ import { type Assignor, isReconciled, type Member } from '../../core/state/group
 import { groupEpochOf } from '../../core/state/groups/member-epoch.ts'
 import type { MemberView } from '../../core/state/groups/member-view.ts'
 import { checkPattern } from '../../core/state/groups/pattern.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { mayJoin } from '../../service/permissions.ts'
 import { checkGroupName } from '../../service/validation.ts'
@@ -40,7 +40,7 @@ type HeartbeatResponse = ResponseOf<typeof consumerGroupHeartbeat>
 
 /** The part of the request context that is needed here. */
 interface HeartbeatContext extends Sender {
-  readonly context: ServiceContext
+  readonly context: HandlerContext
   readonly metadata: ClusterMetadata
 }
 

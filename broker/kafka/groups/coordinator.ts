@@ -13,7 +13,7 @@ import type { GroupCommand } from '../../core/state/groups/commands.ts'
 import type { Group } from '../../core/state/groups/group.ts'
 import { groupsMax } from '../../core/state/groups/registry.ts'
 import { heapWeights } from '../../core/state/heap-size.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ClusterContext, GroupContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { serveShareConsumers } from '../../service/share/share-members.ts'
 import { checkGroupName } from '../../service/validation.ts'
@@ -39,7 +39,7 @@ const termCheckMs = 1000
 type StoreCommand = GroupCommand & { readonly type: 'arrangeClassicGroup' }
 
 export class GroupCoordinator {
-  private readonly context: ServiceContext
+  private readonly context: GroupContext & ClusterContext
   private readonly loaded = new Map<string, ClassicGroup>()
   readonly sessions: MemberSessions
   /** Members that use the KIP-848 protocol. */
@@ -56,7 +56,7 @@ export class GroupCoordinator {
   private readonly stopServing: () => void
   private cancelPoll: () => void = () => {}
 
-  constructor(context: ServiceContext) {
+  constructor(context: GroupContext & ClusterContext) {
     this.context = context
     this.after = pauseTolerant(
       (ms, fn) => context.timers.after(ms, fn),

@@ -7,7 +7,7 @@ import type { GroupCommand } from '../../core/state/groups/commands.ts'
 import type { Group, Member } from '../../core/state/groups/group.ts'
 import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch.ts'
 import type { MemberView } from '../../core/state/groups/member-view.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ClusterContext, GroupContext } from '../../service/context.ts'
 import { clientFields } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import type { KafkaCaller } from '../caller.ts'
@@ -45,13 +45,13 @@ export interface Sender {
 type JoinFields = Omit<GroupCommand & { readonly type: 'joinGroup' }, 'type'>
 
 export class MemberSessions {
-  private readonly context: ServiceContext
+  private readonly context: GroupContext & ClusterContext
   private readonly after: SetTimer
   private readonly sessions = new Map<string, MemberSession>()
   /** The joins that are proposed but not yet applied. */
   private readonly joining = new Set<JoinFields>()
 
-  constructor(context: ServiceContext, after: SetTimer) {
+  constructor(context: GroupContext & ClusterContext, after: SetTimer) {
     this.context = context
     this.after = after
   }

@@ -11,7 +11,7 @@ import { type Group, isReconciled, type Member } from '../../core/state/groups/g
 import { groupEpochOf } from '../../core/state/groups/member-epoch.ts'
 import type { MemberView } from '../../core/state/groups/member-view.ts'
 import { subscribedTopics } from '../../core/state/groups/migration.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { byTopic } from '../by-topic.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { randomMemberId } from './member-id.ts'
@@ -41,12 +41,12 @@ const protocolType = 'consumer'
 const issuedId = /^[0-9a-f-]{36}$/
 
 export class MigratingMembers {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly sessions: MemberSessions
   /** Groups that are being converted to the classic protocol. */
   private readonly downgrading = new Set<string>()
 
-  constructor(context: ServiceContext, sessions: MemberSessions) {
+  constructor(context: HandlerContext, sessions: MemberSessions) {
     this.context = context
     this.sessions = sessions
   }

@@ -16,7 +16,7 @@ import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { recordLocksMax } from '../../core/state/share/share-partition.ts'
 import { acksPerRequestMax } from '../../core/state/share-limits.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
@@ -45,13 +45,13 @@ export class AckRuns {
 
 /** Checks the acknowledgments of one request against this broker's state. */
 export class AckParser {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly holder: Holder
   private readonly typeMax: number
   private readonly lockMs: number
   private readonly allowsRenew: boolean
 
-  constructor(context: ServiceContext, holder: Holder, isRenewAck: boolean) {
+  constructor(context: HandlerContext, holder: Holder, isRenewAck: boolean) {
     const { allowsRenew, lockMs } = groupSettings(context, holder.group)
     this.context = context
     this.holder = holder
@@ -120,7 +120,7 @@ export class AckParser {
 
 /** Proposes the runs concurrently, in commands of bounded size. @returns the runs that the member no longer held */
 export async function proposeAcks(
-  context: ServiceContext,
+  context: HandlerContext,
   { group, memberId }: Holder,
   runs: readonly AckRun[],
 ): Promise<readonly OffsetRun[]> {
@@ -147,7 +147,7 @@ export async function proposeAcks(
  * retry could release records that the member has acquired again.
  */
 export async function proposeBrokerAcks(
-  context: ServiceContext,
+  context: HandlerContext,
   holder: Holder,
   runs: readonly AckRun[],
 ): Promise<void> {

@@ -7,7 +7,7 @@ import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareGroupHeartbeat } from '../../../wire/kafka/messages/share.ts'
 import { kafka4Level } from '../../core/state/feature-level.ts'
 import { topicsPerMemberMax } from '../../core/state/group-limits.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { keepAlive } from '../../service/share/share-keepalive.ts'
 import type { ShareConsumer } from '../../service/share/share-members.ts'
@@ -23,7 +23,7 @@ type HeartbeatResponse = ResponseOf<typeof shareGroupHeartbeat>
 
 /** The part of the request context that is needed here. */
 interface HeartbeatContext {
-  readonly context: ServiceContext
+  readonly context: HandlerContext
   readonly caller: KafkaCaller
   readonly metadata: ClusterMetadata
   readonly clientId: string
@@ -108,7 +108,7 @@ export class ShareMembers {
 
   /** @throws ApiError */
   private checkMember(
-    { broker }: ServiceContext,
+    { broker }: HandlerContext,
     { groupId, memberEpoch, memberId }: HeartbeatRequest,
   ): void {
     const member = this.groups.get(groupId)?.members.get(memberId)
@@ -171,7 +171,7 @@ export class ShareMembers {
   }
 
   /** @throws ApiError */
-  private checkCapacity({ load }: ServiceContext, members: number, addedBytes: number): void {
+  private checkCapacity({ load }: HandlerContext, members: number, addedBytes: number): void {
     if (members > shareMembersMax)
       throw new ApiError(
         kafkaError.groupMaxSizeReached,

@@ -9,7 +9,7 @@ import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs
 import type { ShareCommand } from '../../core/state/share/commands.ts'
 import type { ShareGroup } from '../../core/state/share/share-group.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { ApiError, kafkaError } from '../errors.ts'
@@ -17,7 +17,7 @@ import { ApiError, kafkaError } from '../errors.ts'
 type Start = Pick<ShareCommand & { type: 'openShareGroup' }, 'offsets' | 'reset' | 'topics'>
 
 /** Returns the group, after creating it if necessary. @throws ApiError if the name is a consumer group's */
-export async function createShareGroup(context: ServiceContext, name: string): Promise<ShareGroup> {
+export async function createShareGroup(context: HandlerContext, name: string): Promise<ShareGroup> {
   const { broker } = context
   if (broker.shareGroup(name) === undefined && broker.group(name) === undefined)
     await open(context, name, { topics: [], reset: 'latest' })
@@ -28,7 +28,7 @@ export async function createShareGroup(context: ServiceContext, name: string): P
 
 /** Subscribes the group to topics, starting where its `share.auto.offset.reset` says. */
 export async function addTopics(
-  context: ServiceContext,
+  context: HandlerContext,
   name: string,
   topics: readonly TopicState[],
 ): Promise<void> {
@@ -45,7 +45,7 @@ export async function addTopics(
   }
 }
 
-async function open(context: ServiceContext, name: string, start: Start): Promise<void> {
+async function open(context: HandlerContext, name: string, start: Start): Promise<void> {
   const { broker } = context
   const group = broker.shareGroup(name)
   await proposeOrThrow(context, {

@@ -6,7 +6,7 @@ import { hasAppendTime, markAppendTime } from '../../core/batches/append-time.ts
 import { type RangeSource, readRange } from '../../core/engine/read/read-range.ts'
 import { type ReadItem } from '../../core/engine/read/reader.ts'
 import type { OffsetRun } from '../../core/state/share/commands.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ReadContext, ShareContext } from '../../service/context.ts'
 import type { PartitionRuns } from '../../service/share/share-delivery.ts'
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
@@ -27,7 +27,7 @@ export interface AcquiredRecords {
 
 /** @throws the errors of the log, BATCH_CORRUPT, UNKNOWN_TOPIC */
 export async function readAcquired(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   runs: PartitionRuns,
   uncommitted: boolean,
 ): Promise<AcquiredRecords> {

@@ -6,7 +6,7 @@
 import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
 import { ackTypes } from '../../core/state/share/commands.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { HandlerContext } from '../../service/context.ts'
 import type { KafkaCaller } from '../caller.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { AckRuns, type Holder, proposeBrokerAcks } from './acks.ts'
@@ -48,12 +48,12 @@ interface Entry {
 }
 
 export class ShareSessions {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly entries = new Map<string, Entry>()
   private readonly perConnection = new WeakMap<KafkaCaller, { count: number }>()
   private weight = 0
 
-  constructor(context: ServiceContext) {
+  constructor(context: HandlerContext) {
     this.context = context
   }
 

@@ -10,7 +10,7 @@ import { checkListLimit } from '../validation.ts'
 
 export const connectionsListedMax = 1000
 
-export const describeBroker: OpHandler<'describeBroker'> = ({
+export const describeBroker: OpHandler<'describeBroker', ServiceContext> = ({
   broker,
   stats,
   version,
@@ -63,7 +63,7 @@ function countsOf(histogram: Histogram): readonly number[] {
 }
 
 /** The connections of this broker, oldest first. @throws INVALID_REQUEST */
-export const listConnections: OpHandler<'listConnections'> = (
+export const listConnections: OpHandler<'listConnections', ServiceContext> = (
   { connections },
   { limit = connectionsListedMax },
 ) => {

@@ -6,13 +6,16 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { SegmentDescription } from '../../core/engine/log-operations.ts'
-import type { CordonedLogDir, OpHandler } from '../context.ts'
+import type { AdminContext, CordonedLogDir, OpHandler } from '../context.ts'
 
 /** A second pass finds the loglets that were being created when the directory was cordoned. */
 const passesMax = 5
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, LOG_LOST, LOG_UNAVAILABLE, RECONFIGURE_CONFLICT */
-export const drainLogDir: OpHandler<'drainLogDir'> = async ({ broker, cordon }, { dir, node }) => {
+export const drainLogDir: OpHandler<'drainLogDir', AdminContext> = async (
+  { broker, cordon },
+  { dir, node },
+) => {
   if (cordon === undefined)
     throw new LogloomError('INVALID_REQUEST', 'this broker has no log directories', { dir })
   const current = (id: string): SegmentDescription | undefined =>

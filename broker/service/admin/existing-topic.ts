@@ -5,7 +5,7 @@ import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { describeTopicSettings } from '../../core/config/topic-settings.ts'
-import type { OpHandler } from '../context.ts'
+import type { ClusterContext, OpHandler } from '../context.ts'
 import { createTopic } from './topic-admin.ts'
 import { topicConfigOf } from './topic-config.ts'
 
@@ -21,7 +21,7 @@ const isLacking: Readonly<Record<string, (wanted: string, actual?: string) => bo
 }
 
 /** A value that someone has set on the topic stays accepted. @throws TOPIC_EXISTS */
-export const createTopicAsRequested: OpHandler<'createTopic'> = async (
+export const createTopicAsRequested: OpHandler<'createTopic', ClusterContext> = async (
   context,
   request,
   caller,

@@ -8,7 +8,7 @@ import { keyIndexSetting } from '../../core/config/topic-settings.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
 import { itemHeader } from '../../core/snapshot/items.ts'
 import { importedOffsetMax } from '../../core/state/restore/hidden-topics.ts'
-import type { OpHandler } from '../context.ts'
+import type { AdminContext, ClusterContext, OpHandler } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 import { checkId, checkTopicRow, invalid, restoredTopic } from './snapshots.ts'
 
@@ -17,7 +17,10 @@ const readBytes = 1 << 20
 const plainSettings = new Set([keyIndexSetting, deletionProtectionKey])
 
 /** Creates the hidden topic, or updates it. */
-export const importTopic: OpHandler<'importTopic'> = async (context, request) => {
+export const importTopic: OpHandler<'importTopic', ClusterContext & AdminContext> = async (
+  context,
+  request,
+) => {
   const { restore, page, leaderEpochs, copiedAt, verified } = request
   const { command, row } = checkTopicRow(context, { restore, index: 0, page })
   checkTopicName(row.topic)
@@ -46,7 +49,12 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
 }
 
 /** The batches of the hidden topic, for a comparison with the source. */
-export const readImport: OpHandler<'readImport'> = async (context, request, { output }, call) => {
+export const readImport: OpHandler<'readImport', ClusterContext & AdminContext> = async (
+  context,
+  request,
+  { output },
+  call,
+) => {
   const { broker } = context
   await output.reserve(call, readBytes)
   await broker.fresh()

@@ -12,7 +12,7 @@ import { findMeasuredGain, measurementAgeMsMax } from '../../core/load/bottlenec
 import type { Access } from '../../core/security/authorizer.ts'
 import { clusterName } from '../../core/security/grant.ts'
 import { historyLevel } from '../../core/state/feature-level.ts'
-import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
+import type { AdminContext, ClusterChanges, ClusterContext, OpHandler } from '../context.ts'
 import { abortIfLost } from '../lost-transactions.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
 import { eventBy } from '../undo/event-note.ts'
@@ -23,7 +23,10 @@ const degradedSegmentsListedMax = 1000
 const mirrorWaitMsMax = 2000
 
 /** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
-export const describeLog: OpHandler<'describeLog'> = async context => {
+export const describeLog: OpHandler<
+  'describeLog',
+  ClusterContext & AdminContext
+> = async context => {
   const describe = (): ServiceResponse<'describeLog'> => {
     const log = context.broker.describeLog()
     const dirs = context.logDirs()
@@ -51,7 +54,7 @@ export const describeLog: OpHandler<'describeLog'> = async context => {
 }
 
 /** A read barrier that gives up if it may be waiting for the mirror. @throws LOG_UNAVAILABLE */
-function catchUp({ broker }: ServiceContext): Promise<void> {
+function catchUp({ broker }: ClusterContext & AdminContext): Promise<void> {
   if (broker.describeMirror()?.acks !== 'both' && !broker.isBlockedByMirror) return broker.fresh()
   return withTimeout(broker.clock, mirrorWaitMsMax, broker.fresh(), () => {
     const message = `the broker has not caught up within ${mirrorWaitMsMax} ms, and may be waiting for the mirror`
@@ -60,12 +63,14 @@ function catchUp({ broker }: ServiceContext): Promise<void> {
 }
 
 /** A log position that covers everything acknowledged before the request. */
-export const snapshot: OpHandler<'snapshot'> = async ({ broker }) => {
+export const snapshot: OpHandler<'snapshot', ClusterContext & AdminContext> = async ({
+  broker,
+}) => {
   await broker.fresh()
   return { position: broker.snapshotPosition }
 }
 
-export const switchLog: OpHandler<'switchLog'> = async (
+export const switchLog: OpHandler<'switchLog', ClusterContext & AdminContext> = async (
   { broker, applications, stats },
   { spec, expectedIndex },
 ) => {
@@ -79,16 +84,26 @@ export const switchLog: OpHandler<'switchLog'> = async (
   return { ...(await broker.switchLogAt(spec, expectedIndex, sequencer)) }
 }
 
-export const checkSwitch: OpHandler<'checkSwitch'> = async ({ broker, applications }, { spec }) => {
+export const checkSwitch: OpHandler<'checkSwitch', ClusterContext & AdminContext> = async (
+  { broker, applications },
+  { spec },
+) => {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
 
-export const describeLoad: OpHandler<'describeLoad'> = ({ stats }, { since }) => {
+export const describeLoad: OpHandler<'describeLoad', ClusterContext & AdminContext> = (
+  { stats },
+  { since },
+) => {
   return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
 }
 
-export const adviseLog: OpHandler<'adviseLog'> = async ({ broker, applications, stats }) => {
+export const adviseLog: OpHandler<'adviseLog', ClusterContext & AdminContext> = async ({
+  broker,
+  applications,
+  stats,
+}) => {
   const monitor = stats.history?.monitor
   if (monitor === undefined) {
     const bottleneck = { resource: 'unknown', reason: 'the broker is starting' } as const
@@ -112,22 +127,28 @@ export const adviseLog: OpHandler<'adviseLog'> = async ({ broker, applications, 
   return { ...advise(assessment, candidates, rejections) }
 }
 
-export const sealLog: OpHandler<'sealLog'> = async context => {
+export const sealLog: OpHandler<'sealLog', ClusterContext & AdminContext> = async context => {
   return { ...(await context.broker.sealLog()) }
 }
 
 /** Needs neither apply nor a read barrier, which may both be waiting for the mirror. */
-export const changeMirror: OpHandler<'changeMirror'> = async ({ broker }, change) => {
+export const changeMirror: OpHandler<'changeMirror', ClusterContext & AdminContext> = async (
+  { broker },
+  change,
+) => {
   await broker.changeMirror(change)
   const mirror = broker.describeMirror()
   return mirror === undefined ? {} : { mirror }
 }
 
-export const confirmTime: OpHandler<'confirmTime'> = ({ broker }, { time }) => {
+export const confirmTime: OpHandler<'confirmTime', ClusterContext & AdminContext> = (
+  { broker },
+  { time },
+) => {
   return broker.confirmTime(time)
 }
 
-export const moveSegment: OpHandler<'moveSegment'> = async (
+export const moveSegment: OpHandler<'moveSegment', ClusterContext & AdminContext> = async (
   { broker, applications },
   { index, spec },
 ) => {
@@ -135,7 +156,11 @@ export const moveSegment: OpHandler<'moveSegment'> = async (
   return { ...(await broker.moveSegment(index, spec)) }
 }
 
-export const trimLog: OpHandler<'trimLog'> = async ({ broker }, request, caller) => {
+export const trimLog: OpHandler<'trimLog', ClusterContext & AdminContext> = async (
+  { broker },
+  request,
+  caller,
+) => {
   const { lsn, force = false, cutHistory = false } = request
   // Without `force`, no record is deleted.
   if (force && broker.levels.has(historyLevel)) {
@@ -150,7 +175,7 @@ export const trimLog: OpHandler<'trimLog'> = async ({ broker }, request, caller)
 }
 
 /** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
-export async function verifyLog(context: ServiceContext): Promise<VerifyResult> {
+export async function verifyLog(context: ClusterContext & AdminContext): Promise<VerifyResult> {
   // Replicas first: a corrupt entry that a read of the log finds may be repaired before it is reported.
   const replicas = (await context.cluster?.replication.verify()) ?? []
   const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
@@ -163,7 +188,10 @@ export async function verifyLog(context: ServiceContext): Promise<VerifyResult> 
 }
 
 /** A node that is down may have the prefix as its tiered storage, and its replicas cannot be verified. */
-export const retirePrefix: OpHandler<'retirePrefix'> = async (context, { spec }) => {
+export const retirePrefix: OpHandler<'retirePrefix', ClusterContext & AdminContext> = async (
+  context,
+  { spec },
+) => {
   const down = context.nodes().find(({ up }) => !up)
   if (down !== undefined) {
     const message = `cannot retire a prefix while node ${down.node} is down; nothing was deleted`
@@ -173,7 +201,10 @@ export const retirePrefix: OpHandler<'retirePrefix'> = async (context, { spec })
 }
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
-export const describeCluster: OpHandler<'describeCluster'> = context => {
+export const describeCluster: OpHandler<
+  'describeCluster',
+  ClusterContext & AdminContext
+> = context => {
   const lost = context.cluster?.membership.degradedSegments() ?? []
   const lagging = context.cluster?.replication.laggingSegments() ?? []
   return {
@@ -188,21 +219,33 @@ export const describeCluster: OpHandler<'describeCluster'> = context => {
 }
 
 /** Adds a node, which becomes a member as soon as it is up. */
-export const addNode: OpHandler<'addNode'> = async (context, { node, peerUrl }) => {
+export const addNode: OpHandler<'addNode', ClusterContext & AdminContext> = async (
+  context,
+  { node, peerUrl },
+) => {
   await onCluster(context, cluster => cluster.addNode(node, peerUrl))
   return { node, peerUrl }
 }
 
-export const drainNode: OpHandler<'drainNode'> = async (context, { node, cancel }) => {
+export const drainNode: OpHandler<'drainNode', ClusterContext & AdminContext> = async (
+  context,
+  { node, cancel },
+) => {
   const action = cancel === true ? 'cancel' : 'drain'
   return { ...(await onCluster(context, cluster => cluster.drain(node, action))) }
 }
 
-export const describeDrain: OpHandler<'describeDrain'> = async (context, { node }) => {
+export const describeDrain: OpHandler<'describeDrain', ClusterContext & AdminContext> = async (
+  context,
+  { node },
+) => {
   return { ...(await onCluster(context, cluster => cluster.drain(node, 'describe'))) }
 }
 
-export const removeNode: OpHandler<'removeNode'> = async (context, { node, force = false }) => {
+export const removeNode: OpHandler<'removeNode', ClusterContext & AdminContext> = async (
+  context,
+  { node, force = false },
+) => {
   const losses = await onCluster(context, cluster => cluster.removeNode(node, force))
   if (losses.some(({ loses }) => loses === 'records')) {
     await context.broker.fresh()
@@ -213,7 +256,7 @@ export const removeNode: OpHandler<'removeNode'> = async (context, { node, force
 
 /** @throws as mapped by {@link operatorError} */
 function onCluster<T>(
-  { cluster }: ServiceContext,
+  { cluster }: ClusterContext & AdminContext,
   work: (cluster: ClusterChanges['membership']) => Promise<T>,
 ): Promise<T> {
   if (cluster !== undefined)
@@ -227,7 +270,11 @@ function onCluster<T>(
 }
 
 /** Also says what the caller may do, so that a client need not find out by being denied. */
-export const health: OpHandler<'health'> = (context, _, { access, principal }) => {
+export const health: OpHandler<'health', ClusterContext & AdminContext> = (
+  context,
+  _,
+  { access, principal },
+) => {
   const clusterOperations = (
     ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
   ).filter(operation => access?.may('cluster', clusterName, operation) !== false)
@@ -247,7 +294,7 @@ export const health: OpHandler<'health'> = (context, _, { access, principal }) =
 
 /** The log directories require the describe permission on the cluster, as in the metrics and in DescribeLogDirs. */
 export function healthFor(
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   access: Access | undefined,
 ): ServiceResponse<'health'> {
   const mayDescribe = access?.may('cluster', clusterName, 'describe') !== false

@@ -7,14 +7,14 @@ import type { Command } from '../../core/state/commands.ts'
 import { integrityLevel } from '../../core/state/feature-level.ts'
 import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
 import { compactedEnd, type TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 
 const proposalsInFlightMax = 100
 
 /** Idempotent. Skips partitions whose batches have not been restored yet. @throws THROTTLED during a snapshot */
 export async function restoreCompactedEnds(
-  context: ServiceContext,
+  context: HandlerContext,
   topic: TopicState,
   ends: readonly number[],
 ): Promise<void> {

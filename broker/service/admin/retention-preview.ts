@@ -3,11 +3,11 @@
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import type { ExpiringRecords } from '../../../wire/responses/topics.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 /** Counts only what the current settings would keep. */
 export async function estimateExpiring(
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   topic: TopicState,
   config: TopicState['config'],
 ): Promise<ExpiringRecords> {

@@ -13,7 +13,7 @@ import { mintedTokenLifetimeMsMax } from '../../core/security/scoped-tokens.ts'
 import { checkSubject, isMinter, jwtMinter } from '../../core/security/subject.ts'
 import { subjectsLevel } from '../../core/state/feature-level.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { HandlerContext, OpHandler } from '../context.ts'
 import { rejectionError } from '../propose.ts'
 import type { Requests } from '../requests.ts'
 
@@ -52,7 +52,7 @@ export const revokeSubject: OpHandler<'revokeSubject'> = async (context, request
 }
 
 function authorizeMinter(
-  { authenticator }: ServiceContext,
+  { authenticator }: HandlerContext,
   request: Requests['revokeSubject'],
   { access, principal }: Caller,
 ): string {
@@ -82,7 +82,7 @@ function tokenLifetimeMs(
 }
 
 async function waitUntil(
-  { broker: { clock }, timers }: ServiceContext,
+  { broker: { clock }, timers }: HandlerContext,
   time: number,
   caller: Caller,
   call: Call,

@@ -17,7 +17,7 @@ import {
 } from '../../core/security/scram.ts'
 import { aclsPerCommandMax } from '../../core/state/security/commands.ts'
 import type { Caller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { HandlerContext, OpHandler } from '../context.ts'
 import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import type { CreateTokenRequest } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'
@@ -205,7 +205,7 @@ export const setScramCredential: OpHandler<'setScramCredential'> = async (
 
 /** A password must not give the caller more than it has. @throws AUTHORIZATION_FAILED, INVALID_REQUEST */
 function checkScramUser(
-  { authorizer, broker }: ServiceContext,
+  { authorizer, broker }: HandlerContext,
   name: string,
   { access }: Caller,
 ): void {
@@ -255,7 +255,7 @@ function checkTokenId(id: string): string {
 }
 
 function expiryOf(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   { ttlMs, expiresAt }: CreateTokenRequest,
 ): number | undefined {
   if (ttlMs === undefined && expiresAt === undefined) return undefined

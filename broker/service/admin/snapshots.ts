@@ -39,7 +39,7 @@ import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/co
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { isHidden, lostOffsets, type TopicState } from '../../core/state/topics/topics.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { AdminContext, ClusterContext, OpHandler } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import type { RestoreBatchesRequest, RestoreTopicRequest } from '../requests.ts'
@@ -62,7 +62,7 @@ const jumpDaysMax = 100
 /** Records per command for an application's topic. Apply opens them all without yielding. */
 const ownedRecordsMax = 10_000
 
-export const openSnapshot: OpHandler<'openSnapshot'> = async (
+export const openSnapshot: OpHandler<'openSnapshot', ClusterContext & AdminContext> = async (
   context,
   { holdMs, security = false, force = false },
 ) => {
@@ -96,7 +96,7 @@ export const openSnapshot: OpHandler<'openSnapshot'> = async (
 
 /** The response fields of an open snapshot. */
 export function describeImage(
-  { broker, settings, version }: ServiceContext,
+  { broker, settings, version }: ClusterContext & AdminContext,
   id: string,
   { position, time, nextProducerId, openForMs, pages }: SnapshotImage,
   holdMs: number,
@@ -117,13 +117,16 @@ export function describeImage(
 }
 
 /** After a failure. If this fails too, the hold expires. */
-export async function releaseHold({ broker, logger }: ServiceContext, hold: string): Promise<void> {
+export async function releaseHold(
+  { broker, logger }: ClusterContext & AdminContext,
+  hold: string,
+): Promise<void> {
   await broker
     .propose({ type: 'releaseSnapshot', hold })
     .catch(logUnexpected(logger, 'release a snapshot hold', unavailableCodes))
 }
 
-export const readSnapshot: OpHandler<'readSnapshot'> = async (
+export const readSnapshot: OpHandler<'readSnapshot', ClusterContext & AdminContext> = async (
   { broker, snapshots },
   request,
   { output },
@@ -135,7 +138,10 @@ export const readSnapshot: OpHandler<'readSnapshot'> = async (
   return { kind: type, page }
 }
 
-export const renewSnapshot: OpHandler<'renewSnapshot'> = async (context, request) => {
+export const renewSnapshot: OpHandler<'renewSnapshot', ClusterContext & AdminContext> = async (
+  context,
+  request,
+) => {
   const { broker, settings, snapshots } = context
   const [hold, ms] = [checkId(request.snapshot, 'snapshot'), boundedHold(request.holdMs)]
   const { snapshotHoldMsMax: maxMs } = settings
@@ -146,7 +152,10 @@ export const renewSnapshot: OpHandler<'renewSnapshot'> = async (context, request
   return { until: result?.until, time: result?.time }
 }
 
-export const closeSnapshot: OpHandler<'closeSnapshot'> = async (context, { snapshot }) => {
+export const closeSnapshot: OpHandler<'closeSnapshot', ClusterContext & AdminContext> = async (
+  context,
+  { snapshot },
+) => {
   const hold = checkId(snapshot, 'snapshot')
   context.snapshots.drop(hold)
   await context.broker.undo.close(hold)
@@ -155,7 +164,10 @@ export const closeSnapshot: OpHandler<'closeSnapshot'> = async (context, { snaps
 }
 
 /** Creates a topic from its row in an archive. */
-export const restoreTopic: OpHandler<'restoreTopic'> = async (context, request) => {
+export const restoreTopic: OpHandler<'restoreTopic', ClusterContext & AdminContext> = async (
+  context,
+  request,
+) => {
   const { command, row } = checkTopicRow(context, request)
   const decision = await proposeOrThrow(context, command)
   const topic = context.broker.restoredTopics(request.restore).get(request.index)
@@ -167,7 +179,7 @@ export const restoreTopic: OpHandler<'restoreTopic'> = async (context, request) 
 
 /** @throws if this broker would not propose the topic */
 export function checkTopicRow(
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   { restore, index, page }: RestoreTopicRequest,
 ) {
   checkId(restore, 'restore')
@@ -196,7 +208,7 @@ export function checkTopicRow(
 }
 
 export async function restoreBatches(
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   request: RestoreBatchesRequest,
 ): Promise<Frame> {
   const { index, after } = request
@@ -244,7 +256,7 @@ export async function restoreBatches(
 
 /** Restores batches of an application's topic. The commands are proposed together, ahead of the next request's. */
 async function restoreOwned(
-  context: ServiceContext,
+  context: ClusterContext & AdminContext,
   hooks: TopicServiceHooks,
   command: SnapshotCommand & { readonly type: 'restoreBatches' },
 ): Promise<Frame> {
@@ -275,7 +287,7 @@ async function restoreOwned(
   return { ...decisions.at(-1)?.result, taken }
 }
 
-export const restoreState: OpHandler<'restoreState'> = async (
+export const restoreState: OpHandler<'restoreState', ClusterContext & AdminContext> = async (
   context,
   { restore, kind = '', page, nextProducerId },
 ) => {
@@ -304,7 +316,11 @@ export const restoreState: OpHandler<'restoreState'> = async (
   return { ...decision.result }
 }
 
-async function withTopicId(context: ServiceContext, restore: string, page: Uint8Array) {
+async function withTopicId(
+  context: ClusterContext & AdminContext,
+  restore: string,
+  page: Uint8Array,
+) {
   const parsed = parseOrReject(() => parseTopicStatePage(page))
   // A lagging broker may still have the topic of a dropped restore, for which the page would have no effect.
   await context.broker.fresh()
@@ -313,7 +329,7 @@ async function withTopicId(context: ServiceContext, restore: string, page: Uint8
 
 /** @returns the field for a command or a response @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
 function checkOffsetJump(
-  { broker }: ServiceContext,
+  { broker }: ClusterContext & AdminContext,
   offsetJump: number | undefined,
 ): { readonly offsetJump?: number } {
   if (offsetJump === undefined) return {}
@@ -324,7 +340,7 @@ function checkOffsetJump(
   return { offsetJump }
 }
 
-export const finishRestore: OpHandler<'finishRestore'> = async (
+export const finishRestore: OpHandler<'finishRestore', ClusterContext & AdminContext> = async (
   context,
   { restore, topics, offsetJump, asOfTime, snapshotTime, isPartial },
 ) => {
@@ -353,7 +369,10 @@ function countJumps(snapshotAgeMs: number): number {
   return 1 + Math.min(Math.max(0, Math.floor(snapshotAgeMs / dayMs)), jumpDaysMax)
 }
 
-export const dropRestore: OpHandler<'dropRestore'> = async (context, { restore }) => {
+export const dropRestore: OpHandler<'dropRestore', ClusterContext & AdminContext> = async (
+  context,
+  { restore },
+) => {
   checkId(restore, 'restore')
   const decision = await proposeOrThrow(context, { type: 'dropRestore', restore })
   return { ...decision.result }
@@ -363,7 +382,7 @@ export const dropRestore: OpHandler<'dropRestore'> = async (context, { restore }
  * The progress of a restore: `next` is the offset up to which each partition has been restored. Without `restore`,
  * lists the unfinished ones.
  */
-export const describeRestore: OpHandler<'describeRestore'> = async (
+export const describeRestore: OpHandler<'describeRestore', ClusterContext & AdminContext> = async (
   context,
   { restore, from = 0, application, page, offsetJump },
 ) => {
@@ -400,7 +419,7 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
   }
 }
 
-async function listUnfinished({ broker }: ServiceContext): Promise<Frame> {
+async function listUnfinished({ broker }: ClusterContext & AdminContext): Promise<Frame> {
   await broker.fresh()
   const restores = new Map<string, { topics: number; bytes: number }>()
   for (const { partitions, restore } of broker.hiddenTopics()) {
@@ -428,7 +447,11 @@ function rowsOf(kind: string, page: Uint8Array) {
 }
 
 /** Finds a topic of the restore. A broker always knows the topics whose creation it acknowledged. */
-export function restoredTopic(context: ServiceContext, restore: string, index: number): TopicState {
+export function restoredTopic(
+  context: ClusterContext & AdminContext,
+  restore: string,
+  index: number,
+): TopicState {
   const topic = context.broker.restoredTopics(restore).get(index)
   if (topic !== undefined) return topic
   // Retriable: another broker may have created it, and this one has not caught up yet.

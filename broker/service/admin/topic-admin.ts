@@ -18,7 +18,7 @@ import {
   type TopicState,
 } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { ClusterContext, OpHandler } from '../context.ts'
 import { watchReadersOf } from '../groups/failure-reports.ts'
 import { acceptedOrThrow, noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import { asOfPosition } from '../read/as-of.ts'
@@ -54,7 +54,7 @@ import {
 import { checkTopicQuota, ownerKey, ownerOf, ownership, settableConfig } from './topic-quota.ts'
 
 export async function createTopic(
-  context: ServiceContext,
+  context: ClusterContext,
   request: CreateTopicRequest,
   caller: Caller,
 ): Promise<HandlerResponse<'createTopic'>> {
@@ -93,7 +93,11 @@ export async function createTopic(
   })
 }
 
-export const deleteTopic: OpHandler<'deleteTopic'> = async (context, request, caller) => {
+export const deleteTopic: OpHandler<'deleteTopic', ClusterContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const { topic: name } = request
   const prepare = (): Promise<number> => topicIdFor(context, request)
   return runOnLane(context, request, caller, prepare, async (producer, topicId) => {
@@ -114,7 +118,11 @@ export const deleteTopic: OpHandler<'deleteTopic'> = async (context, request, ca
   })
 }
 
-export const alterTopic: OpHandler<'alterTopic'> = async (context, request, caller) => {
+export const alterTopic: OpHandler<'alterTopic', ClusterContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const { topic, partitions } = request
   const prepare = (): Promise<Change> => changeOf(context, request)
   if (request.dryRun === true) return { topic, config: (await prepare()).config }
@@ -142,7 +150,7 @@ export const alterTopic: OpHandler<'alterTopic'> = async (context, request, call
 type Change = Command & { readonly type: 'alterTopic' | 'addPartitions' }
 
 /** Validates an `alterTopic` request. @throws INVALID_PARTITIONS, INVALID_CONFIG, QUOTA_EXCEEDED */
-async function changeOf(context: ServiceContext, request: AlterTopicRequest): Promise<Change> {
+async function changeOf(context: ClusterContext, request: AlterTopicRequest): Promise<Change> {
   const { partitions, unset = [] } = request
   const topicId = await topicIdFor(context, request)
   const source = request.fromKafka === true ? 'kafka' : 'native'
@@ -174,7 +182,7 @@ async function changeOf(context: ServiceContext, request: AlterTopicRequest): Pr
 
 /** Partitions count against the quota of the topic's creator. @throws QUOTA_EXCEEDED */
 function checkPartitionQuota(
-  { broker, load }: ServiceContext,
+  { broker, load }: ClusterContext,
   topicId: number,
   partitions: number,
 ): void {
@@ -186,7 +194,11 @@ function checkPartitionQuota(
 }
 
 /** Deletes records of one partition below an offset, like Kafka's DeleteRecords. */
-export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request, caller) => {
+export const deleteRecords: OpHandler<'deleteRecords', ClusterContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
   const forced = await endsLoss(context, topic, partition, request.before)
@@ -220,7 +232,7 @@ export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request
 
 /** Whether an application owns the topic, and an unreadable range ends at `offset` or is already deleted. */
 async function endsLoss(
-  context: ServiceContext,
+  context: ClusterContext,
   topic: TopicState,
   partition: number,
   offset: number,
@@ -235,7 +247,11 @@ async function endsLoss(
   )
 }
 
-export const listTopics: OpHandler<'listTopics'> = async (context, _request, { access }) => {
+export const listTopics: OpHandler<'listTopics', ClusterContext> = async (
+  context,
+  _request,
+  { access },
+) => {
   await context.broker.fresh()
   const all = [...context.broker.topics()]
   const visible =
@@ -259,7 +275,7 @@ export const listTopics: OpHandler<'listTopics'> = async (context, _request, { a
  * shown only to callers that may describe the cluster, so that ordinary consumers do not learn principal names.
  */
 export async function describeTopic(
-  context: ServiceContext,
+  context: ClusterContext,
   { topic: name, allowStale = false, brief = false, ifAltered }: DescribeTopicRequest,
   { access }: Caller,
 ): Promise<HandlerResponse<'describeTopic'>> {
@@ -309,14 +325,14 @@ export async function describeTopic(
   return { ...description, partitions, expiring }
 }
 
-function publicConfig(context: ServiceContext, { config }: TopicState): TopicState['config'] {
+function publicConfig(context: ClusterContext, { config }: TopicState): TopicState['config'] {
   const { topicSettings } = context.applications
   return Object.fromEntries(Object.entries(config).filter(([key]) => topicSettings[key]?.isPublic))
 }
 
 /** The response fields that the topic's settings imply. */
 function impliedFields(
-  context: ServiceContext,
+  context: ClusterContext,
   { config }: TopicState,
   op: 'listTopics' | 'describeTopic',
 ): object {
@@ -326,7 +342,7 @@ function impliedFields(
 }
 
 export async function listOffsets(
-  context: ServiceContext,
+  context: ClusterContext,
   { topic: name, partition: requested, at, asOf: position }: ListOffsetsRequest,
 ): Promise<ServiceResponse<'listOffsets'>> {
   const { broker } = context
@@ -352,7 +368,7 @@ export async function listOffsets(
 }
 
 export async function initProducer(
-  context: ServiceContext,
+  context: ClusterContext,
   { producerId, producerEpoch, transactionalId }: InitProducerRequest,
   caller: Caller,
 ): Promise<ServiceResponse<'initProducer'>> {
@@ -386,7 +402,7 @@ const noTopic = 0
  * may be a retry of the one that deleted it, and then has a cached response.
  */
 async function topicIdFor(
-  context: ServiceContext,
+  context: ClusterContext,
   { topic, producer }: Requests['deleteTopic'],
 ): Promise<number> {
   try {
@@ -405,7 +421,7 @@ function withName(decision: ProposalResult, topic: string): ProposalResult {
 }
 
 /** Finds the topic after catching up with everything acknowledged before the request. */
-async function currentTopic(context: ServiceContext, name: string): Promise<TopicState> {
+async function currentTopic(context: ClusterContext, name: string): Promise<TopicState> {
   checkTopicName(name)
   await context.broker.fresh()
   return context.topics.find(name)

@@ -18,7 +18,7 @@ import {
 } from '../../core/config/topic-settings.ts'
 import { historyLevel, kafka4Level, keyIndexLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
 import { messageBytesMax } from '../write/record-limits.ts'
 import { ownerKey } from './topic-quota.ts'
@@ -29,7 +29,7 @@ type Config = TopicState['config']
  * Keys that can have an effect. Kafka clients set the others anyway and expect to read them back, so those are stored
  * for Kafka clients and rejected for native ones.
  */
-const topicConfigKeys = ({ applications: { topicSettings } }: ServiceContext): string[] =>
+const topicConfigKeys = ({ applications: { topicSettings } }: HandlerContext): string[] =>
   Object.keys(topicSettings).filter(key => topicSettings[key]?.doc !== undefined)
 
 /** Keys that accept any Java long and store it unchanged. Snapshots of 0.6.0 may have values below their minimum. */
@@ -47,7 +47,7 @@ export type ConfigSource = 'native' | 'kafka' | 'stored'
 
 /** Converts a config to its stored form. @throws INVALID_CONFIG for unknown keys and out-of-range values */
 export function topicConfigOf(
-  context: ServiceContext,
+  context: HandlerContext,
   input: Configuration = {},
   source: ConfigSource = 'native',
 ): Record<string, string> {
@@ -89,7 +89,7 @@ export function topicConfigOf(
 
 /** Validates the keys that a native client resets. @throws INVALID_CONFIG */
 export function checkUnset(
-  context: ServiceContext,
+  context: HandlerContext,
   unset: readonly string[],
   config: Config,
 ): void {
@@ -132,7 +132,7 @@ export function checkCompactionLags(change: Config, config: Config = change): vo
 }
 
 /** The `settings` of `describeTopic`: those in effect, and the topic's own that have no effect. */
-export function settingsOf(context: ServiceContext, config: Config): readonly SettingEntry[] {
+export function settingsOf(context: HandlerContext, config: Config): readonly SettingEntry[] {
   const bytesMax = messageBytesMax(context, { config })
   return describeTopicSettings(context.applications.topicSettings, context.settings, config)
     .filter(({ source, noEffect }) => source === 'topic' || noEffect === undefined)
@@ -149,7 +149,7 @@ export function settingsOf(context: ServiceContext, config: Config): readonly Se
 
 /** The response field that names the settings of `config` that do not apply as given. */
 export function configWarnings(
-  context: ServiceContext,
+  context: HandlerContext,
   config: Config,
 ): ConfigWarnings | undefined {
   const warnings = settingsOf(context, config).flatMap(({ name, note }) =>
@@ -159,7 +159,7 @@ export function configWarnings(
 }
 
 /** Suggestions: the keys with the same first word as `key`, or all keys if there are none. */
-function suggestKeys(context: ServiceContext, key: string): string {
+function suggestKeys(context: HandlerContext, key: string): string {
   const [first = ''] = key.toLowerCase().split(/[._-]/)
   const keys = topicConfigKeys(context)
   const near =

@@ -9,7 +9,7 @@ import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { callBrokers } from '../share/call-brokers.ts'
 import { checkGroupName } from '../validation.ts'
 import { type Counter, countFailure } from './count-failure.ts'
@@ -19,7 +19,10 @@ type Failure = Unbranded<GroupFailure>
 
 const verb = 'group.failures'
 
-export const reportFailures: OpHandler<'reportFailures'> = (context, request) => {
+export const reportFailures: OpHandler<'reportFailures', GroupContext & ClusterContext> = (
+  context,
+  request,
+) => {
   const group = checkGroupName(request.group)
   for (const { topic } of request.failures) checkTopicName(replayedTopicName(topic))
   for (const failure of request.failures) countFailure(context, group, failure)
@@ -27,7 +30,10 @@ export const reportFailures: OpHandler<'reportFailures'> = (context, request) =>
 }
 
 /** Omits a failure whose latest record is in a topic that the caller may not describe. */
-export const describeFailures: OpHandler<'describeFailures'> = async (context, request, caller) => {
+export const describeFailures: OpHandler<
+  'describeFailures',
+  GroupContext & ClusterContext
+> = async (context, request, caller) => {
   const group = checkStoredGroupName(context, request.group)
   const replies = await callBrokers(context, verb, { group })
   // A broker that is down, or runs an earlier release, has no counts.
@@ -46,7 +52,7 @@ export const describeFailures: OpHandler<'describeFailures'> = async (context, r
 }
 
 /** Responds to the other brokers. @returns a function that ends this */
-export function serveFailures(context: ServiceContext): () => void {
+export function serveFailures(context: GroupContext & ClusterContext): () => void {
   const stop = context.cluster?.net.handle(verb, async (_, { group }) => ({
     failures: typeof group === 'string' ? localFailures(context, group) : [],
   }))

@@ -21,7 +21,7 @@ import {
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 import type { ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
 import { openReservedGroup } from '../share/reserved-group.ts'
@@ -32,7 +32,11 @@ import { type ClassicOwner, classicOwners } from './classic-groups.ts'
 import { checkStoredGroupName } from './groups.ts'
 
 /** With `topic`, lists the groups that read it, each with its lag on that topic. */
-export const listGroups: OpHandler<'listGroups'> = async (context, { topic }, { access }) => {
+export const listGroups: OpHandler<'listGroups', GroupContext & ClusterContext> = async (
+  context,
+  { topic },
+  { access },
+) => {
   const { broker } = context
   if (topic !== undefined) access?.require('topic', topic, 'describe')
   await broker.fresh()
@@ -64,7 +68,11 @@ export const listGroups: OpHandler<'listGroups'> = async (context, { topic }, { 
 }
 
 /** Omits topics that the caller may not describe. */
-export const describeGroup: OpHandler<'describeGroup'> = async (context, request, { access }) => {
+export const describeGroup: OpHandler<'describeGroup', GroupContext & ClusterContext> = async (
+  context,
+  request,
+  { access },
+) => {
   const { broker } = context
   const name = checkStoredGroupName(context, request.group)
   await broker.fresh()
@@ -88,7 +96,7 @@ export const describeGroup: OpHandler<'describeGroup'> = async (context, request
 
 /** `to` is a start position as in a read, or `{ shift: N }` relative to each current offset. */
 export async function resetOffsets(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   {
     group: groupName,
     topics,
@@ -156,7 +164,7 @@ export async function resetOffsets(
 
 /** A request may name a topic thousands of times. */
 async function distinctPartitions(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   group: string,
   topics: NonNullable<ResetOffsetsRequest['topics']>,
 ): Promise<readonly PartitionState[]> {
@@ -168,7 +176,7 @@ async function distinctPartitions(
 }
 
 function nativeMembers(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   group: Group,
 ): readonly GroupMemberDescription[] {
   return membersOf(group).map(member => ({
@@ -186,7 +194,7 @@ function nativeMembers(
 
 /** Members that use Kafka's classic protocol. They are shown on the coordinator's node. */
 function classicMembers(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   group: Group,
 ): readonly GroupMemberDescription[] {
   const owners = [...classicOwners(broker, group).values()]
@@ -218,7 +226,7 @@ function reads({ offsets, claims, classic }: Group, { id, name }: TopicState): b
 }
 
 /** Records that the group has not committed, in all topics or in the one with the id `only`. */
-function lagOf({ broker }: ServiceContext, group: Group, only?: number): number {
+function lagOf({ broker }: GroupContext & ClusterContext, group: Group, only?: number): number {
   let sum = 0
   for (const [topicId, topicOffsets] of group.offsets)
     if (only === undefined || topicId === only)
@@ -229,7 +237,7 @@ function lagOf({ broker }: ServiceContext, group: Group, only?: number): number 
 
 /** The partitions that the group owns or has committed, sorted by topic and partition. */
 async function describePartitions(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   group: Group,
 ): Promise<readonly Unbranded<GroupPartition>[]> {
   const owners = classicOwners(context.broker, group)
@@ -251,7 +259,7 @@ async function describePartitions(
 
 /** Undefined if the partition no longer exists. */
 function describePartition(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   group: Group,
   owners: ReadonlyMap<string, ClassicOwner>,
   replayTopics: ReadonlyMap<string, TopicState>,
@@ -292,7 +300,7 @@ function stateOf(group: Group): 'empty' | 'stable' | 'rebalancing' {
   return isReconciled(group) ? 'stable' : 'rebalancing'
 }
 
-function existingGroup({ broker }: ServiceContext, name: string): Group {
+function existingGroup({ broker }: GroupContext & ClusterContext, name: string): Group {
   const group = broker.group(name)
   if (group !== undefined) return group
   throw new LogloomError('UNKNOWN_GROUP', `group ${name} does not exist`, { group: name })
@@ -305,7 +313,7 @@ function requireRead(access: Access | undefined, topic: string): void {
 }
 
 function committedPartitions(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   group: Group | undefined,
 ): readonly PartitionState[] {
   return [...(group?.offsets ?? [])].flatMap(([topicId, topicOffsets]) =>
@@ -318,7 +326,7 @@ function committedPartitions(
 
 /** Resolves an element of `topics`: a name, or `{ topic, partitions }`. Older brokers accept only names. */
 function partitionsOf(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   group: string,
   selection: TopicPartitions,
 ): readonly PartitionState[] {
@@ -339,7 +347,7 @@ function partitionsOf(
 }
 
 async function targetOf(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   to: ResetOffsetsRequest['to'],
   state: PartitionState,
   from: number | undefined,

@@ -9,7 +9,7 @@ import {
 } from '../../core/state/groups/group-configs.ts'
 import { recordLocksMax } from '../../core/state/share/share-partition.ts'
 import { deliveryCountLimitMax, recordLockDurationMsMax } from '../../core/state/share-limits.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 export interface GroupSettings {
   readonly consumerSessionTimeoutMs: number
@@ -138,7 +138,7 @@ export function defaultOf({ default: value }: GroupConfigDef, settings: Settings
 }
 
 /** The group's own configs, or else the defaults. The group need not exist. */
-export function groupSettings({ broker, settings }: ServiceContext, group: string): GroupSettings {
+export function groupSettings({ broker, settings }: HandlerContext, group: string): GroupSettings {
   return settingsOf(broker.groupConfigs.get(group) ?? {}, settings)
 }
 

@@ -19,7 +19,7 @@ import type { GroupCommit, OffsetCommit, StartRule } from '../../core/state/grou
 import { type Assignor, assignors, type MemberClient } from '../../core/state/groups/group.ts'
 import { checkPattern } from '../../core/state/groups/pattern.ts'
 import type { MemberCaller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { mayJoin } from '../permissions.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from '../requests.ts'
@@ -36,7 +36,7 @@ const rebalanceTimeoutMsDefault = 300_000
 
 /** Joins a group, or attaches this connection to an existing member. */
 export async function joinGroup(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   request: JoinGroupRequest,
   caller: MemberCaller,
 ): Promise<ServiceResponse<'joinGroup'>> {
@@ -128,7 +128,7 @@ export async function joinGroup(
 
 /** Without this field, the member resolves and commits its own start offsets. @throws INVALID_REQUEST */
 function startField(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   { autoOffsetReset: reset, excluded = [] }: JoinGroupRequest,
 ): { readonly start?: StartRule } {
   if (reset === undefined) return {}
@@ -143,7 +143,7 @@ function startField(
 
 /** The fields of a join that identify the client; none until all brokers can store them. */
 export function clientFields(
-  { broker }: ServiceContext,
+  { broker }: GroupContext & ClusterContext,
   clientId: string,
   host: string,
 ): { readonly client?: MemberClient } {
@@ -152,7 +152,7 @@ export function clientFields(
 }
 
 export async function leaveGroup(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   request: Requests['leaveGroup'],
   caller: MemberCaller,
 ): Promise<ServiceResponse<'leaveGroup'>> {
@@ -169,7 +169,10 @@ export async function leaveGroup(
 }
 
 /** Releases revoked partitions to their next owners. */
-export const releasePartitions: OpHandler<'releasePartitions'> = async (context, request) => {
+export const releasePartitions: OpHandler<
+  'releasePartitions',
+  GroupContext & ClusterContext
+> = async (context, request) => {
   const [group, memberId] = [checkGroupName(request.group), checkMemberId(request.memberId)]
   const partitions: [number, number, number][] = []
   for (const { topic: name, partition, generation } of boundedRows(
@@ -183,14 +186,20 @@ export const releasePartitions: OpHandler<'releasePartitions'> = async (context,
   return {}
 }
 
-export const commitOffsets: OpHandler<'commitOffsets'> = async (context, request) => {
+export const commitOffsets: OpHandler<'commitOffsets', GroupContext & ClusterContext> = async (
+  context,
+  request,
+) => {
   const commit = await commitOf(context, request)
   const decision = await proposeOrThrow(context, { type: 'commitOffsets', ...commit })
   countCommit(context, commit.group)
   return { lsn: decision.lsn }
 }
 
-export function countCommit({ stats, settings }: ServiceContext, group: string): void {
+export function countCommit(
+  { stats, settings }: GroupContext & ClusterContext,
+  group: string,
+): void {
   const { groupCommits } = stats
   const isKnown = groupCommits.has(group) || groupCommits.size < settings.metricsTopicsMax
   const name = isKnown ? group : '_other'
@@ -199,7 +208,7 @@ export function countCommit({ stats, settings }: ServiceContext, group: string):
 
 /** Also used by publish. @throws INVALID_REQUEST, UNKNOWN_TOPIC, LIMIT_EXCEEDED */
 export async function commitOf(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   request: CommitRequest,
 ): Promise<GroupCommit> {
   const group = checkGroupName(request.group)
@@ -226,7 +235,11 @@ export async function commitOf(
 }
 
 /** Returns only the offsets of topics that the caller may describe. */
-export const fetchOffsets: OpHandler<'fetchOffsets'> = async (context, request, { access }) => {
+export const fetchOffsets: OpHandler<'fetchOffsets', GroupContext & ClusterContext> = async (
+  context,
+  request,
+  { access },
+) => {
   const name = checkStoredGroupName(context, request.group)
   await context.broker.fresh()
   const group = context.broker.group(name)
@@ -240,7 +253,11 @@ export const fetchOffsets: OpHandler<'fetchOffsets'> = async (context, request, 
   return { offsets }
 }
 
-export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request, caller) => {
+export const deleteGroup: OpHandler<'deleteGroup', GroupContext & ClusterContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const group = checkStoredGroupName(context, request.group)
   await requireNoShareConsumers(context, group)
   await context.broker.fresh()
@@ -255,7 +272,10 @@ export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request, ca
 }
 
 /** Also accepts the empty name if Kafka clients have committed offsets for it. @throws INVALID_GROUP */
-export function checkStoredGroupName({ broker }: ServiceContext, name: string): string {
+export function checkStoredGroupName(
+  { broker }: GroupContext & ClusterContext,
+  name: string,
+): string {
   return broker.group(name) === undefined ? checkGroupName(name) : name
 }
 

@@ -17,7 +17,7 @@ import { claimKey } from '../../core/state/groups/claim.ts'
 import type { Member } from '../../core/state/groups/group.ts'
 import type { MemberView } from '../../core/state/groups/member-view.ts'
 import type { MemberCaller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { GroupContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 import { memberKey } from './memberships.ts'
 
@@ -44,7 +44,7 @@ export interface MembershipOptions {
 }
 
 export class Membership {
-  private readonly context: ServiceContext
+  private readonly context: GroupContext
   private readonly caller: MemberCaller
   private readonly options: MembershipOptions
   private readonly stops: (() => void)[]
@@ -55,7 +55,7 @@ export class Membership {
   private readonly withheld = new Map<string, Assigned[number]>()
   private cancelCheck: (() => void) | undefined
 
-  constructor(context: ServiceContext, caller: MemberCaller, options: MembershipOptions) {
+  constructor(context: GroupContext, caller: MemberCaller, options: MembershipOptions) {
     this.context = context
     this.caller = caller
     this.options = options

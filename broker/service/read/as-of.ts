@@ -1,11 +1,11 @@
 // Validates the log position of a point-in-time read (protocol.md 6.5).
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 /** Returns the position, if any, once it is applied here. @throws OFFSET_OUT_OF_RANGE beyond the end of the log */
 export async function asOfPosition(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   position: number | undefined,
 ): Promise<number | undefined> {
   if (position === undefined || position <= broker.applied) return position

@@ -4,7 +4,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Decoded, DecodedFields, Resolution } from '../../../wire/schemas.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ReadContext } from '../context.ts'
 import type { Requests } from '../requests.ts'
 import type { HandlerResponse } from '../responses.ts'
 
@@ -13,7 +13,7 @@ const resultOverheadBytes = 100
 
 /** Responds with the results of the first records, at least one. @throws INVALID_CONFIG */
 export async function decodeRecords(
-  { schemas }: ServiceContext,
+  { schemas }: ReadContext,
   { topic, records, output, readers: ids }: Requests['decodeRecords'],
   caller: Caller,
   call: Call,

@@ -15,7 +15,7 @@ import { withinQuota } from '../../core/load/read-quota.ts'
 import { cursorBytes, type IndexCursor } from '../../core/state/index/index-cursor.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ReadContext } from '../context.ts'
 import type { FetchManyRequest } from '../requests.ts'
 import { asOfPosition } from './as-of.ts'
 import { findFetched, maxBytesDefault } from './fetch.ts'
@@ -54,7 +54,7 @@ const storedFormat = readFormat({ stored: true })
 const sweeps = new WeakMap<Caller, Map<string, Sweep>>()
 
 export async function fetchMany(
-  context: ServiceContext,
+  context: ReadContext,
   request: FetchManyRequest,
   caller: Caller,
   call: Call,
@@ -69,7 +69,7 @@ export async function fetchMany(
 }
 
 export async function sweepPartitions(
-  context: ServiceContext,
+  context: ReadContext,
   { view, topic, key: viewKey, check }: SweptTopic,
   request: Omit<FetchManyRequest, 'topic'>,
   caller: Caller,
@@ -177,7 +177,7 @@ function takeSweep(caller: Caller, key: string): Sweep {
   return sweep ?? { cursors: new Map(), ends: new Map(), reservation: undefined }
 }
 
-function keepSweep({ readAhead }: ServiceContext, caller: Caller, key: string, sweep: Sweep): void {
+function keepSweep({ readAhead }: ReadContext, caller: Caller, key: string, sweep: Sweep): void {
   // A concurrent request may have left one.
   takeSweep(caller, key)
   const drop = (): void => void takeSweep(caller, key)

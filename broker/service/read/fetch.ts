@@ -10,7 +10,7 @@ import type { PastRange } from '../../core/state/topics/past.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ReadContext } from '../context.ts'
 import type { FetchRequest } from '../requests.ts'
 import type { CatchUp } from '../topic-directory.ts'
 import { managerOf } from '../topic-hooks.ts'
@@ -35,7 +35,7 @@ export interface FetchOptions {
 }
 
 export async function fetch(
-  context: ServiceContext,
+  context: ReadContext,
   request: FetchRequest,
   caller: Caller,
   call: Call,
@@ -133,7 +133,7 @@ export interface FetchedTopic {
 
 /** @throws UNKNOWN_TOPIC, AUTHORIZATION_FAILED */
 export async function findFetched(
-  context: ServiceContext,
+  context: ReadContext,
   name: string,
   asOf: number | undefined,
   caller: Caller,
@@ -163,7 +163,7 @@ export async function findFetched(
 
 /** Resolves the start offset. If it depends on the end of the partition, the broker catches up with the log first. */
 export async function startOffset(
-  context: ServiceContext,
+  context: ReadContext,
   spec: OffsetSpec,
   topic: TopicState,
   partition: number,

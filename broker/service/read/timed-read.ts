@@ -4,7 +4,7 @@
 // The first step is always awaited, so that a client with a short deadline still makes progress.
 
 import { detachFromCache, type ReadResult } from '../../core/engine/read/reader.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import { countRecords } from './items.ts'
 
 /** Uncached batches in each step. Together they are about as many as one unlimited read returns. */
@@ -33,7 +33,7 @@ export interface TimedRead {
 
 /** Like {@link StateView.read}, with the same errors and the same lifetime of the result. */
 export function readInTime(
-  context: ServiceContext,
+  context: HandlerContext,
   request: TimedRead,
 ): ReadResult | Promise<ReadResult> {
   const { from, maxBytes, recordsMax } = request
@@ -42,7 +42,7 @@ export function readInTime(
 }
 
 async function readOn(
-  context: ServiceContext,
+  context: HandlerContext,
   { deadline, maxBytes, read, recordsMax }: TimedRead,
   first: ReadResult,
 ): Promise<ReadResult> {

@@ -5,7 +5,7 @@
 
 import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 const unusedMsMax = 60_000
 
@@ -13,7 +13,7 @@ const activities = new WeakMap<ShareGroup, ShareActivity>()
 
 /** The group's activity, which is kept for at least `waitMs` and a minute. */
 export function activityOf(
-  context: ServiceContext,
+  context: HandlerContext,
   group: ShareGroup,
   waitMs: number,
 ): ShareActivity {
@@ -24,7 +24,7 @@ export function activityOf(
 }
 
 export class ShareActivity {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly group: ShareGroup
   /** The partitions that may be active, with their `topicPartitionKey`, in the order in which they are served. */
   private readonly active = new Map<PartitionState, string>()
@@ -34,7 +34,7 @@ export class ShareActivity {
   private resets: number
   private expiresMs = 0
 
-  constructor(context: ServiceContext, group: ShareGroup) {
+  constructor(context: HandlerContext, group: ShareGroup) {
     this.context = context
     this.group = group
     this.resets = group.resets

@@ -8,12 +8,12 @@ import { actionsLevel } from '../../core/state/feature-level.ts'
 import type { ShareGroup } from '../../core/state/share/share-group.ts'
 import type { SharePartition } from '../../core/state/share/share-partition.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ClusterContext } from '../context.ts'
 import { fetchShareConsumers, type ShareConsumers, shareMembersOf } from './share-members.ts'
 
 /** `only` limits the lag to the topic with this id. */
 export function shareListing(
-  context: ServiceContext,
+  context: ClusterContext,
   group: ShareGroup,
   consumers: ShareConsumers,
   only?: number,
@@ -27,7 +27,7 @@ export function shareListing(
 }
 
 export async function shareDescription(
-  context: ServiceContext,
+  context: ClusterContext,
   group: ShareGroup,
   isVisible: (topic: string) => boolean,
 ): Promise<Unbranded<ShareGroupDescription>> {
@@ -83,7 +83,7 @@ export function expiredRecords(broker: BrokerCore, share: SharePartition): numbe
 
 /** The partitions that a share group reads; undefined if the group does not exist. */
 export function sharePartitions(
-  { broker }: ServiceContext,
+  { broker }: ClusterContext,
   group: ShareGroup | undefined,
 ): readonly PartitionState[] | undefined {
   if (group === undefined) return undefined

@@ -13,11 +13,11 @@ import {
 } from '../../core/state/share/commands.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { delayedRecordsMax } from '../../core/state/share/share-partition.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 /** Splits acknowledgments into those that are accepted and those that would exceed the delay limit. */
 export function applyDelayLimit(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   { group: name, memberId, acks }: ShareAck,
 ): { readonly accepted: readonly AckRun[]; readonly tooMany: readonly AckRun[] } {
   const group = broker.shareGroup(name)
@@ -49,7 +49,7 @@ export function applyDelayLimit(
 }
 
 export function tooManyDelays(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   [topicId, partition]: AckRun,
 ): LogloomError {
   const topic = broker.deliveredTopic(topicId)?.name ?? ''

@@ -17,7 +17,7 @@ import type { Acquired } from '../../core/state/share/acquisition.ts'
 import type { OffsetRun } from '../../core/state/share/commands.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { Call } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ReadContext, ShareContext } from '../context.ts'
 import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from '../read/items.ts'
 import { forTopic } from '../write/record-limits.ts'
 
@@ -55,7 +55,7 @@ interface Reply {
 
 /** @throws MESSAGE_TOO_LARGE if there are only records that the format cannot represent */
 export async function deliver(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   member: Member,
   acquiredRuns: readonly AcquiredRun[],
   format: ReadFormat,
@@ -99,7 +99,7 @@ export async function deliver(
 
 /** The batches that contain the runs (each once), or the records themselves. Deleted records become gaps. */
 async function itemsOf(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   reply: Reply,
   runs: PartitionRuns,
 ): Promise<{ readonly items: readonly Frame[]; readonly acquired: readonly Acquired[] }> {
@@ -168,7 +168,7 @@ function before(read: ReadResult, end: number): ReadResult {
  * complement of `runs`.
  */
 async function releaseUndelivered(
-  { broker, logger }: ServiceContext,
+  { broker, logger }: ReadContext & ShareContext,
   { group: name, memberId }: Member,
   runs: readonly OffsetRun[],
 ): Promise<void> {

@@ -11,7 +11,7 @@ import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../core/state/share-limits.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { OpHandler, ReadContext, ShareContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { readFormat } from '../read/items.ts'
 import type { ShareFetchRequest } from '../requests.ts'
@@ -28,7 +28,12 @@ const maxWaitMsDefault = 500
 const pendingFetches = new WeakMap<Caller, Map<string, AbortController>>()
 
 /** Acquires records and locks them for the member. It long-polls like `fetch`. */
-export const shareFetch: OpHandler<'shareFetch'> = async (context, request, caller, call) => {
+export const shareFetch: OpHandler<'shareFetch', ReadContext & ShareContext> = async (
+  context,
+  request,
+  caller,
+  call,
+) => {
   const { broker, settings } = context
   const name = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
@@ -88,7 +93,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
 
 /** Below `actionsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
 function isolationOf(
-  { broker }: ServiceContext,
+  { broker }: ReadContext & ShareContext,
   request: ShareFetchRequest,
 ): Isolation | undefined {
   if (request.isolation === undefined) return undefined
@@ -103,7 +108,7 @@ function isolationOf(
 
 /** The response fields for a member that asked for isolation. */
 function isolationFields(
-  { broker }: ServiceContext,
+  { broker }: ReadContext & ShareContext,
   group: string,
   { acquired, expiredLocks, expired }: Polled,
 ) {
@@ -122,7 +127,7 @@ function isolationFields(
 
 /** Requested topics that the group is not subscribed to, for example after a topic was deleted and recreated. */
 function unsubscribedTopics(
-  { broker }: ServiceContext,
+  { broker }: ReadContext & ShareContext,
   group: string,
   topics: readonly string[] = [],
 ): readonly string[] {
@@ -132,7 +137,7 @@ function unsubscribedTopics(
 
 /** Names the first unfinished record of a paused topic, if there is one. */
 function pausedField(
-  context: ServiceContext,
+  context: ReadContext & ShareContext,
   name: string,
   names: readonly string[] | undefined,
 ): Frame {
@@ -154,7 +159,7 @@ function pausedField(
 
 /** The group's topics, restricted to the requested ones. A member that takes replays also gets their replay topics. */
 function subscribedTopics(
-  { broker }: ServiceContext,
+  { broker }: ReadContext & ShareContext,
   group: ShareGroup,
   { replays, topics: names }: Pick<ShareFetchRequest, 'replays' | 'topics'>,
 ): readonly TopicState[] {

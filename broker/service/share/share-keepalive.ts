@@ -7,7 +7,7 @@
 import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import type { ShareGroup } from '../../core/state/share/share-group.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 const keepalivesPerRetention = 4
 
@@ -15,14 +15,14 @@ const keepalivesPerRetention = 4
 const inFlight = new WeakMap<BrokerCore, Set<string>>()
 
 export function msUntilKeepalive(
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   { usedAt }: ShareGroup,
 ): number {
   return Math.max(0, usedAt + settings.offsetsRetentionMs / keepalivesPerRetention - broker.now)
 }
 
 /** Proposes a keepalive in the background, if one is due. */
-export function keepAlive(context: ServiceContext, group: ShareGroup, memberId: string): void {
+export function keepAlive(context: HandlerContext, group: ShareGroup, memberId: string): void {
   if (msUntilKeepalive(context, group) > 0) return
   const { broker } = context
   const names = inFlight.get(broker) ?? new Set()

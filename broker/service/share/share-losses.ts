@@ -6,12 +6,12 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
 import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import { gapItem } from '../read/items.ts'
 
 /** Call before acquiring records, and call the result afterwards to get the skipped gaps. */
 export function watchLosses(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   group: ShareGroup,
   partitions: readonly (readonly [topicId: number, partition: number])[],
 ): (acquired: readonly AcquiredRun[]) => readonly Frame[] {

@@ -5,7 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { StateView } from '../../core/api.ts'
 import { holdersIn, type ShareGroup } from '../../core/state/share/share-group.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ClusterContext } from '../context.ts'
 
 /** A member that uses Kafka's protocol. */
 export type ShareConsumer = {
@@ -31,7 +31,7 @@ const timeoutMs = 1000
 const coordinated = new WeakMap<StateView, ShareConsumers>()
 
 /** Publishes the consumers that this broker coordinates. @returns a function that ends this */
-export function serveShareConsumers(context: ServiceContext, local: ShareConsumers): () => void {
+export function serveShareConsumers(context: ClusterContext, local: ShareConsumers): () => void {
   const { broker, cluster } = context
   coordinated.set(broker, local)
   const stop = cluster?.net.handle(verb, async (_, { group }) => {
@@ -45,7 +45,7 @@ export function serveShareConsumers(context: ServiceContext, local: ShareConsume
 
 /** Fetches the consumers of one group, or of all. A coordinator that is down or an earlier release has none. */
 export async function fetchShareConsumers(
-  { broker, cluster, nodes }: ServiceContext,
+  { broker, cluster, nodes }: ClusterContext,
   group?: string,
 ): Promise<ShareConsumers> {
   if (group === undefined && broker.shareGroups()[Symbol.iterator]().next().done) return () => []
@@ -88,7 +88,7 @@ export function shareMembersOf(
 
 /** For changes that need an empty group. The state machine checks only for locks. @throws GROUP_NOT_EMPTY */
 export async function requireNoShareConsumers(
-  context: ServiceContext,
+  context: ClusterContext,
   group: string,
 ): Promise<void> {
   if (context.broker.group(group) !== undefined) return

@@ -22,7 +22,7 @@ import {
 } from '../../core/state/share-limits.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'
 import { appendOrTimeout } from '../read/fetch.ts'
 import { remainingBytes, smallReadBytes } from '../read/read-size.ts'
@@ -79,7 +79,7 @@ export interface Polled extends Omit<AcquireRecordsResult, 'taken'> {
  * @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL, AUTHORIZATION_FAILED, LOG_UNAVAILABLE …
  */
 export async function pollShareGroup(
-  context: ServiceContext,
+  context: HandlerContext,
   caller: Caller,
   call: Call,
   options: PollOptions,
@@ -93,7 +93,7 @@ export async function pollShareGroup(
 }
 
 async function poll(
-  context: ServiceContext,
+  context: HandlerContext,
   caller: Caller,
   call: Call,
   waiter: ShareWaiter,
@@ -208,7 +208,7 @@ async function poll(
 }
 
 /** The topics that are neither paused nor at their limit, their allowed records, and when a rate allows more. */
-function allowedTopics({ broker }: ServiceContext, group: ShareGroup, ids: Iterable<number>) {
+function allowedTopics({ broker }: HandlerContext, group: ShareGroup, ids: Iterable<number>) {
   const allowed = { topicIds: new Set<number>(), records: 0, waitMs: Infinity }
   const now = broker.clockGuard.expiryTime
   for (const id of ids) {
@@ -223,12 +223,12 @@ function allowedTopics({ broker }: ServiceContext, group: ShareGroup, ids: Itera
   return allowed
 }
 
-export function proposerTimeField({ broker }: ServiceContext): ProposerTime {
+export function proposerTimeField({ broker }: HandlerContext): ProposerTime {
   return broker.levels.has(shareLimitsLevel) ? { now: broker.clockGuard.expiryTime } : {}
 }
 
 async function acquire(
-  context: ServiceContext,
+  context: HandlerContext,
   group: ShareGroup,
   lease: Lease,
   states: readonly PartitionState[],
@@ -256,7 +256,7 @@ async function acquire(
 
 /** The offsets that an acquisition could return now. */
 function candidateRuns(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   group: ShareGroup,
   { maxRecords }: Lease,
   states: readonly PartitionState[],
@@ -271,7 +271,7 @@ function candidateRuns(
 }
 
 /** Whether the batches of the records fit in a small read. */
-function isSmall(context: ServiceContext, runs: readonly (OffsetRun | AcquiredRun)[]): boolean {
+function isSmall(context: HandlerContext, runs: readonly (OffsetRun | AcquiredRun)[]): boolean {
   let bytes = 0
   for (const [topicId, partition, from, count] of runs) {
     const state = context.broker.deliveredTopic(topicId)?.partitions[partition]
@@ -283,7 +283,7 @@ function isSmall(context: ServiceContext, runs: readonly (OffsetRun | AcquiredRu
 
 /** The size of an acquired batch above `batchBytesMax`, or 0. Only the first or last run can exceed `maxBytes`. */
 function oversizedBatchBytes(
-  { broker, settings }: ServiceContext,
+  { broker, settings }: HandlerContext,
   acquired: readonly AcquiredRun[],
 ): number {
   const sizeAt = (run: AcquiredRun | undefined): number =>
@@ -292,7 +292,7 @@ function oversizedBatchBytes(
   return bytes > settings.batchBytesMax ? bytes : 0
 }
 
-function existingShareGroup({ broker }: ServiceContext, name: string): ShareGroup {
+function existingShareGroup({ broker }: HandlerContext, name: string): ShareGroup {
   const group = broker.shareGroup(name)
   if (group !== undefined) return group
   if (broker.group(name) !== undefined)
@@ -307,7 +307,7 @@ function existingShareGroup({ broker }: ServiceContext, name: string): ShareGrou
 type Availability = (state: PartitionState) => number
 
 function availability(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   group: ShareGroup,
   { kafka, isolation, suspectLocksMin }: Lease,
 ): Availability {
@@ -343,7 +343,7 @@ function withAvailableRecords(
 }
 
 function msUntilNextExpiry(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   group: ShareGroup,
   partitions: Iterable<PartitionState>,
 ): number {

@@ -20,7 +20,7 @@ import {
   releaseDelayMsMax,
 } from '../../core/state/share-limits.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { OpHandler, ShareContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import { existingTopic } from '../read/fetch.ts'
@@ -47,7 +47,10 @@ const wireAckTypes = new Map(
  * Creates the group if necessary, and adds these topics to it. The group also remembers the names in `awaited`, so it
  * reads those topics from the beginning even if no member runs when they are created.
  */
-export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
+export const openShareGroup: OpHandler<'openShareGroup', ShareContext> = async (
+  context,
+  request,
+) => {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
   const { awaited = [] } = request
@@ -84,7 +87,11 @@ export const openShareGroup: OpHandler<'openShareGroup'> = async (context, reque
 }
 
 /** @returns the rejected acknowledgments, such as for records that the member does not hold; the others took effect */
-export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, request, caller) => {
+export const shareAcknowledge: OpHandler<'shareAcknowledge', ShareContext> = async (
+  context,
+  request,
+  caller,
+) => {
   // Records of a deleted topic are not held by any member, but the other acknowledgments must still take effect.
   const missing: RecordRun[] = []
   const extensions: ExtensionRequest[] = []
@@ -134,7 +141,11 @@ const rejectedRow = (
 ): RejectedRange => ({ topic, partition, offset, count })
 
 /** Releases all records that the member holds, other than `except`, without counting a delivery. */
-export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, request, caller) => {
+export const leaveShareGroup: OpHandler<'leaveShareGroup', ShareContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const group = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
   if (request.expire === true) return expireLocks(context, group, memberId)
@@ -155,7 +166,7 @@ export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, req
 }
 
 /** Unlike a release, an expiry counts as a crash, so a record that crashes its workers is still isolated. */
-async function expireLocks(context: ServiceContext, group: string, memberId: string) {
+async function expireLocks(context: ShareContext, group: string, memberId: string) {
   const partitions = [...(context.broker.shareGroup(group)?.partitions.values() ?? [])]
   const acks = partitions.flatMap(share =>
     [...share.heldBy(memberId)].map(
@@ -179,7 +190,7 @@ async function expireLocks(context: ServiceContext, group: string, memberId: str
  * @throws INVALID_REQUEST, UNKNOWN_TOPIC, LIMIT_EXCEEDED
  */
 export async function shareAckOf(
-  context: ServiceContext,
+  context: ShareContext,
   request: AcknowledgeRequest,
   missing?: RecordRun[],
   extensions?: ExtensionRequest[],
@@ -217,7 +228,7 @@ export async function shareAckOf(
 
 /** @throws UNKNOWN_TOPIC, also if the name belongs to a newer topic */
 async function findTopic(
-  context: ServiceContext,
+  context: ShareContext,
   { topic: name, topicId }: RecordRun,
 ): Promise<TopicState> {
   const { broker } = context

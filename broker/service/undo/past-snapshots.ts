@@ -18,7 +18,10 @@ type OpenRequest = Requests['openPastSnapshot']
 /** How long a request waits for the replay before it reports the progress. */
 const pollMs = 500
 
-export const openPastSnapshot: OpHandler<'openPastSnapshot'> = async (context, request) => {
+export const openPastSnapshot: OpHandler<'openPastSnapshot', ServiceContext> = async (
+  context,
+  request,
+) => {
   const { snapshot } = request
   const id = snapshot === undefined ? context.broker.random.hex(16) : checkId(snapshot, 'snapshot')
   const hold = snapshot === undefined ? pastHoldPrefix + id : id
@@ -56,7 +59,12 @@ async function continueOpening(
   return { ...describeImage(context, hold, image, ms), index: past.moment.index, ...described }
 }
 
-export const readPastBatches: OpHandler<'readPastBatches'> = (context, request, caller, call) => {
+export const readPastBatches: OpHandler<'readPastBatches', ServiceContext> = (
+  context,
+  request,
+  caller,
+  call,
+) => {
   const id = checkId(request.snapshot, 'snapshot')
   const past = context.broker.undo.opened(id)
   const topic = past.topic(request.topic)

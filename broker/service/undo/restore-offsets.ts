@@ -9,7 +9,7 @@ import { memberCount } from '../../core/state/groups/classic.ts'
 import { epochAt } from '../../core/state/topics/past.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { EventNote } from '../../core/state/undo/commands.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { checkStoredGroupName } from '../groups/groups.ts'
 import { proposeOrThrow, rejectionError } from '../propose.ts'
 import { openReservedGroup } from '../share/reserved-group.ts'
@@ -23,7 +23,11 @@ interface Change {
   readonly to: number | undefined
 }
 
-export const restoreOffsets: OpHandler<'restoreOffsets'> = async (context, request, caller) => {
+export const restoreOffsets: OpHandler<'restoreOffsets', GroupContext & ClusterContext> = async (
+  context,
+  request,
+  caller,
+) => {
   const { broker } = context
   const { isShare = false, position = 0, replace = false, dryRun = false } = request
   const group = checkStoredGroupName(context, request.group)
@@ -116,7 +120,7 @@ function currentOffsets(broker: StateView, name: string): ReadonlyMap<PartitionS
 }
 
 async function store(
-  context: ServiceContext,
+  context: GroupContext & ClusterContext,
   { group, isShare, event }: { group: string; isShare: boolean; event: EventNote | undefined },
   changes: readonly Change[],
 ): Promise<void> {
@@ -141,7 +145,7 @@ async function store(
 }
 
 /** Apply checks this too, but a dry run must find it. */
-async function requireIdle(context: ServiceContext, name: string): Promise<void> {
+async function requireIdle(context: GroupContext & ClusterContext, name: string): Promise<void> {
   await requireNoShareConsumers(context, name)
   const group = context.broker.group(name)
   const members = group === undefined ? 0 : memberCount(group)

@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ProposalResult } from '../../core/engine/proposal.ts'
 import type { PartitionOffset } from '../../core/state/commands.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 type Accepted = ProposalResult & { readonly ok: true }
 
@@ -42,7 +42,7 @@ export function resultOf<Result extends Frame>(
  * be told, because a topic that it names was deleted
  */
 export function offsetsOf(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   decision: Accepted,
   batches: readonly Pick<PartitionOffset, 'topicId' | 'partition'>[],
   partitionedByBroker: boolean,
@@ -74,7 +74,7 @@ export function offsetsOf(
 
 /** Whether a retry was prepared for a topic that had been deleted, and the original went to a newer one. */
 export function hasStaleTopic(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   { offsets = [] }: Accepted,
   batches: readonly Pick<PartitionOffset, 'topicId'>[],
 ): boolean {

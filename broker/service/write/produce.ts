@@ -9,7 +9,7 @@ import {
 } from '../../core/engine/proposal.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller, Result } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'
 import type { ProduceRequest } from '../requests.ts'
 import { prepareBatch } from '../topic-hooks.ts'
@@ -33,7 +33,7 @@ export interface BatchResult extends Result {
  * share its policy, and those whose checks do not have to wait are proposed together.
  */
 export function produce(
-  context: ServiceContext,
+  context: HandlerContext,
   requests: readonly ProduceRequest[],
   caller: Caller,
   onResult: (result: BatchResult) => void,
@@ -74,7 +74,7 @@ export function produce(
 }
 
 function propose(
-  context: ServiceContext,
+  context: HandlerContext,
   writes: readonly BatchWrite[],
   commands: readonly ProduceCommand[],
   onResult: (result: BatchResult) => void,
@@ -100,11 +100,11 @@ class BatchWrite {
   policy: WritePolicy | undefined
   slot: LaneSlot = noLane
   readonly index: number
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly caller: Caller
   private readonly request: ProduceRequest
 
-  constructor(context: ServiceContext, caller: Caller, request: ProduceRequest, index: number) {
+  constructor(context: HandlerContext, caller: Caller, request: ProduceRequest, index: number) {
     this.index = index
     this.context = context
     this.caller = caller
@@ -190,7 +190,7 @@ function toResponse(accepted: ProposalResult & { ok: true }): ProduceResponse {
 }
 
 /** Validates a partition count. @throws INVALID_PARTITIONS */
-export function checkPartitions({ settings }: ServiceContext, partitions: number): number {
+export function checkPartitions({ settings }: HandlerContext, partitions: number): number {
   const limit = settings.partitionsPerTopicMax
   if (partitions >= 1 && partitions <= limit) return partitions
   throw new LogloomError(

@@ -16,7 +16,7 @@ import { hashOf } from '../../core/security/secrets.ts'
 import type { Producer } from '../../core/state/producers/producers.ts'
 import { subjectOwner } from '../../core/state/producers/subject-owner.ts'
 import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { HandlerContext } from '../context.ts'
 
 /** Saves a hash for each batch. */
 const subjectOwners = new WeakMap<Principal, string>()
@@ -53,7 +53,7 @@ function encode(id: string): string {
 
 /** The qualified id if the principal shares it with others, otherwise undefined. */
 export function sharedTransactionalId(
-  { authorizer }: ServiceContext,
+  { authorizer }: HandlerContext,
   { mechanism }: Principal,
   id: string,
 ): string | undefined {
@@ -67,7 +67,7 @@ export function sharedTransactionalId(
  * @throws AUTHORIZATION_FAILED
  */
 export async function idsToInitialize(
-  context: ServiceContext,
+  context: HandlerContext,
   { access, principal }: Caller,
   id: string,
   own: string,

@@ -4,7 +4,7 @@ import type { TransactionDescription } from '../../../wire/responses/broker.ts'
 import type { PartitionOffset } from '../../../wire/responses/positions.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Transaction } from '../../core/state/transactions/transaction.ts'
-import type { OpHandler, ServiceContext } from '../context.ts'
+import type { HandlerContext, OpHandler } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'
 import type { Requests } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'
@@ -29,7 +29,7 @@ export const listTransactions: OpHandler<'listTransactions'> = async (
 }
 
 function describe(
-  broker: ServiceContext['broker'],
+  broker: HandlerContext['broker'],
   transaction: Transaction,
 ): TransactionDescription {
   const { commits, number, places, producerId, startedAt, timeoutMs, transactionalId } = transaction
@@ -56,7 +56,7 @@ function describe(
 
 /** Aborts a transaction and fences its producer. `aborted` is false if it had already ended. */
 export async function abortTransaction(
-  { broker }: ServiceContext,
+  { broker }: HandlerContext,
   { transaction: number }: Requests['abortTransaction'],
 ): Promise<ServiceResponse<'abortTransaction'>> {
   await broker.fresh()

@@ -17,7 +17,7 @@ import { Output } from '../../../gateway/output.ts'
 import type { SharedPort } from '../../../gateway/protocol-detection.ts'
 import { Session, type SessionConnection } from '../../../gateway/session.ts'
 import { StreamOutput } from '../../../gateway/stream-output.ts'
-import type { ServiceContext } from '../../../service/context.ts'
+import type { AdminContext, ReadContext } from '../../../service/context.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
 import type { SqlService } from '../service.ts'
 import { sqlError } from '../session/errors.ts'
@@ -28,7 +28,7 @@ import type { PostgresSocket } from './socket.ts'
 import { startupBytesMax } from './startup-message.ts'
 
 export interface Dependencies {
-  readonly context: ServiceContext
+  readonly context: ReadContext & AdminContext
   readonly service: SqlService
   readonly port: SharedPort
 }
@@ -46,7 +46,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   readonly address: string
   readonly output: Output
   closed = false
-  private readonly context: ServiceContext
+  private readonly context: ReadContext & AdminContext
   readonly clock: Clock
   private readonly service: SqlService
   private readonly socket: PostgresSocket

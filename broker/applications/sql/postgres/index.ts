@@ -2,11 +2,14 @@
 // with the first client.
 
 import type { SocketProtocol } from '../../../gateway/protocol-detection.ts'
-import type { ServiceContext } from '../../../service/context.ts'
+import type { AdminContext, ReadContext } from '../../../service/context.ts'
 import type { SqlService } from '../service.ts'
 import { detectPostgres } from './startup-message.ts'
 
-export function postgresProtocol(context: ServiceContext, service: SqlService): SocketProtocol {
+export function postgresProtocol(
+  context: ReadContext & AdminContext,
+  service: SqlService,
+): SocketProtocol {
   return {
     alpn: 'postgresql',
     hasStartTls: true,

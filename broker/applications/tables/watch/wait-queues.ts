@@ -4,7 +4,7 @@
 // absent because the woken client has died or given up, twice as many are woken after each interval.
 
 import { keyText } from '../../../../wire/tables.ts'
-import type { ServiceContext } from '../../../service/context.ts'
+import type { HandlerContext } from '../../../service/context.ts'
 import { tableState } from '../state/table-machine.ts'
 import type { Change } from './change.ts'
 
@@ -22,11 +22,11 @@ interface WaitQueue {
 type Listen = (topicId: number, key: Uint8Array, onChange: (change: Change) => void) => () => void
 
 export class WaitQueues {
-  private readonly context: ServiceContext
+  private readonly context: HandlerContext
   private readonly listen: Listen
   private readonly queues = new Map<string, WaitQueue>()
 
-  constructor(context: ServiceContext, listen: Listen) {
+  constructor(context: HandlerContext, listen: Listen) {
     this.context = context
     this.listen = listen
   }

@@ -1,7 +1,7 @@
 // The watchers of this broker. Apply hands over the records that it has already decoded, and a write reaches only the
 // watchers of its key. The others learn the table's progress periodically, so that they can resume from near its end.
 
-import type { ServiceContext } from '../../../service/context.ts'
+import type { HandlerContext } from '../../../service/context.ts'
 import type { TableRecord } from '../state/table-batch.ts'
 import { tableState } from '../state/table-machine.ts'
 import { type Change, changeOf } from './change.ts'
@@ -25,14 +25,14 @@ interface WatchedTable {
 }
 
 export class Watchers {
-  readonly context: ServiceContext
+  readonly context: HandlerContext
   readonly history: History
   readonly waitQueues: WaitQueues
   count = 0
   private readonly tables = new Map<number, WatchedTable>()
   private isTimerSet = false
 
-  constructor(context: ServiceContext) {
+  constructor(context: HandlerContext) {
     this.context = context
     this.history = new History(context.broker)
     this.waitQueues = new WaitQueues(context, (topicId, bytes, onChange) =>

@@ -6,7 +6,7 @@ import { withinQuota } from '../../../core/load/read-quota.ts'
 import { requireRead } from '../../../core/security/record-key.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../../caller.ts'
-import type { ServiceContext } from '../../context.ts'
+import type { ReadContext } from '../../context.ts'
 import type { FetchRequest } from '../../requests.ts'
 import { forTopic } from '../../write/record-limits.ts'
 import { asOfPosition } from '../as-of.ts'
@@ -32,7 +32,7 @@ export const fetchMatching: typeof fetch = (context, request, ...rest) =>
 
 /** Waits up to `maxWaitMs` for a match, unless the scan has reached its size limit. */
 async function fetchFiltered(
-  context: ServiceContext,
+  context: ReadContext,
   request: FetchRequest,
   filter: RecordFilter,
   caller: Caller,
@@ -83,7 +83,7 @@ async function fetchFiltered(
 
 /** One read of a cursor, which the caller then advances. @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC */
 export async function readCursor(
-  context: ServiceContext,
+  context: ReadContext,
   request: Omit<FetchRequest, 'topic' | 'from'> & { readonly topic: TopicState },
   cursor: FilterCursor,
   caller: Caller,

@@ -20,7 +20,7 @@ import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../../core/engine/read/read-plan.ts'
 import type { IndexCursor } from '../../../core/state/index/index-cursor.ts'
 import type { PartitionState } from '../../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../context.ts'
+import type { ReadContext } from '../../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'
 import { ReplayReader, type Scanner, type ScanPart } from './replay-reader.ts'
 import { RunPrefetcher } from './run-prefetcher.ts'
@@ -38,12 +38,12 @@ const checksPerEviction = 10
 const lingerMs = 5
 const lingersMax = 20
 
-type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
+type Context = Pick<ReadContext, 'readAhead' | 'onInternalError'> & {
   readonly broker: Pick<
     BrokerCore,
     'clock' | 'plannedReads' | 'read' | 'deliveredTopic' | 'uncachedAt'
   >
-  readonly timers: Pick<ServiceContext['timers'], 'after'>
+  readonly timers: Pick<ReadContext['timers'], 'after'>
 }
 
 interface Loading {

@@ -13,14 +13,14 @@ import type { WantedRead } from '../../../core/engine/read/read-plan.ts'
 import type { ReadAheadReservation } from '../../../core/load/read-ahead-budget.ts'
 import type { IndexCursor } from '../../../core/state/index/index-cursor.ts'
 import type { PartitionState } from '../../../core/state/topics/topics.ts'
-import type { ServiceContext } from '../../context.ts'
+import type { ReadContext } from '../../context.ts'
 import { PrefetchBuffer } from './prefetch-buffer.ts'
 
 const readBytesMax = 512 << 10
 /** The partitions of a connection hold at most this share of the budget, each with up to one and a half reads. */
 const budgetShare = 1 / 3
 
-export type RunContext = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
+export type RunContext = Pick<ReadContext, 'readAhead' | 'onInternalError'> & {
   readonly broker: Pick<BrokerCore, 'plannedReads'>
 }
 

@@ -13,7 +13,7 @@ import type { OffsetRange } from '../../../core/engine/read/batch-window.ts'
 import { withinQuota } from '../../../core/load/read-quota.ts'
 import { lastStableOffset, type TopicState } from '../../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../../caller.ts'
-import type { OpHandler, ServiceContext } from '../../context.ts'
+import type { OpHandler, ReadContext } from '../../context.ts'
 import type { SearchRequest } from '../../requests.ts'
 import { existingTopic } from '../fetch.ts'
 import { decodeCursor, encodeCursor } from './cursor.ts'
@@ -25,11 +25,16 @@ import { TextMatcher } from './text-matcher.ts'
 const scanMsMax = 2000
 const matchBytesMax = 8 << 20
 /** Decompressed records are in no other budget, so a broker's callers together get four steps at a time. */
-const stepMemory = new WeakMap<ServiceContext, WeightedSemaphore>()
+const stepMemory = new WeakMap<ReadContext, WeightedSemaphore>()
 /** Counted for each record and header of a page, which bounds the number of elements in the frame. */
 const elementBytes = 16
 
-export const searchRecords: OpHandler<'searchRecords'> = async (context, request, caller, call) => {
+export const searchRecords: OpHandler<'searchRecords', ReadContext> = async (
+  context,
+  request,
+  caller,
+  call,
+) => {
   const { schemas } = context
   const { cursor, filter, limit, order, text } = request
   const topic = await existingTopic(context, request.topic)
@@ -90,7 +95,7 @@ const sum = <T>(items: readonly T[], of: (item: T) => number): number =>
 
 /** The offsets to search. They end at the last stable offsets as of the search's first step. */
 async function rangesOf(
-  { broker, topics }: ServiceContext,
+  { broker, topics }: ReadContext,
   topic: TopicState,
   { after, cursor, from, partition }: SearchRequest,
 ): Promise<readonly OffsetRange[]> {
@@ -120,7 +125,7 @@ async function rangesOf(
 
 /** Scans at least one batch, so that each step makes progress. @returns the matches in the order of the page */
 async function scanWindow(
-  context: ServiceContext,
+  context: ReadContext,
   scans: readonly PartitionScan[],
   options: ScanOptions,
   caller: Caller,

@@ -10,7 +10,7 @@ import { readPage } from '../../../core/engine/read/read-range.ts'
 import { withinQuota } from '../../../core/load/read-quota.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../../core/state/topics/topics.ts'
 import type { Call } from '../../caller.ts'
-import type { ServiceContext } from '../../context.ts'
+import type { ReadContext } from '../../context.ts'
 import { readKeyRecords, selectKeyBatches } from './key-window.ts'
 import type { BatchSource, PartitionScan, ScanOptions } from './partition-scan.ts'
 
@@ -57,7 +57,7 @@ export async function wholeWindow(
 
 /** Undefined unless the search is for a key that is indexed. */
 export async function keyWindow(
-  { broker, filtered }: ServiceContext,
+  { broker, filtered }: ReadContext,
   scans: readonly PartitionScan[],
   options: ScanOptions,
   call: Call,
