@@ -1,7 +1,7 @@
 // Encodes a grouped block (format.ts), which stores the pieces with the same key together (../pieces.ts).
 
 import { assert } from '../../wire/assert.ts'
-import { type SlicerClock, TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { type SlicerClock, TimeSlicer } from '../../wire/async/time-slice.ts'
 import { joinAdjacent } from '../../wire/bytes/join-bytes.ts'
 import type { Entry } from '../contract.ts'
 import { entryBytes, entryCrc } from '../entry-size.ts'

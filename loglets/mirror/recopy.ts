@@ -4,7 +4,7 @@
 //   |---trimmed---|-------copied-------|        the primary may have trimmed a part of the range, or all of it
 
 import { assert } from '../../wire/assert.ts'
-import { TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../wire/async/time-slice.ts'
 import type { LsnRange } from '../chain.ts'
 import { type Loglet, LogletLostError, LogletUnavailableError, type Lsn, lsn } from '../contract.ts'
 import type { Clock } from '../ports/ports.ts'

@@ -6,7 +6,7 @@
 import { createHash, getFips, type Hash, subtle } from 'node:crypto'
 import aws4 from 'aws4'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
-import { TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../wire/async/time-slice.ts'
 import { entryBytes, entryCrc } from '../entry-size.ts'
 
 export interface S3Credentials {

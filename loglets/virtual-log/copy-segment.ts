@@ -8,7 +8,7 @@
 // log. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
 // Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take hours.
 
-import { TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../wire/async/time-slice.ts'
 import { type Hole, holesMax, isRecordedAsLost } from '../chain.ts'
 import {
   type Loglet,

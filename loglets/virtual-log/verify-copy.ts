@@ -1,7 +1,7 @@
 // Reads the copy of a segment back and compares it with what was read from the source. The source is deleted next, so
 // an ack from the target is not enough.
 
-import { TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../wire/async/time-slice.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { type Hole, isRecordedAsLost } from '../chain.ts'
 import { type Loglet, LogletUnavailableError, type Lsn } from '../contract.ts'

@@ -1,8 +1,7 @@
 // Time slices are measured in real time, so on a busy machine one can end between any two steps.
 
 import { onTestFinished, vi } from 'vitest'
-import { yieldInBackground } from '../../wire/async/background-slice.ts'
-import { sliceClock, sliceMsMax } from '../../wire/async/time-slice.ts'
+import { sliceClock, sliceMsMax, yieldIfNeeded } from '../../wire/async/time-slice.ts'
 
 /** Until the test ends, no time slice expires: a broker starts the requests of one socket write together. */
 export function stopSliceClock(): void {
@@ -27,7 +26,7 @@ export function holdBackgroundWork(): () => void {
   const step = (): void => {
     now += stepMs
   }
-  for (let i = 0; i < 50_000; i++) void (yieldInBackground()?.then(step) ?? step())
+  for (let i = 0; i < 50_000; i++) void (yieldIfNeeded('background')?.then(step) ?? step())
   const resume = (): void => {
     stepMs = 0
   }

@@ -1,7 +1,7 @@
 // `clearJobs` and `removeFinishedJobs` (protocol.md 17.6). The first request removes nothing, and returns a cursor with
 // the bounds of the removal. A request that is resent or delayed therefore cannot remove a job added after the call.
 
-import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { invalidField } from '../../../wire/errors.ts'
 import { array, bin, optBool, optMap, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'

@@ -5,7 +5,7 @@
 
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
-import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../wire/async/time-slice.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'

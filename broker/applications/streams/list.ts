@@ -1,7 +1,7 @@
 // Pages of streams. They are selected by name but ordered by id, so both indexes are scanned alternately until one has
 // the page: the names for a prefix with few streams, and the ids for one with many.
 
-import { type SlicerClock, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { type SlicerClock, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import type { ManagedTopicIndex } from '../../core/state/topics/managed-topics.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 

@@ -3,7 +3,7 @@
 // (unexpired-rows.ts).
 
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
-import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'

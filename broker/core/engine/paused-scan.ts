@@ -2,7 +2,7 @@
 // requests are served between slices. A scan that fits in one slice does not pause apply.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../wire/async/time-slice.ts'
 import type { Steps } from '../state/steps.ts'
 
 const limits = { msMax: 2, costMax: 2000, stepsPerClockRead: 4 }

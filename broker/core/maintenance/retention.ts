@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
-import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { isReplayTopicName } from '../../../wire/topic-name.ts'
 import {
   isChosen,

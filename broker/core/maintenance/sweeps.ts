@@ -2,7 +2,7 @@
 // items that it proposed.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { type Group, isExpired } from '../state/groups/group.ts'
 import { hasExpired, isRemovable } from '../state/security/security-machine.ts'

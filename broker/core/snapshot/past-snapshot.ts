@@ -3,7 +3,6 @@
 
 import { segmentAt } from '../../../loglets/chain.ts'
 import { lsn } from '../../../loglets/contract.ts'
-import { yieldInBackground } from '../../../wire/async/background-slice.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { TopicKind } from '../../../wire/responses/history.ts'
@@ -137,8 +136,8 @@ export class PastSnapshot {
     rights: SecurityCopy | undefined,
   ): Promise<SnapshotImage> {
     this.select(topics)
-    await runSliced(this.checkBatches(), yieldInBackground)
-    const all = await runSliced(copyState(this.machine, false), yieldInBackground)
+    await runSliced(this.checkBatches(), 'background')
+    const all = await runSliced(copyState(this.machine, false), 'background')
     const ids = new Set([...this.selected.values()].map(({ id }) => id))
     const { position, time } = this.moment
     return packImage({ ...(topics ? selectTopics(all, ids) : all), position, time, rights })
@@ -147,7 +146,7 @@ export class PastSnapshot {
   /** Checks all topics, without an image. @throws HISTORY_UNAVAILABLE */
   checkAll(): Promise<void> {
     this.select(undefined)
-    return runSliced(this.checkBatches(), yieldInBackground)
+    return runSliced(this.checkBatches(), 'background')
   }
 
   private get absence(): string {

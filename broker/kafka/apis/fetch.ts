@@ -138,9 +138,9 @@ class Fetch {
       const reservation = large.reserve(caller.output, call, bytes)
       if (reservation !== undefined) await reservation
       const { hasErrors, readable, reads } = await this.read()
-      const pause = caller.fetchReader.yieldIfNeeded
+      const { priority, yieldIfNeeded: pause } = caller.fetchReader
       const response = new ResponseRecords(context, limits.maxBytes, pause)
-      const gathered = reads.some(isPlain) ? await runSliced(gather(reads), pause) : undefined
+      const gathered = reads.some(isPlain) ? await runSliced(gather(reads), priority) : undefined
       const found: PartitionRecords[] = []
       let isUrgent = hasErrors
       for (let i = 0; i < readable.length; i++) {

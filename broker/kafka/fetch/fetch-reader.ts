@@ -7,8 +7,7 @@
 // its share of the bytes (fair-shares.ts), with or without a fetch session.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { yieldInBackground } from '../../../wire/async/background-slice.ts'
-import { runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { type Priority, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { FairShares } from '../../core/engine/read/fair-shares.ts'
 import type { PlannedBatches } from '../../core/engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
@@ -69,9 +68,13 @@ export class FetchReader {
     return this.chunksInFlight > 0
   }
 
-  /** Call before each step of a fetch. While the connection reads from the log, its fetches are background work. */
-  readonly yieldIfNeeded = (): Promise<void> | undefined =>
-    this.held.size > 0 || this.expected.size > 0 ? yieldInBackground() : yieldIfNeeded()
+  /** While the connection reads from the log, its fetches are background work. */
+  get priority(): Priority {
+    return this.held.size > 0 || this.expected.size > 0 ? 'background' : 'request'
+  }
+
+  /** Call before each step of a fetch. */
+  readonly yieldIfNeeded = (): Promise<void> | undefined => yieldIfNeeded(this.priority)
 
   /** Returns a read for each partition, and starts loading the uncached batches. */
   async read(wanted: readonly WantedRead[], limits: FetchLimits): Promise<readonly PlannedRead[]> {
@@ -199,7 +202,7 @@ export class FetchReader {
     const shares = this.shares.allocate(all, wanted, limits.maxBytes)
     const { runBytesMax } = readAhead
     const options = { ...limits, runBytesMax, isCachedOnly, cursors: this.cursors, shares }
-    const plan = await runSliced(broker.plannedReads.plan(wanted, options), this.yieldIfNeeded)
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options), this.priority)
     this.shares.onPlan(plan)
     if (plan.batches.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {

@@ -1,8 +1,7 @@
 // `fetchMany`: a point-in-time read of many partitions of a topic, which sweeps the log (protocol.md 6.5). SQL and
 // snapshots use it. Each page is what a `fetch` of that partition would return.
 
-import { yieldInBackground } from '../../../wire/async/background-slice.ts'
-import { allSliced, mapSliced, runSliced } from '../../../wire/async/time-slice.ts'
+import { allSliced, mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import type { StateView } from '../../core/api.ts'
@@ -94,7 +93,7 @@ export async function sweepPartitions(
   })
   // The reads below look up the aborted transactions themselves.
   const options = { maxBytes, uncommitted: true, isCachedOnly: false, cursors: sweep.cursors }
-  const plan = await runSliced(view.plannedReads.plan(ranges, options), yieldInBackground)
+  const plan = await runSliced(view.plannedReads.plan(ranges, options), 'background')
   keepSweep(context, caller, key, sweep)
   const plannedBytes = plan.reads.reduce((sum, { bytes }) => sum + bytes, 0)
   if (plannedBytes > 2 * maxBytes) {
@@ -107,7 +106,7 @@ export async function sweepPartitions(
   const pages = new Pages(view, asOf)
   await allSliced(
     plan.reads.map((read, i) => [read, ranges[i] as Range] as const),
-    each => yieldInBackground()?.then(() => pages.add(...each)) ?? pages.add(...each),
+    each => yieldIfNeeded('background')?.then(() => pages.add(...each)) ?? pages.add(...each),
   )
   caller.output.release(call, pages.bytes)
   call.readBytes = pages.bytes

@@ -3,8 +3,7 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { yieldInBackground } from '../../../wire/async/background-slice.ts'
-import { sliceClock } from '../../../wire/async/time-slice.ts'
+import { sliceClock, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { sliceMsMax } from '../../core/load/request-scheduler.ts'
 
 export interface Pushable {
@@ -45,7 +44,7 @@ export class PushLoop {
       connection.flush()
     }
     runSoon(this.clock, () => {
-      const wait = yieldInBackground()
+      const wait = yieldIfNeeded('background')
       if (wait === undefined) push()
       else void wait.then(push)
     })

@@ -12,7 +12,7 @@ import { isDamaged, type MirrorConfig } from '../../../../loglets/mirror-record.
 import type { LsnItem } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { assert } from '../../../../wire/assert.ts'
 import { abortable, onFirstAbort, withTimeout } from '../../../../wire/async/abortable.ts'
-import { TimeSlicer } from '../../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../../wire/async/time-slice.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import { stampOf } from '../../state/entry/entry.ts'
 import { readWithRefresh } from '../read/read-with-refresh.ts'

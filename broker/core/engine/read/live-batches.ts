@@ -5,7 +5,7 @@
 // therefore only rises, and a new search only scans the windows that have died since the last one.
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
-import { scanLimits, TimeSlicer } from '../../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../../wire/async/time-slice.ts'
 import {
   type BatchLocation,
   compareLocations,

@@ -4,7 +4,7 @@
 import type { Lsn } from '../../../../loglets/contract.ts'
 import type { LsnSlice } from '../../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
+import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
@@ -99,9 +99,9 @@ export class PlannedReads {
   private async loadChunk(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
     const { log } = this.options
     const slices = chunk as readonly Location[] as readonly LsnSlice[]
-    await yieldInBackground()
+    await yieldIfNeeded('background')
     const results = await readWithRefresh(log, () => log.readSlices(slices))
-    await yieldInBackground()
+    await yieldIfNeeded('background')
     const contents = results.map(result => (result instanceof Uint8Array ? result : noBytes))
     const areSmallIntact = verifySmall(batches, chunk, contents)
     await this.settle(batches, chunk, contents, (extent, bytes) =>
@@ -111,7 +111,7 @@ export class PlannedReads {
 
   private async loadRuns(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
     const { log } = this.options
-    await yieldInBackground()
+    await yieldIfNeeded('background')
     const contents = await readWithRefresh(log, () => readRunExtents(log.runs, batches, chunk))
     await this.settle(batches, chunk, contents, extent => findOmitted(batches, extent))
   }

@@ -8,7 +8,7 @@ import { type Chain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
+import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import type { IndexCursor } from '../../state/index/index-cursor.ts'
@@ -383,7 +383,7 @@ export class Reader {
       async batches => {
         const omitted = entries.filter((_, i) => batches[i] === undefined)
         const found = await this.readLocated(state, omitted)
-        if (entries.length >= replayBatchesMin) await yieldInBackground()
+        if (entries.length >= replayBatchesMin) await yieldIfNeeded('background')
         const after = cachesAfter?.() ?? Infinity
         entries.forEach((entry, i) => {
           const batch = batches[i]

@@ -2,7 +2,7 @@
 
 import { lsn } from '../../../../loglets/contract.ts'
 import type { LsnItem, VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
+import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import { parseEntry } from '../../state/entry/entry.ts'
@@ -28,7 +28,7 @@ export async function* readPast(
     const at = lsn(next)
     const items = await readWithRefresh(log, () => log.readHeads(at, lsn(to), readBytesMax, signal))
     for (const item of items) {
-      await yieldInBackground()
+      await yieldIfNeeded('background')
       signal.throwIfAborted()
       next = item.kind === 'entry' ? item.lsn + 1 : item.to
       yield item.kind === 'entry' ? { ...item, entry: parseEntry(item.bytes) } : item

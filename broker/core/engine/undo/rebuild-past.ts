@@ -4,7 +4,6 @@
 import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { isPromotionGap, resumePosition } from '../../../../loglets/chain.ts'
 import { LogletLostError } from '../../../../loglets/contract.ts'
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { hasCode, type LogloomError } from '../../../../wire/errors.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
@@ -158,8 +157,8 @@ function applyItem(log: PastLog, machine: StateMachine, item: PastItem): void {
 }
 
 async function commit(machine: StateMachine, store: StateStore): Promise<void> {
-  const encoding = await runSliced(machine.gatherChanges(), yieldInBackground)
-  const changes = await runSliced(encoding, yieldInBackground)
+  const encoding = await runSliced(machine.gatherChanges(), 'background')
+  const changes = await runSliced(encoding, 'background')
   await store.commit(changes.ops)
   changes.done()
 }

@@ -5,7 +5,7 @@
 // storage, corruption may be transient, so whole batches are read and verified there.
 
 import type { Lsn } from '../../../../loglets/contract.ts'
-import { TimeSlicer } from '../../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../../wire/async/time-slice.ts'
 import { storedHeaderBytes as headerBytes } from '../../batches/stored-batch.ts'
 import { isAborted } from '../../engine/read/aborted.ts'
 import { isMissing, readBatches } from '../../engine/read/batch-reads.ts'

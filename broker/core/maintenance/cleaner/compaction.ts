@@ -11,7 +11,7 @@
 // The tail has only batches younger than `segment.ms`, and none once a dirty batch exceeds `max.compaction.lag.ms`.
 // These decisions use the proposer's log time; apply checks only the batch locations.
 
-import { scanLimits, TimeSlicer } from '../../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { retainRecords } from '../../batches/retain-records.ts'

@@ -8,7 +8,7 @@
 
 import type { Segment } from '../../../../loglets/chain.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
-import { TimeSlicer } from '../../../../wire/async/time-slicer.ts'
+import { TimeSlicer } from '../../../../wire/async/time-slice.ts'
 import type { LiveBatches } from '../../engine/read/live-batches.ts'
 import type { LogLocation } from '../../state/index/location-window.ts'
 import type { StateMachine } from '../../state/state-machine.ts'

@@ -12,8 +12,7 @@
 // its share of the scanned bytes (fair-shares.ts).
 
 import { runSoon } from '../../../../loglets/ports/timers.ts'
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
-import { runSliced } from '../../../../wire/async/time-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import { FairShares } from '../../../core/engine/read/fair-shares.ts'
 import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
@@ -184,7 +183,7 @@ export class Replay implements Scanner {
     const { broker, cursors } = this
     const shares = this.shares.allocate(wanted, wanted, maxBytes)
     const options = { maxBytes, uncommitted: false, isCachedOnly: false, cursors, shares }
-    const plan = await runSliced(broker.plannedReads.plan(wanted, options), yieldInBackground)
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options), 'background')
     this.shares.onPlan(plan)
     const served = plan.reads.map(({ bytes, next, size, state }) => {
       return { state, bytes, batches: size, hasMore: next < visibleEnd(state, false) }
@@ -212,7 +211,7 @@ export class Replay implements Scanner {
       this.loading.delete(reader)
       part.fill(read)
       this.wake(reader)
-      const wait = yieldInBackground()
+      const wait = yieldIfNeeded('background')
       if (wait !== undefined) await wait
     }
   }

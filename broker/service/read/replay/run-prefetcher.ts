@@ -5,8 +5,7 @@
 // Guarantees: memory comes from the read-ahead budget, and is freed if the reader stops. The read size doubles while
 // the buffer is consumed in time, so little is wasted on a slow client.
 
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
-import { runSliced } from '../../../../wire/async/time-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../core/engine/read/planned-read.ts'
 import type { WantedRead } from '../../../core/engine/read/read-plan.ts'
@@ -96,11 +95,11 @@ export class RunPrefetcher {
     const { cursors } = this
     const { plannedReads } = this.context.broker
     const options = { maxBytes: wanted.maxBytes, uncommitted: false, isCachedOnly: false, cursors }
-    await yieldInBackground()
+    await yieldIfNeeded('background')
     if (this.buffer !== buffer || !buffer.isValid) return
-    const plan = await runSliced(plannedReads.plan([wanted], options), yieldInBackground)
+    const plan = await runSliced(plannedReads.plan([wanted], options), 'background')
     await Promise.all(plannedReads.load(plan))
-    await yieldInBackground()
+    await yieldIfNeeded('background')
     if (this.buffer === buffer) buffer.add(plan.reads[0] as PlannedRead)
   }
 }

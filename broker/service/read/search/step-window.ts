@@ -1,6 +1,5 @@
 // Selects and reads the batches of one search step.
 
-import { yieldInBackground } from '../../../../wire/async/background-slice.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import type { BatchWindow } from '../../../core/engine/read/batch-window.ts'
@@ -95,7 +94,7 @@ async function load(
   }
   const wanted = [...extents].map(([{ state }, extent]) => ({ state, ...extent }))
   const options = { maxBytes: windowBytesMax, uncommitted: false, isCachedOnly: false }
-  const plan = await runSliced(plannedReads.plan(wanted, options), yieldInBackground)
+  const plan = await runSliced(plannedReads.plan(wanted, options), 'background')
   await Promise.all(plannedReads.load(plan))
   return new Map([...extents.keys()].map((scan, i) => [scan, plan.reads[i] as PlannedRead]))
 }

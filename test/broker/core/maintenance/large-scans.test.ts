@@ -10,7 +10,7 @@ import {
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
-import { scanLimits } from '../../../../wire/async/time-slicer.ts'
+import { scanLimits } from '../../../../wire/async/time-slice.ts'
 
 const many = 10 * scanLimits.costMax
 

@@ -1,6 +1,6 @@
 // Reads the partitions of a topic together, in log order, with the guarantees of partition-reader.ts.
 
-import { yieldInBackground } from '../../../../../wire/async/background-slice.ts'
+import { yieldIfNeeded } from '../../../../../wire/async/time-slice.ts'
 import { type SweptRange, sweep } from '../../../../../wire/sweep.ts'
 import type { ScanChunk, ScannedBatch } from '../messages.ts'
 import { PartitionReader, type Source } from './partition-reader.ts'
@@ -22,7 +22,7 @@ export async function* sweepTopic(
     let batches: ScannedBatch[] = []
     let bytes = 0
     for (const swept of pages) {
-      const wait = yieldInBackground()
+      const wait = yieldIfNeeded('background')
       if (wait !== undefined) await wait
       const { partition, to } = swept.range
       const page = new PartitionReader(source, partition, chunkBytes).decode(swept, to)

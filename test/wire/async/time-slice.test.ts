@@ -2,8 +2,12 @@
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { backgroundMsMin, yieldInBackground } from '../../../wire/async/background-slice.ts'
-import { sliceClock, sliceMsMax, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import {
+  backgroundMsMin,
+  sliceClock,
+  sliceMsMax,
+  yieldIfNeeded,
+} from '../../../wire/async/time-slice.ts'
 import { trackPerIteration } from '../../support/time-slice.ts'
 
 let now = 0
@@ -20,7 +24,7 @@ function startTasks(tasks: number, steps: number, stepMs: number) {
   const order: number[] = []
   const run = async (task: number): Promise<void> => {
     for (let i = 0; i < steps; i++) {
-      const wait = yieldInBackground()
+      const wait = yieldIfNeeded('background')
       if (wait !== undefined) await wait
       now += stepMs
       order.push(task)
