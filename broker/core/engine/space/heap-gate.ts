@@ -2,11 +2,11 @@
 // As the state grows, commands are rejected in this order:
 //
 //   1  at the limit: new topics, groups, queues, transactional ids and keys
-//   2  at 9/8 of it: new producer ids, which restarted applications need
-//   3  at 5/4 of it: what existing groups and transactions add, such as members
-//   4  never: records, commits of assigned partitions, reconnects and deletions
+//   2  at 5/4 of it: what existing applications add, such as producer ids and members
+//   3  never: records, commits of assigned partitions, reconnects and deletions
 //
-// Steps 2 and 3 spare a part that is small, so that applications also restart if the limit was lowered below the state.
+// Step 2 spares a part that is small. So one part cannot starve the others, and applications also restart if the limit
+// was lowered below the state.
 
 import { heapLimitBytes } from '../../../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
@@ -36,8 +36,9 @@ export interface HeapGateOptions {
 
 /** The heap for code, caches, connections and requests. */
 const reservedHeapBytes = 128 << 20
-/** The rest leaves space for steps 2 and 3, and for garbage. */
+/** The rest leaves space for step 2, and for garbage. */
 const stateFraction = 5 / 8
+const ceilingFraction = 5 / 4
 const warningFraction = 0.8
 /** The fraction of the limit that a part may use for existing applications, however large the others are. */
 const guaranteedFractions: Partial<HeapUsage> = {
@@ -170,7 +171,7 @@ export class HeapGate {
   private headroom({ part, isNew }: HeapGrowth): number {
     const { usage, limit } = this
     if (isNew) return limit.bytes - sum(usage)
-    const ceiling = (part === 'producers' ? 9 / 8 : 5 / 4) * limit.bytes
+    const ceiling = ceilingFraction * limit.bytes
     return Math.max(ceiling - sum(usage), guaranteedBytes(part, limit) - usage[part])
   }
 
