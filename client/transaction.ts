@@ -15,7 +15,7 @@ import { type CommitRequest, isConditional, putOf, type Write } from './commit/c
 import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, originOf } from './consumer/group-record.ts'
 import { completion, Job } from './jobs/job.ts'
-import { explainOldBroker, type JobAction, type JobClient } from './jobs/job-client.ts'
+import { type JobAction, type JobClient } from './jobs/job-client.ts'
 import { jobIdOf } from './jobs/job-headers.ts'
 import type { AddJobOptions } from './jobs/job-options.ts'
 import { type Jobs, jobAdders } from './jobs/jobs.ts'
@@ -230,9 +230,7 @@ export class Transaction {
     const actions = [...this.#added, ...this.#completed.values()]
     if (actions.length === 0) return this.#commit(request, since, producer, options)
     return this.#jobs.write(actions, jobs =>
-      this.#commit({ tables: [], ...request, jobs }, since, producer, options).catch(
-        explainOldBroker,
-      ),
+      this.#commit({ tables: [], ...request, jobs }, since, producer, options),
     )
   }
 

@@ -1,7 +1,7 @@
 // The dry runs of destructive operations, for the SDK and the HTTP API. Each returns what its operation would return
 // now, or throws what it would throw for the state that it can read.
 //
-// They only read, because an older broker would ignore a `dryRun` field in the operation itself, and delete.
+// They only read, because a broker without dry runs would ignore a `dryRun` field in the operation itself, and delete.
 
 import { isProtected, protectionMessage } from './deletion-protection.ts'
 import { LogloomError } from './errors.ts'

@@ -37,7 +37,7 @@ export interface LoadWindow {
   readonly backlogBytes: number
   /** True if most of its seconds were saturated. */
   readonly saturated: boolean
-  /** What limited most of its seconds. Absent if the load was too short, and before broker 0.19.0. */
+  /** What limited most of its seconds. Absent if the load was too short. */
   readonly bottleneck?: Bottleneck
 }
 
@@ -79,16 +79,16 @@ export interface LoadEvent {
 }
 
 export interface LoadDescription {
-  /** What has limited throughput in the last ten seconds. Absent before broker 0.19.0. */
+  /** What has limited throughput in the last ten seconds, if that is known. */
   readonly bottleneck?: Bottleneck
-  /** In a cluster: the latest second of each broker that reports its load. Absent before broker 0.7.0. */
+  /** In a cluster: the latest second of each broker that reports its load. */
   readonly nodes?: readonly NodeLoad[]
   /** Up to 15 minutes, oldest first. */
   readonly points: readonly LoadPoint[]
   /** Up to 20 switches since the broker started, oldest first. */
   readonly switches: readonly SwitchComparison[]
-  /** The last 100, oldest first. Absent before broker 0.24.0. */
-  readonly events?: readonly LoadEvent[]
+  /** The last 100, oldest first. */
+  readonly events: readonly LoadEvent[]
   /** Brokers that do not report their load at the moment. */
   readonly missing: readonly { readonly node: string; readonly reason: string }[]
 }

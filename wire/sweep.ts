@@ -1,6 +1,5 @@
 // Reads many partitions of a topic as of a position, in the order of the log, with `fetchMany` (protocol.md 6.5).
 
-import { hasCode } from './errors.ts'
 import { array, bin, uint } from './frames/fields.ts'
 import { type Frame, unpackFrame } from './frames/frame.ts'
 
@@ -33,7 +32,7 @@ const largeBatchBytes = 16 << 10
 
 /**
  * Yields the pages of each response, while the next one is read, and advances `from` past them. Ranges are left
- * unfinished if the batches are large, or the broker is too old or has nothing more. The caller MUST `fetch` the rest.
+ * unfinished if the batches are large, or the broker has nothing more. The caller MUST `fetch` the rest.
  */
 export async function* sweep<R extends SweptRange>(
   fetchMany: (fields: Frame) => Promise<Frame>,
@@ -57,11 +56,7 @@ export async function* sweep<R extends SweptRange>(
       to,
     }))
     const startedAt = performance.now()
-    const response = await fetchMany({ partitions, maxBytes }).catch((error: unknown) => {
-      if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-      groups.length = 0
-      return { results: [] }
-    })
+    const response = await fetchMany({ partitions, maxBytes })
     const factor = performance.now() - startedAt < slowMs ? 4 : 1 / 4
     maxBytes = Math.min(bytesMax, Math.max(bytesMin, maxBytes * factor))
     const pages: SweptPage<R>[] = []

@@ -16,7 +16,6 @@ export function locationOf(segment: LogSegment): readonly string[] {
     return [`${backendNames[backend] ?? backend} at ${address}${tiered ? ' (tiered)' : ''}`]
   if (volatile) return ['broker memory']
   if (/\bnative\b/.test(spec)) return placement.map(formatReplicas)
-  // Older brokers omit the directories.
   return directories ?? ['data directory']
 }
 

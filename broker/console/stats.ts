@@ -9,7 +9,6 @@ import type {
   LogDescription,
   SwitchComparison,
 } from '../../client/index.ts'
-import { LogloomError } from '../../wire/errors.ts'
 import { Timeline } from './timeline.ts'
 
 export type ClusterOperation = NonNullable<BrokerHealth['caller']>['clusterOperations'][number]
@@ -100,25 +99,13 @@ export class Stats {
     const [broker, log] = await Promise.all([this.pollBroker(), this.admin.describeLog()])
     this.log = log
     const since = this.timeline.since
-    const history = await ifSupported(this.admin.describeLoad({ since }))
-    if (history !== undefined) this.timeline.add(history)
-    this.nodes = history?.nodes ?? []
-    this.bottleneck = history?.bottleneck
-    this.switches = history?.switches ?? []
-    this.notices = history?.missing.map(
+    const history = await this.admin.describeLoad({ since })
+    this.timeline.add(history)
+    this.nodes = history.nodes ?? []
+    this.bottleneck = history.bottleneck
+    this.switches = history.switches
+    this.notices = history.missing.map(
       ({ node, reason }) => `The figures do not include ${node}: ${reason}.`,
-    ) ?? [
-      `This broker (${broker.version}) keeps no load history. Upgrade it to see graphs and comparisons.`,
-    ]
-  }
-}
-
-/** Resolves with undefined if the broker is too old for the request, as during a rolling upgrade. */
-export async function ifSupported<T>(response: Promise<T>): Promise<T | undefined> {
-  try {
-    return await response
-  } catch (error) {
-    if (error instanceof LogloomError && error.code === 'UNKNOWN_OP') return undefined
-    throw error
+    )
   }
 }

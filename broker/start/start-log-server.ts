@@ -11,7 +11,7 @@ import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kin
 import { machinePorts } from '../cluster/node-ports.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { openBackends } from '../core/backends/open-backends.ts'
-import { addedSettings, type ExportedSettings } from '../core/config/settings.ts'
+import { type Settings } from '../core/config/settings.ts'
 import { openDataDirectory } from '../core/host/data-directory.ts'
 import type { LogDirSettings } from '../core/host/log-dir-manager.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
@@ -39,7 +39,7 @@ export interface RunningLogServer {
 }
 
 export interface StartLogServerOptions {
-  readonly settings: ExportedSettings
+  readonly settings: Settings
   readonly logger: BrokerLogger
   /** Metastore providers in addition to the built-in ones. */
   readonly engines?: Engines
@@ -50,13 +50,12 @@ export interface StartLogServerOptions {
 
 /** @throws LogloomError: INVALID_CONFIG, PORT_IN_USE, DATA_DIR_* */
 export async function startLogServer({
-  settings: given,
+  settings,
   logger,
   engines: others,
   onFatal,
   onRemoved,
 }: StartLogServerOptions): Promise<RunningLogServer> {
-  const settings = { ...addedSettings, ...given }
   const config = clusterConfigOf(settings)
   if (config === undefined)
     throw new LogloomError('INVALID_CONFIG', 'a log server needs a cluster: set node and peers', {

@@ -81,13 +81,10 @@ import {
   unwrapTopicField,
   type WithTypedTopic,
 } from '../base/topic.ts'
-import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
-import { explainOldBroker } from '../jobs/job-client.ts'
 import type { ListJobsOptions } from '../jobs/job-options.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
-import { explainNoStreams } from '../stream/read-only-stream.ts'
 import {
   type AdminCalls,
   type AdminOptions,
@@ -185,14 +182,12 @@ export class Admin {
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
     const fields = { table: unwrapTopic(table), ifNotExists, ...withoutUndefined({ config }) }
-    return this.#mutate('createTable', fields, commonOptions('createTable', options)).catch(
-      explainUnknownOp,
-    )
+    return this.#mutate('createTable', fields, commonOptions('createTable', options))
   }
 
   /** Lists the tables that the caller may describe. */
   listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
-    return this.#list('listTables', 'tables', {}, options).catch(explainUnknownOp)
+    return this.#list('listTables', 'tables', {}, options)
   }
 
   /** Iterates over the streams whose name starts with `prefix` and that the caller may describe, oldest first. */
@@ -204,7 +199,7 @@ export class Admin {
     if (args.length === 1) checkSelector('listStreams', 'prefix', args[0])
     for (let after: number | undefined = 0; after !== undefined; ) {
       const request: Frame = { prefix, after }
-      const page = await this.#query('listStreams', request, options).catch(explainNoStreams)
+      const page = await this.#query('listStreams', request, options)
       yield* page.streams
       after = page.after
     }
@@ -219,7 +214,7 @@ export class Admin {
   ): Promise<readonly JobQueueListing[]> {
     const common = commonOptions('listJobQueues', options)
     const fields = withoutUndefined({ workers: options.workers })
-    return this.#list('describeJobs', 'queues', fields, common).catch(explainOldBroker)
+    return this.#list('describeJobs', 'queues', fields, common)
   }
 
   /**
@@ -243,7 +238,7 @@ export class Admin {
       reverse,
       repeats,
     })
-    return this.#query('listJobs', fields, common).catch(explainOldBroker)
+    return this.#query('listJobs', fields, common)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
@@ -258,7 +253,6 @@ export class Admin {
 
   /**
    * Sets the given configuration keys, resets those in `unset` to their defaults, and leaves the others unchanged.
-   * `unset` needs broker 0.7.0.
    * @throws UNKNOWN_TOPIC, INVALID_CONFIG
    */
   async alterTopic(
@@ -503,7 +497,7 @@ export class Admin {
   }
 
   /**
-   * Lists consumer groups and share groups. With `topic`, which brokers before 0.7.0 ignore, it lists those that read
+   * Lists consumer groups and share groups. With `topic`, it lists those that read
    * the topic, each with its lag on it.
    * @throws UNKNOWN_TOPIC
    */
@@ -573,7 +567,6 @@ export class Admin {
       throw invalidRequest('resetOffsets requires topics when partitions is given', {
         field: 'topics',
       })
-    // Nested in `topics` because an older broker would ignore a separate field and reset all partitions.
     const selected = partitions && topics?.map(topic => ({ topic, partitions }))
     const fields = {
       group,
@@ -638,7 +631,7 @@ export class Admin {
   /** Lists the cluster's nodes as the connected broker sees them. The list is empty for a standalone broker. */
   describeCluster(options: AdminOptions = {}): Promise<{
     readonly nodes: readonly ClusterNodeStatus[]
-    /** Sealed segments that have permanently lost replicas. Older brokers omit it. */
+    /** Sealed segments that have permanently lost replicas. */
     readonly lostCopies?: readonly LostSegmentCopies[]
     /** Segments with replicas that are up but not in sync. Absent if there are none. */
     readonly lagging?: readonly LaggingReplicas[]
@@ -658,7 +651,7 @@ export class Admin {
   /**
    * Starts moving a node's replicas to the other nodes. Poll {@link describeDrain} until the node is `drained`, then
    * call {@link removeNode}. With `storage` there is nothing to move, and the node stays `active`.
-   * @throws UNKNOWN_NODE, TOO_FEW_NODES, UNSUPPORTED_VERSION until all nodes are upgraded
+   * @throws UNKNOWN_NODE, TOO_FEW_NODES
    */
   drainNode(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
     return this.#query('drainNode', { node }, options)

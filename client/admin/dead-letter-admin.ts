@@ -1,7 +1,7 @@
 // Lists and replays dead letters, one page at a time (protocol.md 10.7).
 
 import type { DeadLetter } from '../../wire/dead-letters.ts'
-import { hasCode, invalidRequest, LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import {
@@ -124,7 +124,7 @@ async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
   for (const { partition: number, offset: to } of ends) {
     for (let from: number | undefined = 0; from !== undefined && from < to; ) {
       const fields: Frame = { topic, partition: number, from, to, ...selection }
-      const page = await calls.query(op, fields, callOptions).catch(explainOldBroker)
+      const page = await calls.query(op, fields, callOptions)
       from = page.next
       yield page
     }
@@ -149,15 +149,4 @@ function selectionOf({
     since: since instanceof Date ? since.getTime() : since,
     until: until instanceof Date ? until.getTime() : until,
   })
-}
-
-function explainOldBroker(cause: unknown): never {
-  if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
-  const hint = 'upgrade the broker to 0.24.0 or later'
-  throw new LogloomError(
-    'UNKNOWN_OP',
-    'this broker cannot replay dead letters',
-    {},
-    { cause, hint },
-  )
 }

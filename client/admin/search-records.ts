@@ -1,6 +1,5 @@
 // Searches a topic on the broker, one page at a time (protocol.md 6.6).
 
-import { LogloomError } from '../../wire/errors.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
@@ -61,13 +60,6 @@ export async function* searchRecords(
   do {
     const fields = withoutUndefined({ ...common, ...(cursor === undefined ? start : { cursor }) })
     const page = await calls.query('searchRecords', fields, callOptions)
-    if (key !== undefined && page.keyIndex === undefined)
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        'searchRecords: this broker cannot search by key',
-        {},
-        { hint: 'upgrade the broker' },
-      )
     cursor = page.cursor
     yield page
   } while (cursor !== undefined)

@@ -4,7 +4,7 @@
 // receives only its hash.
 
 import { formatApiKey } from '../../wire/api-key.ts'
-import { invalidRequest, LogloomError } from '../../wire/errors.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import {
   type AclBinding,
   grantKeyFields,
@@ -151,22 +151,10 @@ export async function mintToken(
   const objects = (Array.isArray(grants) ? grants : []).filter(
     (grant: unknown): grant is object => typeof grant === 'object' && grant !== null,
   )
-  // Older brokers ignore unknown fields, so a misspelled restriction would result in a wider token.
   for (const grant of objects) checkOptions(scopeGrantFields, grant)
-  const restrictions = [
-    [token, 'subject'] as const,
-    ...objects.flatMap(grant => grantKeyFields.map(field => [grant, field] as const)),
-  ].filter(([fields, name]) => name in fields)
   const fields = withoutUndefined({ grants, subject, ttlMs })
-  const { tokenVersion = 1, ...minted } = await calls.query('mintToken', fields, o)
-  const limitsReads = restrictions.some(([, field]) => field.startsWith('read'))
-  if (restrictions.length === 0 || tokenVersion >= (limitsReads ? 3 : 2)) return minted
-  throw new LogloomError(
-    'UNSUPPORTED_VERSION',
-    `mintToken: this broker does not support ${limitsReads ? 'read keys' : 'a subject or a key'}`,
-    {},
-    { hint: 'upgrade all brokers' },
-  )
+  const { tokenVersion: _, ...minted } = await calls.query('mintToken', fields, o)
+  return minted
 }
 
 export async function listTokens(

@@ -100,9 +100,3 @@ function hintOf(error: unknown): string | undefined {
   const { code, hint } = error
   return hint === '' || hint === defaultHint(code) ? undefined : hint
 }
-
-/** Replaces the error of a broker that predates streams. */
-export function streamsUnsupported(cause: LogloomError): LogloomError {
-  const hint = 'upgrade the broker'
-  return new LogloomError('UNKNOWN_OP', 'this broker does not support streams', {}, { cause, hint })
-}

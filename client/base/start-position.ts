@@ -8,7 +8,6 @@ import { isDate } from './values.ts'
 
 /** Either end of a partition. `earliest` is the same as `beginning`, and `latest` the same as `end`. */
 export type PartitionEnd = 'beginning' | 'end' | 'earliest' | 'latest'
-export const partitionEnds = ['earliest', 'latest', 'beginning', 'end']
 
 /**
  * A position in each partition:
@@ -27,11 +26,6 @@ export function toWirePosition(field: string, given: unknown): unknown {
   if (isDate(given)) return { timestamp: timeOf(field, given) }
   const timestamp = (given as { readonly timestamp?: unknown } | null | undefined)?.timestamp
   return isDate(timestamp) ? { timestamp: timeOf(field, timestamp) } : given
-}
-
-/** Converts to Kafka's term. The default is `latest`. */
-export function toOffsetReset(end: PartitionEnd | undefined): 'earliest' | 'latest' {
-  return end === 'earliest' || end === 'beginning' ? 'earliest' : 'latest'
 }
 
 function timeOf(field: string, date: Date): number {

@@ -29,12 +29,17 @@ export function numberOption(
 }
 
 /**
- * Like {@link numberOption}, but clamps the value to `min` and, for compatibility, accepts numeric strings.
+ * Like {@link numberOption}, but clamps the value to `min`.
  * @throws INVALID_REQUEST if it is not a number, such as `Number(process.env.UNSET)`
  */
-export function clampedOption(name: string, value: unknown, fallback: number, min: number): number {
-  const given = Number(value ?? fallback)
-  return numberOption(name, Number.isNaN(given) ? Number.NaN : Math.max(min, given), fallback, min)
+export function clampedOption(
+  name: string,
+  value: number | undefined,
+  fallback: number,
+  min: number,
+): number {
+  const given = value ?? fallback
+  return numberOption(name, typeof given === 'number' ? Math.max(min, given) : given, fallback, min)
 }
 
 /** Checks a partition number or an offset. @throws INVALID_REQUEST */

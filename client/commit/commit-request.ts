@@ -43,7 +43,7 @@ export type CommitRequest = Frame & {
   readonly jobs?: readonly Frame[]
 }
 
-/** An older broker would ignore the field `jobs`, so it has an operation of its own. */
+/** A commit with job actions has an operation of its own. */
 export function commitOp({ jobs }: Partial<CommitRequest>): string {
   return jobs === undefined ? 'commit' : 'commitJobs'
 }
@@ -170,13 +170,6 @@ export function responseSplitter(
     }
     return { revisions, topicIds }
   }
-}
-
-/** Rethrows the error, with a clearer message if it comes from a broker that predates tables. */
-export function explainUnknownOp(cause: unknown): never {
-  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  const hint = 'upgrade the broker to Logloom 0.6 or later'
-  throw new LogloomError('UNKNOWN_OP', 'this broker does not support tables', {}, { cause, hint })
 }
 
 /** A key as it appears in error messages. */

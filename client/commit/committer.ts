@@ -18,7 +18,6 @@ import {
   checkCommitLimits,
   commitOp,
   explainConflict,
-  explainUnknownOp,
   isConditional,
   jobBytes,
   writtenBytes,
@@ -97,9 +96,7 @@ export class Committer {
         this.#window.reserve(heldBytes)
         via.run(request, { timeoutMs: this.deliveryTimeoutMs, since, ...options }).then(
           response => (end(), resolve(response)),
-          (error: unknown) => (
-            end(), resolve(Promise.reject(explainConflict(request, error)).catch(explainUnknownOp))
-          ),
+          (error: unknown) => (end(), resolve(Promise.reject(explainConflict(request, error)))),
         )
       }
       if (!this.#window.isBusy) run()
@@ -131,7 +128,7 @@ export class Committer {
     checkCommitLimits(request)
     await this.#connection
       .call('commit', request, { signal, timeoutMs: this.stepTimeoutMs })
-      .catch((error: unknown) => explainUnknownOp(explainConflict(request, error)))
+      .catch((error: unknown) => Promise.reject(explainConflict(request, error)))
   }
 
   /** Makes {@link close} wait for `work`. */

@@ -29,7 +29,6 @@ const controlLinks = new WeakMap<Link, ControlLink>()
 
 /** The route of requests that must not wait behind data. */
 export const controlRoute: Route = link => {
-  if (!link.features.has('control')) return link.channel
   const control = controlLinks.get(link) ?? new ControlLink(link)
   controlLinks.set(link, control)
   return control

@@ -15,16 +15,7 @@ import { classTag } from '../base/values.ts'
  * A token, or a function that is called for each connection, before the token expires, and after a denial. The function
  * returns null if the user may no longer connect, which closes the client with AUTHENTICATION_REQUIRED.
  */
-export type TokenSource = string | TokenOverloads
-
-/**
- * Only the second signature restricts a function, because TypeScript erases `T` when it compares overloads. A call has
- * the result type of 0.9.1, without null, so that applications which call their own `TokenSource` still compile.
- */
-type TokenOverloads = {
-  <T extends string = string>(): T | Promise<T>
-  (): string | null | Promise<string | null>
-}
+export type TokenSource = string | (() => string | null | Promise<string | null>)
 
 /** Consecutive token function failures after which the client warns and backs off more slowly. */
 const quickFailures = 3

@@ -59,7 +59,7 @@ export class KeepAlive {
       firstNewId = nextId
       quietMs = hasInput || isThrottled() ? 0 : quietMs + checkMs
       // The broker's own pings are queued behind its output, so it needs another sign of life.
-      if (received - acknowledged >= wireLimits.heartbeatBytes && link.features.has('heartbeats')) {
+      if (received - acknowledged >= wireLimits.heartbeatBytes) {
         acknowledged = received
         channel.send({ op: 'heartbeat' })
       }

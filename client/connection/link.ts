@@ -12,6 +12,7 @@ import {
   wireLimits,
 } from '../../wire/index.ts'
 import { kafkaCodecs } from '../../wire/kafka/batch-format.ts'
+import { isVersionBefore } from '../../wire/text/version.ts'
 import type { RequestOptions } from '../../wire/transport/channel.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { badPush } from './credit-window.ts'
@@ -61,6 +62,8 @@ export interface LinkOptions {
 }
 
 const protocolVersion = 1
+/** The SDK assumes every operation and field of this release. */
+const brokerVersionMin = '0.24.0'
 const subscriptionPushes = new Set<unknown>(['deliver', 'deliverMany', 'changes', 'end'])
 const laneDepthMax = 5
 /**
@@ -81,8 +84,6 @@ export class Link {
   readonly serverId: string
   readonly version: string
   readonly limits: BrokerLimits
-  /** The optional operations that the broker announced. */
-  readonly features: ReadonlySet<string>
   /** URLs of the other brokers of the same log, as last advertised. */
   brokers: readonly string[]
   /** The credential's lifetime in ms from the handshake, or undefined if it never expires. */
@@ -115,9 +116,8 @@ export class Link {
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
     this.admitted = hello['admitted'] as boolean | undefined
-    const { features, divergence } = hello
+    const { divergence } = hello
     this.divergence = divergence ? LogloomError.fromWire(divergence as WireError) : undefined
-    this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
     this.brokers = advertisedUrls(hello['brokers'])
     const auth = (hello['auth'] ?? {}) as Frame
     this.credentialMs = credentialMs(auth)
@@ -276,6 +276,7 @@ export async function openLink(url: string, { previous, ...o }: LinkOptions): Pr
       o,
     )
     link.roundTripMs = clock.nowMs() - sentMs
+    checkVersion(link)
     pushes.onNotice = push => {
       if (push['op'] === 'brokers') link.brokers = advertisedUrls(push['brokers'])
       o.onNotice?.(link, push)
@@ -285,6 +286,17 @@ export async function openLink(url: string, { previous, ...o }: LinkOptions): Pr
     channel.close()
     throw error
   }
+}
+
+/** A broker that is bundled into an application does not know its version, and passes. @throws UNSUPPORTED_PROTOCOL */
+function checkVersion({ version }: Link): void {
+  if (!isVersionBefore(version, brokerVersionMin)) return
+  throw new LogloomError(
+    'UNSUPPORTED_PROTOCOL',
+    `the broker runs Logloom ${version}, but this client needs ${brokerVersionMin} or later`,
+    {},
+    { hint: `upgrade the brokers first, or use the SDK and the CLI of Logloom ${version}` },
+  )
 }
 
 /** Routes pushes to the sinks of their subscriptions. */

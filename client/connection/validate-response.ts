@@ -131,7 +131,7 @@ export function deliveredOf(response: Frame, recordsMax: number): readonly Deliv
   return rowsOf(response, 'records') as readonly unknown[] as readonly Delivered[]
 }
 
-/** The lost ranges that a share group skipped. Older brokers do not report them. @throws BAD_FRAME */
+/** The lost ranges that a share group skipped. @throws BAD_FRAME */
 export function skippedOf(response: Frame): readonly Frame[] {
   if (response['skipped'] === undefined) return []
   const rows = rowsOf(response, 'skipped')

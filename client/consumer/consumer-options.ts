@@ -4,7 +4,6 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
 import type { PartitionOffset } from '../base/positions.ts'
-import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
@@ -49,7 +48,7 @@ export interface ConsumerOptions extends DecodeOptions {
    * Where to start in a topic that existed before the group subscribed to it. Later topics are read from the beginning.
    * `beginning` and `end` are aliases of `earliest` and `latest`. Default: `latest`, as in Kafka.
    */
-  readonly autoOffsetReset?: PartitionEnd | 'error' | undefined
+  readonly autoOffsetReset?: 'earliest' | 'latest' | 'error' | undefined
   /**
    * What to do if retention has deleted the record at the committed offset. Unlike in Kafka, this is separate from
    * {@link autoOffsetReset}, because it means that records were missed. Default: `error`.
@@ -94,7 +93,7 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     assignor: ['sticky', 'range', 'roundrobin'],
     sessionTimeoutMs: true,
     rebalanceTimeoutMs: true,
-    autoOffsetReset: [...partitionEnds, 'error'],
+    autoOffsetReset: ['earliest', 'latest', 'error'],
     onTrimmed: errorOrSkip,
     autoCommit: [true, false],
     autoCommitIntervalMs: true,
@@ -172,7 +171,7 @@ export function consumerSettings(o: ConsumerOptions, commitTimeoutMs?: number): 
       0,
       rebalanceTimeoutMsMax,
     ),
-    autoOffsetReset: o.autoOffsetReset === 'error' ? 'error' : toOffsetReset(o.autoOffsetReset),
+    autoOffsetReset: o.autoOffsetReset ?? 'latest',
     autoCommit: o.autoCommit ?? true,
     autoCommitIntervalMs: numberOption('autoCommitIntervalMs', o.autoCommitIntervalMs, 5000, 1),
     maxBytes: numberOption('maxBytes', o.maxBytes, 4 << 20, 1),

@@ -131,7 +131,7 @@ export class FailureReporter<Info extends RecordPosition> {
     link.channel
       .request('reportFailures', { group: this.#options.group, failures }, { timeoutMs })
       .catch((error: unknown) => {
-        // An older broker counts nothing, and the member's other requests report a denial.
+        // The member's other requests report a denial.
         if (!isTransient(error)) return
         for (const failure of failures)
           this.count(failure.kind, this.#unsent.get(failure.kind) ?? failure, failure.count)

@@ -1,7 +1,6 @@
 // What all job queues of one client share: their requests, their producer, and the topics that are known to exist.
 
-import { encodeUtf8, type Frame, LogloomError } from '../../wire/index.ts'
-import { limitConfigKeys } from '../../wire/jobs.ts'
+import { encodeUtf8, type Frame } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -111,11 +110,11 @@ export class JobClient {
   commit(action: JobAction): Promise<boolean> {
     return this.options.committer
       .commit({ tables: [], jobs: [action] })
-      .then(response => (response['jobs'] as readonly unknown[])[0] === true, explainOldBroker)
+      .then(response => (response['jobs'] as readonly unknown[])[0] === true)
   }
 
   call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {
-    return this.options.connection.call(op, fields, options).catch(explainOldBroker)
+    return this.options.connection.call(op, fields, options)
   }
 
   /** Whether a request has failed only because no broker responded in time. */
@@ -159,22 +158,4 @@ export class JobClient {
       })
       .then(({ written }) => written)
   }
-}
-
-export function explainOldBroker(cause: unknown): never {
-  if (!(cause instanceof LogloomError)) throw cause
-  const isUnknownAction = cause.code === 'INVALID_REQUEST' && cause.details['field'] === 'type'
-  const isUnknownLimit =
-    cause.code === 'INVALID_CONFIG' &&
-    Object.values(limitConfigKeys).some(key => key === cause.details['key'])
-  if (cause.code !== 'UNKNOWN_OP' && !isUnknownAction && !isUnknownLimit) throw cause
-  const hint =
-    'upgrade the broker to 0.10.0 or newer; to 0.12.0 for ifExists, overlap, limit, clear and removeFinished; ' +
-    'to 0.21.0 for runNow and maxDelayMs'
-  throw new LogloomError(
-    'UNKNOWN_OP',
-    'this broker does not support jobs, or this feature of them',
-    {},
-    { cause, hint },
-  )
 }

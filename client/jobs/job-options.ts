@@ -65,9 +65,9 @@ export interface ListJobsOptions {
   readonly id?: string
   /** Starts the page at the failed job with this offset, instead of the cursor. */
   readonly offset?: number
-  /** Lists the newest failed job first. Brokers before 0.21.0 ignore it. */
+  /** Lists the newest failed job first. */
   readonly reverse?: boolean | undefined
-  /** Lists only the scheduled jobs that repeat, or only the others. Brokers before 0.21.0 ignore it. */
+  /** Lists only the scheduled jobs that repeat, or only the others. */
   readonly repeats?: boolean | undefined
 }
 
@@ -140,7 +140,7 @@ export const workOptions: KnownOptions<WorkOptions> = {
   ],
 }
 
-/** An older broker would ignore a new field, so a new option selects another type of action. */
+/** A broker ignores fields that it does not know, so a new option selects another type of action. */
 type ActionFields = Frame & { readonly type: string }
 
 /** @throws INVALID_REQUEST */

@@ -73,7 +73,7 @@ export class Job<V, Result = unknown> {
 
   /**
    * Runs the job again `ms` (at most one day) after the handler has ended. This attempt does not count.
-   * @throws INVALID_REQUEST; UNSUPPORTED_VERSION while a broker is older than 0.12.0
+   * @throws INVALID_REQUEST
    */
   readonly retryLater = (ms: number): Promise<void> => {
     const { member, held } = originOf(this.#record)

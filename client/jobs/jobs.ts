@@ -296,17 +296,10 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     const selection = finishedFields(jobs)
     if (!isDryRun('jobs.removeFinished', options))
       return this.#track(this.#remove('removeFinishedJobs', selection))
-    // No broker removes anything for a request without a cursor.
     const fields = { topic: this.name, ...selection, dryRun: true }
-    const { count = 0, cursor } =
+    const { count = 0 } =
       (await this.#client.call('removeFinishedJobs', fields).catch(ifMissing(undefined))) ?? {}
-    if (cursor === undefined) return Number(count)
-    throw new LogloomError(
-      'UNSUPPORTED_VERSION',
-      'this broker cannot count finished jobs',
-      {},
-      { hint: 'upgrade the broker' },
-    )
+    return Number(count)
   }
 
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */

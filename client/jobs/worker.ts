@@ -55,9 +55,7 @@ export async function runWorker<V, Result>(
   const run = (record: QueueRecord<V, unknown>): unknown => {
     if (record.value === null) return record.reject(invalidRequest('the job has no value'))
     const job = new Job<V, Result>(client, record)
-    return job.id === undefined
-      ? handler(job)
-      : runWithRow(client, record, job.id, () => handler(job))
+    return job.id === undefined ? handler(job) : runWithRow(record, job.id, () => handler(job))
   }
   const stop = (): void => void queue.close()
   onAbort(signal, stop)
@@ -76,16 +74,12 @@ export async function runWorker<V, Result>(
 }
 
 async function runWithRow(
-  client: JobClient,
   record: QueueRecord<unknown, unknown>,
   id: string,
   handle: () => unknown,
 ): Promise<void> {
-  const { member, held } = originOf(record)
-  const mayRun =
-    held.fetched.hasLevel25 ||
-    (await member.beforeAttempt(held, client.commit(actionOf('start', id, record))))
-  const result = mayRun === true ? await handle() : undefined
+  const { held } = originOf(record)
+  const result = await handle()
   // The handler may have finished the job in a transaction, rejected it, or timed out.
   if (!held.isSettled) held.completion = completion(id, record, result)
 }

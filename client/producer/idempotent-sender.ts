@@ -176,8 +176,7 @@ export class IdempotentSender {
       this.#remove(entries)
     } catch (cause) {
       const error = asLogloomError(cause)
-      if (error.code === 'UNKNOWN_OP') this.#fail(entries, unsupported(error))
-      else if (entries.length > 1 && error.code !== 'TIMEOUT' && hadNoEffect(error))
+      if (entries.length > 1 && error.code !== 'TIMEOUT' && hadNoEffect(error))
         this.#recordsMax = entries.length >> 1
       else this.#fail(entries, withKey(error, entries))
     }
@@ -235,9 +234,4 @@ function withKey(error: LogloomError, [first]: readonly Entry[]): LogloomError {
   if (error.code !== 'IDEMPOTENCY_KEY_REUSED') return error
   const message = `${error.message}: ${first?.options.idempotencyKey}`
   return new LogloomError(error.code, message, error.details, { hint: error.hint })
-}
-
-function unsupported(cause: LogloomError): LogloomError {
-  const message = 'this broker does not support idempotencyKey, so the record was not written'
-  return new LogloomError('UNKNOWN_OP', message, {}, { cause, hint: 'upgrade the broker' })
 }

@@ -62,10 +62,7 @@ export class ProduceSender {
   send(link: Link, fields: ProduceFields): Promise<Frame> {
     const { length } = fields.batch
     const bytes = length + fields.topic.length + fieldBytesMax
-    const isAlone =
-      length > joinedBatchBytesMax ||
-      fields.expectOffset !== undefined ||
-      !link.features.has('produceMany')
+    const isAlone = length > joinedBatchBytesMax || fields.expectOffset !== undefined
     const isFull =
       this.#queue.length === wireLimits.batchesPerProduceMax ||
       this.#queuedBytes + bytes > Math.min(joinedBytesMax, link.limits.frameBytesMax / 2)

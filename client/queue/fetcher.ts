@@ -59,7 +59,6 @@ export class Fetcher {
   #lastSuspectMs = -Infinity
   /** Set after a slow response. A lock must outlast the download, or its record would be fetched forever. */
   #slowLockMs: number | undefined
-  #hasLevel25 = false
   /** The link of a fetch that has timed out, which the broker may yet serve. */
   #timedOutOn: Link | undefined
   #timedOutWaitMs = pollMs
@@ -176,8 +175,7 @@ export class Fetcher {
     records.needsRelease = false
     const request = await this.releaseRequest()
     // On the lane, an attempt that arrives after its retry cannot release the records of a later fetch.
-    if (this.#hasLevel25) await acks.run('leaveShareGroup', request, signal)
-    else await connection.call('leaveShareGroup', request, { signal })
+    await acks.run('leaveShareGroup', request, signal)
   }
 
   async #fetch(): Promise<void> {
@@ -221,7 +219,6 @@ export class Fetcher {
     // The close releases these records.
     if (signal.aborted) return
     this.#takeOver(link, response)
-    this.#hasLevel25 = response['level'] !== undefined
     const { reporter } = this.#options
     for (const topic of this.#topics.unread(response['unread'])) {
       reporter.count('topic-deleted', { topic, partition: 0, offset: 0 })

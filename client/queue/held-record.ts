@@ -8,10 +8,6 @@ import type { RawRecord } from '../consumer/dead-letter.ts'
 export interface Fetched {
   readonly topicId: number | undefined
   readonly lockedUntilMs: number
-  /** True if the broker tracks whether a record has started, and knows the acknowledgment types for that. */
-  readonly hasIsolation: boolean
-  /** True from feature level 25 on: the broker knows `defer`, skips cancelled jobs, and cancels no locked one. */
-  readonly hasLevel25: boolean
 }
 
 export class HeldRecord {
@@ -34,7 +30,7 @@ export class HeldRecord {
   /** The application's writes for this attempt, which its outcome waits for. */
   writes?: WriteScope | undefined
   onRemoved: (() => void) | undefined
-  needsStartReport: boolean
+  needsStartReport = true
   /** When the record entered the buffer, in ms. */
   bufferedMs: number
   /** When its attempt times out, in ms. */
@@ -61,7 +57,6 @@ export class HeldRecord {
     this.deliveryCount = deliveryCount
     this.lockedUntilMs = fetched.lockedUntilMs
     this.fetched = fetched
-    this.needsStartReport = fetched.hasIsolation
     this.bufferedMs = nowMs
   }
 

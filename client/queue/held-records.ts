@@ -23,7 +23,7 @@ export interface HeldRecordsOptions {
   readonly settings: QueueSettings
   readonly acks: AckBatcher
   readonly isolation: Isolation
-  readonly connection: { readonly link: Pick<Link, 'features'> | undefined }
+  readonly connection: { readonly link: Link | undefined }
   readonly reporter: QueueReporter
   readonly onRemoved: () => void
 }
@@ -130,13 +130,9 @@ export class HeldRecords {
 
   /** Each renewal repeats what is left of an extension, because a broker forgets it at a disconnect. */
   renewalOf(held: HeldRecord, nowMs: number): OffsetAck {
-    const { connection, settings } = this.#options
-    const lockMs = settings.recordLockDurationMs
+    const lockMs = this.#options.settings.recordLockDurationMs
     const extendMs = Math.round((held.extendedUntilMs ?? nowMs) - nowMs)
     if (extendMs <= 0) return ackOf(held, 'renew', lockMs)
-    // An earlier release can only make the lock itself longer.
-    if (connection.link?.features.has('extend') === false)
-      return ackOf(held, 'renew', Math.max(lockMs, extendMs))
     return { ...ackOf(held, 'renew', lockMs), extendMs }
   }
 

@@ -5,7 +5,7 @@
 
 import { type Frame, LogloomError, processTag } from '../../wire/index.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
-import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
+import { asLogloomError, closedError } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { limitPause, waitForMove } from '../connection/move-guards.ts'
@@ -13,7 +13,6 @@ import type { QueueDeadLetters } from '../consumer/dead-letter.ts'
 import { originalOf } from '../consumer/replayed-record.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
-import { isLost } from './ack-requests.ts'
 import { DefaultDeadLetters } from './default-dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { Fetcher } from './fetcher.ts'
@@ -154,23 +153,6 @@ export class QueueMember {
   /** Warns about a handler that threw after it had settled its record, unless its signal had aborted. */
   reportLateError(held: HeldRecord, error: unknown): void {
     if (!held.isAborted) this.reporter.reportSettled(held, error)
-  }
-
-  /**
-   * Awaits a request that precedes the handler. Its time and its failure are not part of the attempt.
-   * @returns undefined if the handler must not be called
-   */
-  async beforeAttempt<R>(held: HeldRecord, request: Promise<R>): Promise<R | undefined> {
-    held.deliveredMs = undefined
-    held.deadlineMs = Number.POSITIVE_INFINITY
-    try {
-      const result = await request
-      if (!held.isSettled && this.dispatcher.beginAttempt(held)) return result
-    } catch (error) {
-      this.records.abandon(held)
-      if (!isTransient(error) && !isLost(error, held.raw)) this.fail(error)
-    }
-    return undefined
   }
 
   /** Releases the records that have not started, waits for `work` until the deadline, and leaves the group. */

@@ -6,7 +6,6 @@ import { checkTopicName } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
 import type { PartitionOffset } from '../base/positions.ts'
-import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { clampedOption, numberOption } from '../base/validate-number.ts'
 import { checkDeadLetterTopic } from '../consumer/dead-letter.ts'
@@ -44,7 +43,7 @@ export interface QueueOptions extends DecodeOptions {
    */
   readonly topics: ReadableTopic | readonly ReadableTopic[]
   /** Where a new group starts: `earliest` (or `beginning`) or `latest` (or `end`). Default: `latest`. */
-  readonly autoOffsetReset?: PartitionEnd | undefined
+  readonly autoOffsetReset?: 'earliest' | 'latest' | undefined
   /**
    * How long a record stays locked after this process stops responding, in ms. While the process is alive, locks are
    * renewed automatically up to {@link maxProcessingMs}. Default: 30000.
@@ -93,7 +92,7 @@ export const queueOptions: KnownOptions<QueueOptions> = {
   names: {
     group: true,
     topics: true,
-    autoOffsetReset: partitionEnds,
+    autoOffsetReset: ['earliest', 'latest'],
     recordLockDurationMs: true,
     maxProcessingMs: true,
     deliveryCountLimit: true,
@@ -171,7 +170,7 @@ export function queueSettings(o: QueueOptions): QueueSettings {
   return {
     group: o.group,
     topics,
-    autoOffsetReset: toOffsetReset(o.autoOffsetReset),
+    autoOffsetReset: o.autoOffsetReset ?? 'latest',
     recordLockDurationMs: numberOption(
       'recordLockDurationMs',
       o.recordLockDurationMs,

@@ -48,7 +48,11 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
 export type QueueHandler<V, K> = (record: QueueRecord<V, K>) => unknown
 
 /** The records by offset, or undefined if the broker has to convert them. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
-export async function recordsIn({ topic, partition, items }: Omit<Delivered, 'acquired'>) {
+export async function recordsIn({
+  topic,
+  partition,
+  items,
+}: Omit<Delivered, 'acquired' | 'topicId'>) {
   const found = new Map<number, { readonly raw: RawRecord; readonly timestamp: number }>()
   const kafka = new KafkaDecoder()
   for (const item of items) {

@@ -49,8 +49,6 @@ export class Receiver {
   async receive(response: Frame, rows: readonly Delivered[], lockedUntilMs: number): Promise<void> {
     const locks = {
       lockedUntilMs,
-      hasIsolation: response['isolation'] === true,
-      hasLevel25: response['level'] !== undefined,
       suspect: suspectOf(response),
     }
     for (const expired of expiredOf(response)) this.#reportExpired(expired)

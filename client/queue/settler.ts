@@ -85,7 +85,7 @@ export class Settler {
       : this.#acknowledge(held, 'release', delayMs)
   }
 
-  /** Has the record deferred when its handler ends. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+  /** Has the record deferred when its handler ends. @throws INVALID_REQUEST */
   requestDefer(held: HeldRecord, requested: number): void {
     const ms = Math.round(requested)
     if (typeof requested !== 'number' || !(ms >= 0 && ms <= releaseDelayMsMax)) {
@@ -94,12 +94,6 @@ export class Settler {
         `retryLater: ms must be a number from 0 to ${releaseDelayMsMax}, not ${formatValue(requested)}; ` +
           'pass a duration, not a time',
         { field: 'ms' },
-      )
-    }
-    if (!held.fetched.hasLevel25) {
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        'retryLater needs feature level 25: upgrade all brokers to 0.12.0',
       )
     }
     held.deferMs = ms
@@ -145,7 +139,7 @@ export class Settler {
     }
     const write = (ack: Frame) => fullLog.send(raw, () => once(ack), mayWait)
     const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
-    return this.acknowledgeWith([held], send, held.fetched.hasIsolation ? 'deadLettered' : 'accept')
+    return this.acknowledgeWith([held], send, 'deadLettered')
   }
 
   /**
@@ -166,7 +160,7 @@ export class Settler {
     } catch (cause) {
       reporter.reportOutcome(held, error, 'retry')
       if (!isLast && asLogloomError(cause).code === 'LIMIT_EXCEEDED') {
-        // A loop or an older broker has too many delayed records. This one is redelivered when its lock expires.
+        // The group has too many delayed records. This one is redelivered when its lock expires.
         records.lose(held, asLogloomError(cause))
         return
       }

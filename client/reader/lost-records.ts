@@ -1,8 +1,7 @@
 // Decides whether readers, consumers and queues continue past lost records.
 //
 // After a power failure on a log with `sync=`, every partition has a `lost` gap even if it lost nothing. The operator
-// has accepted that risk, so consumers warn and continue. Any other loss needs a decision, so they stop. Brokers before
-// 0.3.0 do not report the cause, so consumers stop at every loss.
+// has accepted that risk, so consumers warn and continue. Any other loss needs a decision, so they stop.
 
 import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import type { OnLost, ReadGap } from './read-options.ts'

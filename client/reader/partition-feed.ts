@@ -9,8 +9,7 @@
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type Frame, LogloomError, supportedCodecs, type WireError } from '../../wire/index.ts'
-import { isStreamName, isStreamTopic, streamNameOf } from '../../wire/streams.ts'
-import { asLogloomError, isTransient, streamsUnsupported } from '../base/failures.ts'
+import { asLogloomError, isTransient } from '../base/failures.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
@@ -50,7 +49,7 @@ export interface ResumedFrom {
 export interface FeedOptions extends TopicPartition {
   /** The start position (protocol.md 6.1). */
   readonly from: unknown
-  /** The offset at which the reader stops. Brokers up to 0.9.1 ignore it. */
+  /** The offset at which the reader stops. */
   readonly until?: number | undefined
   /** Whether the reader stops at `firstEnd`, so that a later subscription need not go beyond it. */
   readonly untilEnd?: boolean
@@ -292,8 +291,7 @@ export class PartitionFeed implements SetMember {
   }
 
   suspend(keepBytes: number): void {
-    // Its own subscription, to a broker without sets, blocks no other partition.
-    if (this.#link?.features.has('subscribeMany') !== true) return
+    if (this.#link === undefined) return
     this.#unsubscribe()
     this.#truncate(keepBytes)
     this.detach()
@@ -368,18 +366,13 @@ export class PartitionFeed implements SetMember {
     this.#link = link
     this.#onDenial = link.tokenRefresh?.denialHandler()
     const { topic, partition, asOf, set, timeline, untilEnd } = this.#options
-    // An older broker would ignore the filter, and send all records.
-    if (set?.filter && !link.features.has('filter')) {
-      this.#failUnsupported('filter records', 'upgrade it')
-      return
-    }
     const until = (untilEnd ? this.firstEnd : undefined) ?? this.#options.until
     const fields: Frame = { topic, partition, from: this.#from }
     if (timeline && this.cursor === undefined) fields['timeline'] = timeline
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until
     if (this.#options.isSliced) fields['sliced'] = true
-    if (set !== undefined && !this.isSeparate && link.features.has('subscribeMany')) {
+    if (set !== undefined && !this.isSeparate) {
       this.#slot = set.join(link, this, fields)
       return
     }
@@ -410,21 +403,13 @@ export class PartitionFeed implements SetMember {
 
   /** From here on the feed resumes by offset, whatever the start position was. */
   #begin(offset: number, end: number): void {
-    const { until = end } = this.#options
-    if (end > until && typeof this.#from === 'object' && 'last' in (this.#from as object)) {
-      this.#failUnsupported(
-        'read the last records before an offset',
-        'upgrade it, or pass an offset as from',
-      )
-      return
-    }
     this.#attempt = 0
     this.#onDenial = this.#link?.tokenRefresh?.denialHandler()
     const { offset: next = 0 } = this.#from as Partial<ResumedFrom>
     if (next > offset) this.#options.onRewind?.(offset, next)
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
-    this.firstEnd ??= Math.min(end, until)
+    this.firstEnd ??= Math.min(end, this.#options.until ?? end)
     this.#options.onChange(this)
   }
 
@@ -532,10 +517,7 @@ export class PartitionFeed implements SetMember {
       return
     }
     if (!isTransient(error)) {
-      const isStream = isStreamTopic(this.topic) && isStreamName(streamNameOf(this.topic))
-      this.#fail(
-        isStream && error.code === 'INVALID_TOPIC_NAME' ? streamsUnsupported(error) : error,
-      )
+      this.#fail(error)
       return
     }
     if (!this.#connection.moving) this.#reportRetry(error)
@@ -570,12 +552,6 @@ export class PartitionFeed implements SetMember {
     } catch {
       // An exception in the callback must not stop the feed.
     }
-  }
-
-  #failUnsupported(action: string, hint: string): void {
-    this.#fail(
-      new LogloomError('UNSUPPORTED_VERSION', `this broker cannot ${action}`, {}, { hint }),
-    )
   }
 
   #fail(error: LogloomError): void {

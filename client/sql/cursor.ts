@@ -77,15 +77,6 @@ export async function* fetchPages(
 }
 
 function explain(cause: LogloomError, connection: Connection, isWrite: boolean): LogloomError {
-  if (cause.code === 'UNKNOWN_OP') {
-    const hint = 'upgrade it to Logloom 0.8 or later and start it with --sql, or use `logloom sql`'
-    return new LogloomError(
-      'SQL_UNAVAILABLE',
-      'this broker does not support SQL',
-      {},
-      { cause, hint },
-    )
-  }
   // A broker that shuts down cancels its statements at any point, even during a commit.
   const isInterrupted = ['CONNECTION_CLOSED', 'TIMEOUT', 'SHUTTING_DOWN'].includes(cause.code)
   return isInterrupted ? interrupted(connection.closedBy ?? cause, isWrite) : cause

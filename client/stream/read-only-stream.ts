@@ -2,10 +2,9 @@
 // that.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { LogloomError } from '../../wire/index.ts'
 import { type StreamDescription, streamTopic } from '../../wire/streams.ts'
 import { checkOptions, signalOnly } from '../base/check-options.ts'
-import { isMissingTopic, streamsUnsupported } from '../base/failures.ts'
+import { isMissingTopic } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
@@ -108,13 +107,8 @@ export class StreamReads<V> implements ReadOnlyStream<V> {
       const { id: _, throttleMs: __, ...description } = response
       return description as unknown as StreamDescription
     } catch (error) {
-      return isMissingTopic(error) ? undefined : explainNoStreams(error)
+      if (isMissingTopic(error)) return undefined
+      throw error
     }
   }
-}
-
-/** Rethrows the error, with a clearer message if it comes from a broker that predates streams. */
-export function explainNoStreams(cause: unknown): never {
-  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  throw streamsUnsupported(cause)
 }

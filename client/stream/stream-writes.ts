@@ -14,7 +14,6 @@ import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
 import { Heartbeats } from './heartbeats.ts'
-import { explainNoStreams } from './read-only-stream.ts'
 import type { Target } from './target.ts'
 
 /** A value or a close. One callback is called, once. */
@@ -186,7 +185,7 @@ function countJoinable(queue: readonly Write[]): number {
 
 /** The error of the last attempt says nothing about the earlier ones. */
 function explainFailure(cause: unknown): never {
-  if (!isTransient(cause)) return explainNoStreams(cause)
+  if (!isTransient(cause)) throw cause
   const { code, message, hint } = cause as LogloomError
   if (code === 'CONNECTION_CLOSED') throw cause
   const text = `the write to the stream was not acknowledged in time: ${message}`

@@ -21,12 +21,7 @@ import { uintOf } from '../connection/validate-response.ts'
 import type { Readers } from '../reader/read-topics.ts'
 import { chunkEncoder, contentTypeFor, encodeValue } from './encoding.ts'
 import { Pipe, type StreamSource } from './pipe.ts'
-import {
-  explainNoStreams,
-  type ReadOnlyStream,
-  type StreamReader,
-  StreamReads,
-} from './read-only-stream.ts'
+import { type ReadOnlyStream, type StreamReader, StreamReads } from './read-only-stream.ts'
 import type {
   StreamBytesOptions,
   StreamCallOptions,
@@ -110,7 +105,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     const fields = { stream: this.name, contentType, ttlMs, ifNotExists, requestId: randomId() }
     const { connection } = this.#writes
     const created = connection.call('createStream', withoutUndefined(fields), { signal })
-    const response = await endWith(connection.writes?.begin(), created).catch(explainNoStreams)
+    const response = await endWith(connection.writes?.begin(), created)
     this.#target = { name: this.name, topicId: uintOf(response, 'topicId') }
     return response['created'] === true
   }

@@ -8,7 +8,6 @@ import { type Frame, LogloomError, type WireError, warn } from '../../wire/index
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
-import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CreditWindow } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
@@ -88,7 +87,7 @@ export async function* streamChanges(
         signal?.throwIfAborted()
         if (draining.aborted || connection.closedBy?.code === 'CONNECTION_CLOSED') return
         if (connection.closedBy !== undefined) throw connection.closedBy
-        if (!isTransient(error)) explainUnknownOp(error)
+        if (!isTransient(error)) throw error
         const delayMs = retryAfterOf(error as LogloomError) + fullJitterMs(attempt, backoff, clock)
         await sleep(clock, delayMs, stop.signal)
         yield undefined

@@ -18,7 +18,6 @@ import type { KnownOptions } from '../base/check-options.ts'
 import { asLogloomError, closedError, notSentError } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { controlRoute } from '../connection/control-link.ts'
 import { limitPause } from '../connection/move-guards.ts'
@@ -93,7 +92,7 @@ export class Leases {
         else await connection.call('renewLease', { lease: id }, options)
       } catch (error) {
         signal?.throwIfAborted()
-        if (!hasCode(error, ['LEASE_EXPIRED'])) explainUnknownOp(error)
+        if (!hasCode(error, ['LEASE_EXPIRED'])) throw error
         id = undefined
       }
       this.assertOpen()

@@ -11,7 +11,6 @@ import {
 } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
-import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { binOf, rowsOf, uintOf } from '../connection/validate-response.ts'
 import { encodeBound, type RawRow } from './row.ts'
@@ -59,9 +58,7 @@ export async function lookup(
   signal: AbortSignal | undefined,
   timeoutMs?: number,
 ): Promise<Page> {
-  const response = await connection
-    .call('lookup', request, { signal, timeoutMs })
-    .catch(explainUnknownOp)
+  const response = await connection.call('lookup', request, { signal, timeoutMs })
   const rows = rowsOf(response, 'rows')
   for (const row of rows) {
     binOf(row, 'key')

@@ -2,7 +2,6 @@
 
 import { expect, expectTypeOf, it } from 'vitest'
 import type { QueueRecord, TokenSource, Transaction } from '../../client/index.ts'
-import type { AcceptorOptions } from '../../loglets/index.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { client: connect } = useMemoryBroker()
@@ -27,14 +26,8 @@ it('passes tx.ack to forEach', () => {
   expectTypeOf<Transaction['ack']>().toExtend<Parameters<QueueRecord<string>[]['forEach']>[0]>()
 })
 
-it('uses the result of a TokenSource as a string, although it may return null', () => {
-  const resolve = async (source: TokenSource) => (typeof source === 'string' ? source : source())
-  expectTypeOf(resolve).returns.resolves.toEqualTypeOf<string>()
+it('passes a token function that may return null', () => {
   expectTypeOf<() => Promise<string | null>>().toExtend<TokenSource>()
   expectTypeOf<() => null>().toExtend<TokenSource>()
   expectTypeOf<() => number>().not.toExtend<TokenSource>()
-})
-
-it('creates an Acceptor without a clock', () => {
-  expectTypeOf<Omit<AcceptorOptions, 'clock'>>().toExtend<AcceptorOptions>()
 })

@@ -33,11 +33,18 @@ export type Fault =
   | 'silent'
   | LogloomError
 
-interface Subscription {
-  readonly sub: number
+interface Cursor {
   readonly topic: string
   readonly partition: number
   next: number
+  /** What the first delivery to a slot of a set reports. */
+  opening?: Frame | undefined
+}
+
+interface Subscription {
+  readonly isSet: boolean
+  /** By slot. A `subscribe` has only slot 0. */
+  readonly cursors: Map<number, Cursor>
   credit: number
 }
 
@@ -70,8 +77,8 @@ export class FakeBroker {
   deliverBytesMax = 64 << 10
   /** The credit limit per subscription, announced in hello. */
   creditBytesMax = 1 << 24
-  /** The optional operations, announced in hello. */
-  features = ['produceMany']
+  /** The release, announced in hello. */
+  version = '0.24.0'
   /** Requests seen, by op. */
   readonly seen = new Map<string, number>()
   /** Bytes pushed to subscriptions so far. */
@@ -175,9 +182,8 @@ export class FakeBroker {
         id: frame['id'],
         protocol: 1,
         serverId: 'fake',
-        version: '0',
+        version: this.version,
         codecs: [],
-        features: this.features,
         limits,
         ...((frame['balance'] as Frame | undefined)?.['move'] ? { admitted: true } : {}),
       })
@@ -186,7 +192,7 @@ export class FakeBroker {
     if (!peer.greeted) throw new Error(`the first frame was ${op}`)
     this.seen.set(op, this.count(op) + 1)
     if (['leave', 'stay', 'arrive'].includes(op)) return
-    if (op === 'produceMany' && this.features.includes(op)) {
+    if (op === 'produceMany') {
       this.#produceMany(peer, frame)
       return
     }
@@ -228,7 +234,7 @@ export class FakeBroker {
     if (frame['acks'] === 0) return
     if (fault === 'serve') {
       peer.send(respond)
-      if (frame['op'] === 'subscribe') this.#deliver(peer)
+      if (String(frame['op']).startsWith('subscribe')) this.#deliver(peer)
     } else if (fault === 'late') {
       peer.held.push(respond)
       // If no other request follows, respond in the next event loop iteration.
@@ -293,12 +299,14 @@ export class FakeBroker {
         return this.#command(frame, () => this.#publish(frame))
       case 'subscribe':
         return this.#subscribe(peer, frame)
-      // Tests that announce this feature push the deliveries themselves.
       case 'subscribeMany':
-        return { sub: frame['sub'] ?? peer.subs++ }
-      case 'unsubscribe':
-        peer.subscriptions.delete(frame['sub'] as number)
+        return this.#subscribeMany(peer, frame)
+      case 'unsubscribe': {
+        const { sub, slots } = frame as { sub: number; slots?: readonly number[] }
+        if (slots === undefined) peer.subscriptions.delete(sub)
+        else for (const slot of slots) peer.subscriptions.get(sub)?.cursors.delete(slot)
         return {}
+      }
       case 'switchLog':
         return {
           sealed: { index: 0, start: 0, end: 1 },
@@ -347,13 +355,40 @@ export class FakeBroker {
   }
 
   #subscribe(peer: Peer, frame: Frame): Frame {
-    const topic = frame['topic'] as string
-    const partition = frame['partition'] as number
-    const next = this.log.resolve(topic, partition, frame['from'])
-    const sub = peer.subs++
+    const cursor = this.#cursorOf(frame)
+    const sub = this.#open(peer, frame, false)
+    peer.subscriptions.get(sub)?.cursors.set(0, cursor)
+    return { sub, offset: cursor.next, end: this.log.partition(cursor.topic, cursor.partition).end }
+  }
+
+  #subscribeMany(peer: Peer, frame: Frame): Frame {
+    const sub = (frame['sub'] as number | undefined) ?? this.#open(peer, frame, true)
+    for (const row of frame['partitions'] as readonly Frame[]) {
+      const slot = row['slot'] as number
+      try {
+        const cursor = this.#cursorOf(row)
+        const { topicId, partitions } = this.log.topic(cursor.topic)
+        const { end } = this.log.partition(cursor.topic, cursor.partition)
+        cursor.opening = { slot, offset: cursor.next, end, topicId, partitions: partitions.length }
+        peer.subscriptions.get(sub)?.cursors.set(slot, cursor)
+      } catch (error) {
+        if (!(error instanceof LogloomError)) throw error
+        peer.send({ op: 'deliverMany', sub, deliveries: [{ slot, error: error.toWire() }] })
+      }
+    }
+    return { sub }
+  }
+
+  #cursorOf(fields: Frame): Cursor {
+    const topic = fields['topic'] as string
+    const partition = fields['partition'] as number
+    return { topic, partition, next: this.log.resolve(topic, partition, fields['from']) }
+  }
+
+  #open(peer: Peer, frame: Frame, isSet: boolean): number {
     const credit = Math.min(frame['credit'] as number, this.creditBytesMax)
-    peer.subscriptions.set(sub, { sub, topic, partition, next, credit })
-    return { sub, offset: next, end: this.log.partition(topic, partition).end }
+    peer.subscriptions.set(peer.subs, { isSet, cursors: new Map(), credit })
+    return peer.subs++
   }
 
   #credit(peer: Peer, frame: Frame): void {
@@ -366,23 +401,36 @@ export class FakeBroker {
 
   #deliver(peer: Peer): void {
     if (peer.gone) return
-    for (const subscription of peer.subscriptions.values()) {
-      while (subscription.credit > 0 && !peer.gone && this.#deliverOnce(peer, subscription));
+    for (const [sub, subscription] of peer.subscriptions) {
+      const { cursors } = subscription
+      for (const cursor of cursors.values()) {
+        if (cursor.opening) peer.send({ op: 'deliverMany', sub, deliveries: [cursor.opening] })
+        cursor.opening = undefined
+      }
+      // The partitions of a set take turns.
+      for (let isBusy = true; isBusy; ) {
+        isBusy = false
+        for (const slot of cursors.keys())
+          if (subscription.credit > 0 && !peer.gone && this.#deliverOnce(peer, sub, slot))
+            isBusy = true
+      }
     }
   }
 
-  #deliverOnce(peer: Peer, subscription: Subscription): boolean {
-    const { sub, topic, partition } = subscription
+  #deliverOnce(peer: Peer, sub: number, slot: number): boolean {
+    const subscription = peer.subscriptions.get(sub) as Subscription
+    const cursor = subscription.cursors.get(slot) as Cursor
+    const { topic, partition } = cursor
     const { items, end } = this.log.partition(topic, partition)
     const chosen: Frame[] = []
     let bytes = 0
     for (const item of items) {
-      if (item.next <= subscription.next) continue
+      if (item.next <= cursor.next) continue
       const size = 'batch' in item ? item.batch.byteLength : 0
       if (chosen.length > 0 && bytes + size > this.deliverBytesMax) break
       bytes += size
       chosen.push({ ...item })
-      subscription.next = item.next
+      cursor.next = item.next
     }
     if (chosen.length === 0) return false
     const fault = this.plan('deliver', { topic, partition })
@@ -393,7 +441,10 @@ export class FakeBroker {
     }
     subscription.credit -= bytes
     this.deliveredBytes += bytes
-    peer.send({ op: 'deliver', sub, items: chosen, next: subscription.next, bytes, end })
+    const delivery = { items: chosen, next: cursor.next, bytes, end }
+    if (subscription.isSet)
+      peer.send({ op: 'deliverMany', sub, deliveries: [{ slot, ...delivery }] })
+    else peer.send({ op: 'deliver', sub, ...delivery })
     return true
   }
 }

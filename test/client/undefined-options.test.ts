@@ -2,7 +2,8 @@
 // and compile with `exactOptionalPropertyTypes`. Selectors and conditions do not, because undefined would widen them.
 
 import { expect, expectTypeOf, it, onTestFinished } from 'vitest'
-import { type StartBrokerOptions, settingsTable, startBroker } from '../../broker/index.ts'
+import { settingsTable } from '../../broker/applications/settings.ts'
+import { type StartBrokerOptions, startBroker } from '../../broker/index.ts'
 import { connectOptions } from '../../client/connection/open-connection.ts'
 import { consumerOptions } from '../../client/consumer/consumer-options.ts'
 import type * as sdk from '../../client/index.ts'

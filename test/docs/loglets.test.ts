@@ -8,7 +8,8 @@ import { transform } from 'esbuild'
 import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../broker/index.ts'
 import { connect } from '../../client/index.ts'
-import { type LogletProvider, MemoryLogletProvider } from '../../loglets/index.ts'
+import type { LogletProvider } from '../../loglets/index.ts'
+import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
 it('the sample loglet passes the conformance suite', async () => {

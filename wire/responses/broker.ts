@@ -10,10 +10,10 @@ export type BucketCounts = readonly number[]
 export interface BrokerDescription {
   readonly serverId: string
   readonly version: string
-  /** The log's finalized feature level. Absent before broker 0.7.0. */
-  readonly featureLevel?: number
-  /** Whether {@link Admin.decodeRecords} is available. Older brokers omit it. */
-  readonly schemaRegistry?: boolean
+  /** The log's finalized feature level. */
+  readonly featureLevel: number
+  /** Whether {@link Admin.decodeRecords} is available. */
+  readonly schemaRegistry: boolean
   readonly uptimeMs: number
   /** Totals since the broker started. */
   readonly counters: {
@@ -103,11 +103,11 @@ export interface BrokerHealth {
   readonly applied: Lsn
   readonly loglet: string
   readonly problems: readonly string[]
-  /** The same as `problems`, each with its code and level. Absent before broker 0.17.0. */
-  readonly findings?: readonly HealthFinding[]
-  /** Requires the describe permission on the cluster. Older brokers omit it. */
+  /** The same as `problems`, each with its code and level. */
+  readonly findings: readonly HealthFinding[]
+  /** Requires the describe permission on the cluster. */
   readonly logDirs?: readonly LogDirStatus[]
-  /** With `none`, ACLs are not enforced. Absent before broker 0.7.0. */
+  /** With `none`, ACLs are not enforced. */
   readonly authentication?: 'required' | 'none'
   /** Set if the broker rejects all writes. */
   readonly readOnly?: true
@@ -117,7 +117,7 @@ export interface BrokerHealth {
   readonly impaired?: true
   /** Set if the broker runs SQL. */
   readonly sql?: true
-  /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */
+  /** This client's principal, and its permissions on the cluster. Absent without authentication. */
   readonly caller?: {
     readonly principal: string
     readonly clusterOperations: readonly (

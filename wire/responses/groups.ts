@@ -20,8 +20,8 @@ export interface GroupListing {
 export interface GroupMemberDescription {
   readonly memberId: string
   readonly groupInstanceId: string | null
-  /** The member's client id and IP address. Null or absent until all brokers run 0.7.0. */
-  readonly clientId?: string | null
+  /** The member's client id and IP address. Null if it joined before they were recorded. */
+  readonly clientId: string | null
   readonly host?: string | null
   /** True while the member is connected to a broker. Otherwise its session timeout is running. */
   readonly attached: boolean
@@ -42,7 +42,7 @@ export interface GroupPartition extends TopicPartition {
   readonly replaying?: number
   /** Age of the first uncommitted record, from its append time, in ms. */
   readonly lagMs: number | null
-  /** Unread records that retention has deleted, until the group skips them. Absent from brokers up to 0.23.0. */
+  /** Unread records that retention has deleted, until the group skips them. */
   readonly expired?: number
   readonly memberId: string | null
   /** True while the partition is being revoked from the member. */
@@ -82,10 +82,10 @@ export interface SharePartitionDescription extends TopicPartition {
   readonly acknowledged: number
   /** Records that were dropped without a dead letter: they were rejected or reached the delivery limit. */
   readonly archived: number
-  /** Records that were moved to a dead-letter topic. Absent from brokers up to 0.9.1. */
-  readonly deadLettered?: number
-  /** Records that retention or a trim removed before they were finished. Absent from brokers up to 0.9.1. */
-  readonly expired?: number
+  /** Records that were moved to a dead-letter topic. */
+  readonly deadLettered: number
+  /** Records that retention or a trim removed before they were finished. */
+  readonly expired: number
 }
 
 export interface ShareGroupDescription {
@@ -98,8 +98,8 @@ export interface ShareGroupDescription {
   /** Kafka's share consumers, and the workers that currently hold records. */
   readonly members: readonly {
     readonly memberId: string
-    /** The client id and host of a Kafka client; null for other workers, and absent from brokers up to 0.6.0. */
-    readonly clientId?: string | null
+    /** The client id and host of a Kafka client; null for other workers. */
+    readonly clientId: string | null
     readonly host?: string | null
     readonly records: number
   }[]
@@ -122,8 +122,7 @@ export interface OffsetReset extends TopicPartition {
 
 /** One partition's records in a `shareFetch` response. */
 export interface Delivered extends TopicPartition {
-  /** Older brokers do not send it. */
-  readonly topicId?: number
+  readonly topicId: number
   readonly acquired: readonly (readonly [first: number, count: number, deliveryCount: number])[]
   readonly items: readonly Frame[]
 }

@@ -15,15 +15,15 @@ export interface LogSegment {
   readonly volatile: boolean
   /** Present if the segment is in tiered storage (the broker's `tierTo`). */
   readonly tiered?: true
-  /** Approximate size of its untrimmed entries. Older brokers omit it. */
-  readonly bytes?: number
+  /** Approximate size of its untrimmed entries. */
+  readonly bytes: number
   /** Each leaf's placement: `sequencer@incarnation;server@store,…` for `native`, a log directory's id for `file`. */
   readonly placement?: readonly string[]
-  /** Why the segment was opened: `operator` for a switch. Older brokers omit it. */
+  /** Why the segment was opened: `operator` for a switch. */
   readonly reason?: string
   /**
    * The number of leaf loglets; for `striped:auto`, the number that this segment got. Absent for `kafka://` without
-   * `partitions`, and on older brokers.
+   * `partitions`.
    */
   readonly stripes?: number
   /** For `file`: the paths of the log directories that hold it, or the id of one that the broker does not have. */
@@ -143,11 +143,11 @@ export interface ClusterNodeStatus {
   readonly node: string
   /** Whether the broker that served the request can send requests to it. */
   readonly up: boolean
-  /** What the links of all nodes say about it. Absent before broker 0.18.0. */
+  /** What the links of all nodes say about it, if they are known. */
   readonly condition?: NodeCondition
-  /** The condition of its disks. Absent if it is not connected to the broker, and up to broker 0.23.0. */
+  /** The condition of its disks. Absent if it is not connected to the broker. */
   readonly disk?: DiskCondition
-  /** Its links to the other nodes. Absent if it is not connected to the broker, or runs an older version. */
+  /** Its links to the other nodes. Absent if it is not connected to the broker. */
   readonly links?: readonly LinkStatus[]
   /** True for the broker that served the request. */
   readonly self: boolean
@@ -160,13 +160,13 @@ export interface ClusterNodeStatus {
   /** URL of its broker, if it runs one and is up. */
   readonly url?: string
   readonly version?: string
-  /** The highest feature level that it supports. Absent if it is down, and before broker 0.7.0. */
+  /** The highest feature level that it supports. Absent if it is down. */
   readonly featureLevel?: number
   readonly logServer?: boolean
   /** Its `--rack` and `--label` settings, also while it is down. Each is absent unless it is set. */
   readonly rack?: string
   readonly labels?: readonly string[]
-  /** Absent if the node is down or runs an older version. */
+  /** Absent if the node is down. */
   readonly logDirs?: readonly LogDirStatus[]
 }
 
@@ -200,8 +200,8 @@ export interface LogSwitch {
     readonly index: number
     readonly start: Lsn
     readonly spec: string
-    /** The durability guarantee of the new loglet, in one sentence. Older brokers omit it. */
-    readonly promise?: string
+    /** The durability guarantee of the new loglet, in one sentence. */
+    readonly promise: string
   }
 }
 

@@ -37,7 +37,7 @@ export interface TopicListing {
   readonly bytes: number
   /** Set if the topic is a table's changelog. */
   readonly table?: true
-  /** Set if the topic is verifiable. Brokers up to 0.9.1 omit it. */
+  /** Set if the topic is verifiable. */
   readonly verifiable?: true
   /** Set if the topic has `logloom.jobs`, and so holds the jobs of a queue, or those that have failed. */
   readonly jobs?: 'queue' | 'failed'
@@ -80,7 +80,7 @@ export interface TopicDescription {
   readonly topicId: number
   /** The settings that the topic overrides. */
   readonly config: Readonly<Record<string, string>>
-  /** The settings in effect, including defaults, and the overrides that have no effect. Absent before broker 0.7.0. */
+  /** The settings in effect, including defaults, and the overrides that have no effect. Needs `describeConfigs`. */
   readonly settings?: readonly TopicSetting[]
   /** Set if the topic is a table's changelog. */
   readonly table?: true

@@ -9,7 +9,7 @@ import type {
   OffsetSpec,
   ShareGroupDescription,
 } from '../../../client/index.ts'
-import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
@@ -93,21 +93,14 @@ function list({ url, format }: GlobalOptions): Promise<void> {
 function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const group = await describeAny(client, name)
-    const failures = await failuresOf(client, name)
+    const failures = await client
+      .admin()
+      .describeFailures(name)
+      .then(({ failures }) => failures)
     if (format === 'json') return writeJson({ ...group, failures })
     const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
     return writeText([text, ...formatFailures(failures), ...formatExpired(group)].join('\n'))
   })
-}
-
-/** An older broker counts none. */
-async function failuresOf(client: Client, name: string): Promise<readonly GroupFailure[]> {
-  try {
-    return (await client.admin().describeFailures(name)).failures
-  } catch (error) {
-    if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-    return []
-  }
 }
 
 function formatFailures(failures: readonly GroupFailure[]): readonly string[] {

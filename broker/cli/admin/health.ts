@@ -17,7 +17,6 @@ export interface HealthBody {
   readonly applied?: number
   readonly loglet?: string
   readonly problems: readonly string[]
-  /** Older brokers omit it. */
   readonly findings?: readonly HealthFinding[]
   readonly logDirs?: readonly LogDirStatus[]
 }

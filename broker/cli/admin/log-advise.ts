@@ -1,7 +1,6 @@
 // Implements `logloom log advise`. The broker does the analysis (broker/core/load/bottleneck/).
 
 import { formatBottleneck, type LogAdvice } from '../../../wire/bottleneck.ts'
-import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { describeAdvice } from '../../../wire/text/log-advice.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -13,19 +12,7 @@ import { formatFields } from '../base/table.ts'
 /** `addressFlags` are the options that another command needs to reach the same broker. */
 export function logAdvise(o: GlobalOptions, addressFlags: readonly string[]): Promise<void> {
   return withBroker(o.url, async client => {
-    const advice = await client
-      .admin()
-      .adviseLog()
-      .catch((error: unknown) => {
-        if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-        const hint = 'upgrade the broker, or measure a spec with `logloom log try`'
-        throw new LogloomError(
-          'UNKNOWN_OP',
-          'this broker does not measure its bottleneck',
-          {},
-          { hint },
-        )
-      })
+    const advice = await client.admin().adviseLog()
     await writeResult(o.format, advice, formatAdvice(advice, addressFlags))
   })
 }

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Admin, LogDescription, MirrorStatus } from '../../../client/index.ts'
-import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { isMirrorAction, unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -58,19 +58,13 @@ export function addMirrorCommand(log: Command): void {
       const o = command.optsWithGlobals<MirrorOptions>()
       if (o.acks !== undefined && (target === undefined || isMirrorAction(target)))
         command.error("error: --acks needs the mirror's s3:// URL")
-      return withBroker(o.url, client => run(client.admin(), target, o)).catch(explainOldBroker)
+      return withBroker(o.url, client => run(client.admin(), target, o))
     })
 }
 
 function parseTarget(text: string): string {
   if (text.includes('://') || isMirrorAction(text)) return text
   throw new InvalidArgumentError(`It must be ${targets}.`)
-}
-
-function explainOldBroker(cause: unknown): never {
-  if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
-  const hint = 'upgrade all brokers to 0.15.0 or later'
-  throw new LogloomError('UNKNOWN_OP', 'this broker does not support mirrors', {}, { cause, hint })
 }
 
 async function run(admin: Admin, target: string | undefined, o: MirrorOptions): Promise<void> {

@@ -3,7 +3,7 @@
 // Nothing is written to stdout before the log is switched back, so a closed stdout cannot leave it on the tried spec.
 
 import type { Admin, LoadPoint, SwitchCheck } from '../../../client/index.ts'
-import { type ErrorCode, hasCode, LogloomError } from '../../../wire/errors.ts'
+import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
 import { settleSeconds } from '../../../wire/load-history.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -62,11 +62,7 @@ export function logTry(spec: string, o: TryOptions): Promise<void> {
 
 /** Fails at once for what would otherwise fail at the switch, or at the switch back. */
 async function checkTrial(admin: Admin, spec: string, { keep }: TryOptions): Promise<SwitchCheck> {
-  const check = await admin.checkSwitch(spec).catch((error: unknown) => {
-    if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-    const hint = 'upgrade the broker, or use `logloom bench switch`'
-    throw new LogloomError('UNKNOWN_OP', 'this broker keeps no load history', {}, { hint })
-  })
+  const check = await admin.checkSwitch(spec)
   if (keep === true) return check
   await admin.checkSwitch(check.from).catch((error: unknown) => {
     if (!(error instanceof LogloomError)) throw error

@@ -2,7 +2,6 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { ClientQuotaListing, Quota, QuotaEntity } from '../../../client/index.ts'
-import { LogloomError } from '../../../wire/errors.ts'
 import { byteRateKinds, clientQuotaKinds, entityKey } from '../../core/security/client-quota.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -100,14 +99,7 @@ function change(principal: string, limits: Limits, { url, format }: GlobalOption
 function list({ url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const quotas = await client.admin().listQuotas()
-    const clientQuotas = await client
-      .admin()
-      .listClientQuotas()
-      .catch((error: unknown) => {
-        // Brokers before 0.7.0 have none.
-        if (error instanceof LogloomError && error.code === 'UNKNOWN_OP') return []
-        throw error
-      })
+    const clientQuotas = await client.admin().listClientQuotas()
     if (clientQuotas.length === 0) return writeResult(format, { quotas }, tableOf(quotas))
     const text = `${tableOf(quotas)}\n${clientTableOf(clientQuotas)}`
     return writeResult(format, { quotas, clientQuotas }, text)

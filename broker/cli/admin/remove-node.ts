@@ -4,10 +4,9 @@
 // Guarantees: it returns only once the node is out of the cluster. The brokers keep all state, so it can be run again.
 
 import { isTransient } from '../../../client/base/failures.ts'
-import type { Admin, ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../client/index.ts'
+import type { Admin, DrainStatus, SegmentLoss } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { drainCancelled } from '../../../wire/text/node-removal.ts'
-import { operationsLevel } from '../../core/state/feature-level.ts'
 
 export type ClusterAdmin = Pick<
   Admin,
@@ -79,8 +78,6 @@ class Removal {
   private mayRetry(error: LogloomError): boolean {
     // The broker is the node itself.
     if (error.code === 'INVALID_REQUEST') return error.details['node'] === this.options.node
-    // Another broker is upgraded.
-    if (error.code === 'UNSUPPORTED_VERSION') return true
     // A node may be restarting.
     if (error.code === 'TOO_FEW_NODES') return this.status !== undefined
     return isTransient(error)
@@ -94,7 +91,6 @@ class Removal {
     const scheme = urls.every(url => url.startsWith('wss:')) ? 'wss:' : 'ws'
     for (const each of nodes)
       if (each !== target && each.url?.startsWith(scheme)) this.urls.add(each.url)
-    if (target !== undefined && !target.joining) requireLossCheck(nodes, target)
     this.wasMember ||= target !== undefined && !target.joining
     if (force) return admin.removeNode(node, { force })
     const isRunning = target?.up || (target?.condition ?? 'down') !== 'down'
@@ -122,27 +118,8 @@ class Removal {
   }
 }
 
-/** An older broker does not check for data loss, so an upgraded one is preferred. @throws UNSUPPORTED_VERSION */
-function requireLossCheck(nodes: readonly ClusterNodeStatus[], target: ClusterNodeStatus): void {
-  const upgraded = nodes.filter(({ featureLevel = 0 }) => featureLevel >= operationsLevel)
-  const other = upgraded.find(each => each !== target && each.url !== undefined)
-  if (other === undefined || upgraded.some(({ self }) => self)) return
-  throw new LogloomError(
-    'UNSUPPORTED_VERSION',
-    `this broker is too old to check whether removing ${target.node} loses records`,
-    { node: target.node },
-    { hint: `pass the --url of node ${other.node}, which is upgraded` },
-  )
-}
-
-/** Undefined if the cluster has nothing to drain, or runs a release that cannot. */
+/** Undefined if the cluster has nothing to drain. */
 async function startDrain(admin: ClusterAdmin, node: string): Promise<DrainStatus | undefined> {
-  try {
-    const status = await admin.drainNode(node)
-    return status.state === 'active' && status.segments === 0 ? undefined : status
-  } catch (error) {
-    const { code } = error as LogloomError
-    if (code === 'UNKNOWN_OP' || code === 'UNSUPPORTED_VERSION') return undefined
-    throw error
-  }
+  const status = await admin.drainNode(node)
+  return status.state === 'active' && status.segments === 0 ? undefined : status
 }

@@ -5,7 +5,9 @@ import { hasCode } from '../../../wire/errors.ts'
 import { hasSwitchedTo } from '../base/lost-switch.ts'
 import type { SwitchAdmin } from '../bench/switch-session.ts'
 
-export interface SwitchOutcome extends Omit<LogSwitch, 'pauseMs'> {
+export interface SwitchOutcome extends Omit<LogSwitch, 'pauseMs' | 'opened'> {
+  /** It has no `promise` if the response was lost. */
+  readonly opened: Omit<LogSwitch['opened'], 'promise'> & { readonly promise?: string }
   /** Null if the response was lost. */
   readonly pauseMs: number | null
 }

@@ -189,7 +189,7 @@ function describeRetention({ config, settings }: TopicDescription): string {
   if (config['cleanup.policy'] === 'compact') return 'no time limit (compacted)'
   const inherited = settings?.find(({ name }) => name === 'retention.ms')?.value
   const ms = config['retention.ms'] ?? inherited
-  // Brokers before 0.7.0 report only a topic's overrides.
+  // A caller without the describeConfigs permission gets no settings.
   if (ms === undefined) return "the broker's logRetentionMs (7d by default)"
   const limit = ms === '-1' ? 'no time limit' : `${ms} ms`
   if ('retention.ms' in config) return limit
@@ -221,17 +221,6 @@ function alter(name: string, o: AlterOptions): Promise<void> {
         ? undefined
         : await admin.createPartitions(name, partitions, config && { config })
     const altered = grown ?? (await admin.alterTopic(name, config ?? {}, unset && { unset }))
-    // A broker that does not know the field ignores it.
-    const kept = unset?.find(key => Object.hasOwn(altered.config, key))
-    if (kept !== undefined) {
-      const hint = 'upgrade the broker, or set the default value with --config'
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        `this broker cannot unset ${kept}`,
-        {},
-        { hint },
-      )
-    }
     for (const warning of altered.warnings ?? []) warn(warning, o.format)
     if (o.format === 'json') return writeJson(altered)
     const count = grown === undefined ? '' : ` partitions=${grown.partitions}`

@@ -13,7 +13,7 @@ export function hasSwitchedTo(
   for (const segment of segments) {
     if (segment.index < index) continue
     const { reason } = segment
-    // A seal or a failover has opened the segment first. Older brokers omit the reason.
+    // A seal or a failover has opened the segment first.
     if (segment.index === index && reason !== undefined && reason !== 'operator') return false
     // The spec of a later switch says nothing about this one.
     if (segment.index > index && reason === 'operator') return false

@@ -1,7 +1,6 @@
 // Implements `logloom bench switch`: runs a load while the log is switched to each spec and back.
 
-import type { Admin, Client, SwitchComparison } from '../../../client/index.ts'
-import { hasCode } from '../../../wire/errors.ts'
+import type { Client, SwitchComparison } from '../../../client/index.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { withProgress } from '../base/progress.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
@@ -40,7 +39,7 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
   const release = onInterrupt(() => stop.abort())
   await withTopic(o, async clients => {
     const admin = (clients[0] as Client).admin()
-    for (const spec of specs) await checkSpec(admin, spec, o)
+    for (const spec of specs) await confirmDurability(await admin.checkSwitch(spec), o)
     const session = await SwitchSession.start(admin)
     const options = { topic: o.topic, bytes: o.size, rate: o.rate }
     const load = new (o.saturate === true ? SaturatingLoad : OpenLoad)(clients, options)
@@ -62,14 +61,6 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
     if (session.supersededBy !== undefined) throw supersededError(session.supersededBy)
     assertAllAcked(load)
   }).finally(release)
-}
-
-/** An older broker cannot check a spec before the switch. */
-async function checkSpec(admin: Admin, spec: string, o: SwitchBenchOptions): Promise<void> {
-  const check = await admin.checkSwitch(spec).catch((error: unknown) => {
-    if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-  })
-  if (check) await confirmDurability(check, o)
 }
 
 async function runPhases(

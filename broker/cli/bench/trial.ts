@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin, LoadPoint, SwitchComparison } from '../../../client/index.ts'
-import { type ErrorCode, hasCode, LogloomError } from '../../../wire/errors.ts'
+import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
 import { settleSeconds, windowSecondsMax } from '../../../wire/load-history.ts'
 import { type SwitchAdmin, type Switched, SwitchSession } from './switch-session.ts'
 
@@ -129,12 +129,10 @@ export async function comparisonsOf(
 ): Promise<readonly SwitchComparison[]> {
   const deadline = performance.now() + reportWaitMs
   for (let since = 0; ; await sleep(reportPollMs)) {
-    const load = await admin.describeLoad({ since }).catch((error: unknown) => {
-      if (!hasCode(error, ['UNKNOWN_OP'])) throw error
-    })
-    const found = load?.switches.filter(({ index }) => indexes.includes(index)) ?? []
+    const load = await admin.describeLoad({ since })
+    const found = load.switches.filter(({ index }) => indexes.includes(index))
     const last = found.at(-1)
-    since = load?.points.at(-1)?.at ?? since
+    since = load.points.at(-1)?.at ?? since
     if (last === undefined || last.complete || seconds === 0) return found
     // `since` is the start of the latest second.
     const isLongEnough = since > last.at + (settleSeconds + seconds - 2) * 1000

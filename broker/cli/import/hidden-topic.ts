@@ -104,10 +104,10 @@ export class HiddenTopic {
     }
   }
 
-  /** Has the broker check the topic, without writing. @returns its `offsetsRetentionMs`, unless it is too old */
-  async check(row: ImportRow): Promise<number | undefined> {
+  /** Has the broker check the topic, without writing. @returns its `offsetsRetentionMs` */
+  async check(row: ImportRow): Promise<number> {
     const response = await this.call('describeRestore', { page: this.pageOf(row) })
-    return 'offsetsRetentionMs' in response ? uint(response, 'offsetsRetentionMs') : undefined
+    return uint(response, 'offsetsRetentionMs')
   }
 
   /** Creates or updates the topic. `verified`: the ends of its batches. @returns its id @throws PRODUCER_FENCED */

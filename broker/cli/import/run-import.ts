@@ -1,6 +1,5 @@
 // Runs `logloom import`: connects to both sides, and prints the progress and the result.
 
-import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import type { CredentialFiles } from '../../core/backends/credentials.ts'
@@ -57,7 +56,7 @@ export async function runImport(url: string, o: ImportFlags): Promise<void> {
       )
     })
   } catch (error) {
-    throw hasCode(error, ['UNKNOWN_OP']) ? brokerTooOld() : forCommandLine(error)
+    throw forCommandLine(error)
   } finally {
     cluster?.close()
   }
@@ -242,14 +241,4 @@ function topicResult({ name, partitions }: SourceTopic) {
 
 function groupResult({ group, offsets }: SourceGroup) {
   return { group, partitions: offsets.length }
-}
-
-function brokerTooOld(): LogloomError {
-  const hint = 'upgrade all brokers to 0.15.0 or later'
-  return new LogloomError(
-    'UNSUPPORTED_VERSION',
-    'this broker cannot receive an import',
-    {},
-    { hint },
-  )
 }

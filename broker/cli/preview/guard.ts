@@ -34,7 +34,7 @@ type Previews = Preview | readonly Preview[]
 /** A principal may be allowed to change what it may not describe. */
 const unavailable: Preview = {
   fields: {},
-  effects: ['There is no preview: it needs the describe permission, or a newer broker.'],
+  effects: ['There is no preview: it needs the describe permission.'],
   recovery: 'time',
 }
 

@@ -363,7 +363,7 @@ class SnapshotRestorer {
     )
   }
 
-  /** Has the broker check the applications and topics, without writing. Brokers up to 0.9.1 check nothing. */
+  /** Has the broker check the applications and topics, without writing. */
   async check(applications: readonly string[]): Promise<void> {
     const window = new RequestWindow(topicsInFlightMax, Number.MAX_SAFE_INTEGER)
     // The responses need not list any progress.
@@ -445,18 +445,9 @@ class SnapshotRestorer {
     }
   }
 
-  /** @throws UNSUPPORTED_VERSION */
+  /** Has the broker validate the jump, without writing. */
   async checkOffsetJump(offsetJump: number): Promise<void> {
-    const from = this.archive.topics.length
-    const response = await this.call('describeRestore', { from, offsetJump })
-    if (response['offsetJump'] !== undefined) return
-    const hint = 'upgrade all brokers to 0.16.0 or later, or add --move to keep the offsets'
-    throw new LogloomError(
-      'UNSUPPORTED_VERSION',
-      'this broker cannot make offsets jump after a restore',
-      {},
-      { hint },
-    )
+    await this.call('describeRestore', { from: this.archive.topics.length, offsetJump })
   }
 
   /** @returns true if this call completed the restore */

@@ -2,7 +2,6 @@
 
 import { h } from '../dom.ts'
 import { href } from '../route.ts'
-import { ifSupported } from '../stats.ts'
 import { toast } from '../submission.ts'
 import { showError, type ViewContext } from '../view.ts'
 
@@ -12,16 +11,19 @@ export function jobQueueLink(
   matches: (topic: string) => boolean,
 ): HTMLElement {
   const link = h('a', { hidden: true }, 'Job queue')
-  ifSupported(client.admin().listJobQueues({ signal })).then(
-    queues => {
-      const queue = queues?.find(({ topic }) => matches(topic))
-      if (queue === undefined) return
-      link.href = href('jobs', queue.topic)
-      link.hidden = false
-    },
-    (error: unknown) => {
-      if (!signal.aborted) showError(toast(), error)
-    },
-  )
+  client
+    .admin()
+    .listJobQueues({ signal })
+    .then(
+      queues => {
+        const queue = queues.find(({ topic }) => matches(topic))
+        if (queue === undefined) return
+        link.href = href('jobs', queue.topic)
+        link.hidden = false
+      },
+      (error: unknown) => {
+        if (!signal.aborted) showError(toast(), error)
+      },
+    )
   return link
 }

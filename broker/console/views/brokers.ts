@@ -77,7 +77,7 @@ function standalone({ health, timeline }: Stats, broker: BrokerDescription): Nod
     joining: false,
     url: new URL('..', location.href).href.replace(/^http/, 'ws').replace(/\/$/, ''),
     version: broker.version,
-    ...(broker.featureLevel !== undefined && { featureLevel: broker.featureLevel }),
+    featureLevel: broker.featureLevel,
     logDirs: health?.logDirs ?? [],
     load: timeline.points.at(-1),
   }

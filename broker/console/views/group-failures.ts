@@ -47,7 +47,7 @@ export function groupFailures(context: ViewContext, group: string): HTMLElement 
         ({ failures }) => failures,
         (error: unknown) => {
           // The rest of the page explains a denial.
-          if (hasCode(error, ['UNKNOWN_OP', 'AUTHORIZATION_FAILED'])) return []
+          if (hasCode(error, ['AUTHORIZATION_FAILED'])) return []
           throw error
         },
       )

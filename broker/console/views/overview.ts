@@ -75,12 +75,7 @@ export const overviewView: View = context => {
   })
 }
 
-/** Behind a load balancer, an older broker may respond, which reports no codes. */
-function problemItems({
-  findings,
-  problems,
-}: NonNullable<Stats['health']>): readonly HTMLElement[] {
-  if (findings === undefined) return problems.map(text => h('li', {}, text))
+function problemItems({ findings }: NonNullable<Stats['health']>): readonly HTMLElement[] {
   return findings.map(({ code, level, text }) =>
     h('li', {}, h('code', {}, code), ` (${level}): ${text}`),
   )

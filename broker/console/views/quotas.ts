@@ -5,7 +5,6 @@ import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, h, note, panel } from '../dom.ts'
 import { bytes, count } from '../format.ts'
 import { actionButton, type DialogAction, input, quantityOf } from '../forms.ts'
-import { ifSupported } from '../stats.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 type Limits = Quota & ClientQuota
@@ -68,10 +67,7 @@ export function quotaList(context: ViewContext): HTMLElement {
     button('New client quota', () => newQuota(admin, 'client', rows)),
   )
   const load = async (): Promise<readonly Row[]> => {
-    const [users, clients = []] = await Promise.all([
-      admin.listQuotas(),
-      ifSupported(admin.listClientQuotas()),
-    ])
+    const [users, clients] = await Promise.all([admin.listQuotas(), admin.listClientQuotas()])
     rows = [
       ...users.map(({ principal, quota }): Row => ({ kind: 'user', entity: { principal }, quota })),
       ...clients.map((row): Row => ({ kind: 'client', ...row })),

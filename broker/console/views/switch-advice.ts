@@ -4,16 +4,16 @@ import type { Admin } from '../../../client/index.ts'
 import type { LogAdvice } from '../../../wire/bottleneck.ts'
 import { describeAdvice } from '../../../wire/text/log-advice.ts'
 import { h } from '../dom.ts'
-import { ifSupported, type Stats } from '../stats.ts'
+import { type Stats } from '../stats.ts'
 
-/** Undefined while nothing limits the log, and if the broker is too old. */
+/** Undefined while nothing limits the log. */
 export async function fetchAdvice(
   admin: Admin,
   { bottleneck }: Pick<Stats, 'bottleneck'>,
 ): Promise<LogAdvice | undefined> {
   const { resource = 'unknown' } = bottleneck ?? {}
   if (resource === 'unknown' || resource === 'producers') return undefined
-  return ifSupported(admin.adviseLog())
+  return admin.adviseLog()
 }
 
 /** `preset` returns a button that enters a spec into the form. */

@@ -9,7 +9,6 @@ import {
 import { confirm, field, fill, form, h, refill } from '../dom.ts'
 import { count, milliseconds } from '../format.ts'
 import { writeButton } from '../forms.ts'
-import { ifSupported } from '../stats.ts'
 import { showError, type ViewContext } from '../view.ts'
 import { adviceLines, fetchAdvice } from './switch-advice.ts'
 
@@ -114,10 +113,8 @@ function specsFor(nodes: number): readonly string[] {
 
 /** @throws INVALID_SPEC, AUTHORIZATION_FAILED */
 async function confirmSwitch(admin: Admin, open: LogSegment, to: string): Promise<boolean> {
-  const check = await ifSupported(admin.checkSwitch(to))
-  const warnings = check?.weaker.map(reason => `Weaker durability: ${reason}.`) ?? [
-    'This broker is too old to compare durability. With sync= or memory, acked records can be lost.',
-  ]
+  const check = await admin.checkSwitch(to)
+  const warnings = check.weaker.map(reason => `Weaker durability: ${reason}.`)
   return confirm(
     { title: 'Switch the log?', action: `Switch to ${to}` },
     h(
@@ -127,7 +124,7 @@ async function confirmSwitch(admin: Admin, open: LogSegment, to: string): Promis
       h('code', {}, to),
       '. Clients see only a short pause.',
     ),
-    check !== undefined && h('p', {}, `After the switch, ${check.promise}.`),
+    h('p', {}, `After the switch, ${check.promise}.`),
     ...warnings.map(warning => h('p', { class: 'bad' }, warning)),
   )
 }

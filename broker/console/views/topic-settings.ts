@@ -33,7 +33,7 @@ export function settingsTab(context: TopicContext): HTMLElement {
           actionButton(context, 'Reset', () => reset(context, s), { subject: s.name }),
       ),
     ],
-    'Listing the settings needs the describeConfigs permission on the topic, and broker 0.7.0.',
+    'Listing the settings needs the describeConfigs permission on the topic.',
   )
   const deletion = h('div', { class: 'controls' })
   const element = h(

@@ -28,26 +28,6 @@ export type Settings = {
   readonly [K in SettingName]: ValueOf<DeclaredSettings[K]>
 } & RetentionChoices
 
-/** The defaults of the settings that a program for release 0.14.0 does not know. */
-export const addedSettings = {
-  asOf: '',
-  assumeLoss: false,
-  fromStorage: '',
-  historyMs: 0,
-  kafkaAdvertisedAddress: '',
-  kafkaRackRedirects: true,
-  label: [],
-  memoryLimitBytes: 0,
-  offsetJump: 2 ** 32,
-  promote: false,
-  rack: '',
-  removeMirror: '',
-  sortFiles: true,
-} as const
-
-/** The package's `Settings`, which such a program can still build. */
-export type ExportedSettings = Omit<Settings, keyof typeof addedSettings> & Partial<Settings>
-
 /** A setting that is undefined has its default. */
 export type OptionalSettings = { readonly [Name in keyof Settings]?: Settings[Name] | undefined }
 

@@ -96,7 +96,7 @@ export const describeLoad: OpHandler<'describeLoad', ClusterContext & AdminConte
   { stats },
   { since },
 ) => {
-  return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
+  return { points: [], switches: [], missing: [], events: [], ...stats.history?.describe(since) }
 }
 
 export const adviseLog: OpHandler<'adviseLog', ClusterContext & AdminContext> = async ({

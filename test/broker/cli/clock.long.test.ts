@@ -5,7 +5,8 @@
 import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { type Client, connect } from '../../../client/index.ts'
+import { type Client } from '../../../client/index.ts'
+import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { cliPath, runCli, startBrokerProcess } from '../../support/broker-process.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
@@ -62,7 +63,7 @@ class Machine {
     const args = ['--retention-check-interval-ms', '20']
     const broker = await startBrokerProcess({ data: this.data, cli, env, args })
     this.url = broker.url
-    const client = await connect(broker.url)
+    const client = await connectToAnyRelease(broker.url)
     try {
       await use(client)
     } finally {

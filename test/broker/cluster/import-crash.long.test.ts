@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { beforeAll, expect, it, type TestContext } from 'vitest'
-import { connect } from '../../../client/index.ts'
+import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { freePorts } from '../../harness/free-port.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
@@ -102,7 +102,7 @@ function keepSending(send: (value: string) => Promise<unknown>) {
 }
 
 async function readAll(url: string, topic: string): Promise<readonly unknown[]> {
-  const client = await connect(url)
+  const client = await connectToAnyRelease(url)
   const values: unknown[] = []
   const options = { from: 'beginning', until: 'end', as: 'text', onGap: () => {} } as const
   for await (const { value } of client.read(topic, options)) values.push(value)
@@ -117,7 +117,7 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
   const others = (['n2', 'n3'] as const).map(node => start(node, [...asNode(node), '--join']))
   const standalone = await start('n1', ['--loglet', 'striped:2:file'])
 
-  const client = await connect(urls)
+  const client = await connectToAnyRelease(urls)
   test.onTestFinished(() => client.close())
   const producer = client.producer({ deliveryTimeoutMs: 300_000 })
   const retry = { retries: 10_000, maxRetryTime: 200, initialRetryTime: 50 }
@@ -172,7 +172,7 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
 it.concurrent('needs a release after 0.4.0 on all nodes, but not on the standalone broker', async test => {
   const { nodes, start, asNode } = await prepare(test)
   const standalone = await start('n1', [], oldCli)
-  const client = await connect(standalone.url)
+  const client = await connectToAnyRelease(standalone.url)
   await client.producer().send('t', { value: 'a' })
   await client.close()
   await standalone.kill('SIGTERM')

@@ -314,21 +314,4 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     expect(await page.locator('img, b').count()).toBe(0)
     expect(errors).toEqual([])
   })
-
-  it('says that an old broker has no jobs, and still shows its topics', async () => {
-    const { page } = browser
-    await client.admin().createTopic('plain')
-    // The broker rejects the renamed operation, as an old one rejects the real name.
-    await page.routeWebSocket(/./, socket => {
-      const server = socket.connectToServer()
-      socket.onMessage(message => {
-        const renamed = message.toString('latin1').replace('describeJobs', 'describeNone')
-        server.send(Buffer.from(renamed, 'latin1'))
-      })
-    })
-    await open('jobs')
-    await alert('this broker does not support jobs')
-    await ui.go('topics/plain/partitions')
-    expect(await page.getByRole('alert').count()).toBe(0)
-  })
 })

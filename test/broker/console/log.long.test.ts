@@ -1,15 +1,11 @@
 // The console's Log view in a cluster, with limited permissions, and connected to the last release.
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { SaturatingLoad } from '../../../broker/cli/bench/bench-load.ts'
 import { connect } from '../../../client/index.ts'
-import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { withEmulatedDisks } from '../../harness/processes.ts'
-import { rootDirectory } from '../../support/broker/cli/cli-process.ts'
 import { LocalNodes, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
@@ -26,10 +22,8 @@ const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
 describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () => {
   let browser: Browser
-  let oldCli: string
 
   beforeAll(async () => {
-    oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
     // Chromium treats a page that the test serves itself as public, and would block its connection to loopback.
     browser = await openBrowser(['--disable-features=LocalNetworkAccessChecks'])
   })
@@ -162,26 +156,6 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     expect(await page.getByRole('alert').count()).toBe(0)
     const button = page.getByRole('button', { name: 'Switch…', disabled: true })
     expect(await button.getAttribute('title')).toContain('alter permission')
-  })
-
-  it('switches the log of a broker that keeps no history, as during a rolling upgrade', async () => {
-    const { page } = browser
-    const args = [oldCli, 'start', '--port', '0', '--loglet', 'memory', '--format', 'json']
-    const old = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
-    onTestFinished(() => void old.kill('SIGKILL'))
-    const { url } = JSON.parse(String(await once(old.stdout, 'data'))) as { url: string }
-    // A load balancer can serve the page from an upgraded node, and connect it to one that is not.
-    await page.route('**/console/**', route => {
-      const name = route.request().url().split('/console/')[1] || 'index.html'
-      return route.fulfill({ path: join(rootDirectory, 'dist/broker/console-files', name) })
-    })
-    await open(url)
-    await page.getByText('This broker (0.4.0) keeps no load history').waitFor()
-    await chooseSwitch('memory')
-    await page.getByRole('dialog').getByText('too old to compare durability').waitFor()
-    await page.getByRole('button', { name: 'Switch to memory' }).click()
-    await page.getByText(/^Sealed segment 0 at/).waitFor()
-    expect(await page.getByRole('alert').count()).toBe(0)
   })
 
   it('logs no unexpected errors', () => {

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../broker/index.ts'
-import { connect } from '../../../client/index.ts'
+import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { op } from '../../support/broker/applications/zookeeper/requests.ts'
@@ -36,7 +36,7 @@ async function fill(target: Target): Promise<readonly string[]> {
 
 async function expectRecovery(running: RunningBroker, kept: readonly string[]): Promise<void> {
   await until(async () => (await statusOf(running, '/ready')) === 200)
-  await using client = await connect(running.url)
+  await using client = await connectToAnyRelease(running.url)
   await client.admin().deleteTopic('runaway')
   const { broker } = running
   await until(() => broker.health().status === 'ok' && broker.logBytes.total < 12 << 20, 120_000)
@@ -47,7 +47,7 @@ async function expectRecovery(running: RunningBroker, kept: readonly string[]): 
 describe.skipIf(!canMount)('a full log', () => {
   it('rejects new data, and serves consumers and deletions', async () => {
     const running = await start({ data: mountDisk(24), zookeeperPort: 0 })
-    await using client = await connect(running.url)
+    await using client = await connectToAnyRelease(running.url)
     await client.admin().createTable('stock')
     await client.table('stock').put('old', '1')
     const zk = await ZooKeeperClient.connect({ port: running.zookeeperPort as number })
@@ -79,7 +79,7 @@ describe.skipIf(!canMount)('a full log', () => {
 
   it('drains a backlog of jobs whose dead letters exceed the headroom', async () => {
     const running = await start({ data: mountDisk(24), logRetentionMs: 1000 })
-    await using client = await connect(running.url)
+    await using client = await connectToAnyRelease(running.url)
     const jobs = client.jobs<number[]>('imports')
     await jobs.add([0], { id: 'first' })
     let added = 1

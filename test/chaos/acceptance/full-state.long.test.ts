@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../broker/index.ts'
-import { connect } from '../../../client/index.ts'
+import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { ZooKeeperClient } from '../../support/broker/applications/zookeeper/client.ts'
 import { op } from '../../support/broker/applications/zookeeper/requests.ts'
@@ -50,7 +50,7 @@ async function putRows(target: Target, count?: number): Promise<number> {
 }
 
 async function createTable(target: Target, rows?: number): Promise<number> {
-  await using client = await connect(target.url)
+  await using client = await connectToAnyRelease(target.url)
   await client.admin().createTable('users')
   return await putRows(target, rows)
 }
@@ -60,7 +60,7 @@ function fillLog(target: Target, count?: number): Promise<number> {
 }
 
 async function deleteAndRecover(running: RunningBroker, topic: string): Promise<void> {
-  await using client = await connect(running.url)
+  await using client = await connectToAnyRelease(running.url)
   await client.admin().deleteTopic(topic)
   await until(() => running.broker.health().status === 'ok', 120_000)
   expect(await fillLog(running, 10)).toBe(10)

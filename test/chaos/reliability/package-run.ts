@@ -91,14 +91,14 @@ async function importFaults(home: string): Promise<readonly string[]> {
   const script = `
     const { startBroker } = await import('logloom')
     const { connect } = await import('logloom/client')
-    const { parseSpec } = await import('logloom/loglets')
+    const { headOf } = await import('logloom/loglets')
     await import('logloom/loglets/conformance').catch(error => { if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error })
     const broker = await startBroker({ loglet: 'memory', port: 0 })
     const client = await connect(broker.url)
     await client.producer().send('t', { value: 'v' })
     await client.close()
     await broker.close()
-    console.log(typeof parseSpec)`
+    console.log(typeof headOf)`
   writeFileSync(join(home, 'embed.js'), script)
   try {
     const { stdout } = await execute(process.execPath, ['embed.js'], { cwd: home, timeout: 60_000 })

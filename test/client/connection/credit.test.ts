@@ -199,14 +199,12 @@ it('is reported in the status, and the reader continues with the next server', a
 })
 
 it('lets each partition of a set overdraw the credit once, and disconnects a server that goes on', async () => {
-  broker.features = ['subscribeMany']
   broker.log.create('two', 2)
   const client = await connect(broker.url, options)
   const opened = client.read('two', { maxBytes: windowBytes }).opened()
   await until(() => broker.count('subscribeMany') > 0)
   const push = (...deliveries: Frame[]): void =>
     broker.push({ op: 'deliverMany', sub: 1, deliveries })
-  push(...[0, 1].map(slot => ({ slot, offset: 0, end: 0, partitions: 2, topicId: 1 })))
   await opened
   const batchAt = (slot: number, at: number): Frame => {
     const items = [{ offset: at, batch: new Uint8Array(windowBytes) }]

@@ -1,9 +1,7 @@
-// Relays that send with idempotency keys write no duplicate through failovers, and fail clearly on an older broker.
+// Relays that send with idempotency keys write no duplicate through failovers.
 
 import { expect, it } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
-import { withRelease } from '../../compatibility/upgrade/releases.ts'
-import { storedBroker } from '../../support/broker/data-copies.ts'
 import { withCluster } from '../../support/cluster.ts'
 
 const rows = Array.from({ length: 6000 }, (_, i) => `${i}`)
@@ -53,19 +51,5 @@ it('makes progress while another broker writes single records without a pause', 
       done.abort()
       await Promise.all(writers)
       await other.close()
-    }
-  }))
-
-it('writes nothing to a broker that predates the option', () =>
-  withRelease('0.23.0', async release => {
-    const client = await connect((await storedBroker({ release })).url)
-    try {
-      await expect(relay(client)).rejects.toMatchObject({
-        code: 'UNKNOWN_OP',
-        message: expect.stringContaining('idempotencyKey') as string,
-      })
-      expect(await client.producer().send('t', { value: 'v' })).toMatchObject({ offset: 0 })
-    } finally {
-      await client.close()
     }
   }))

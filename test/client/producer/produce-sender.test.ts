@@ -6,7 +6,6 @@ import { type Ack, type Client, connect } from '../../../client/index.ts'
 import { RequestChannel } from '../../../wire/transport/channel.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
-import { FakeBroker } from '../fake-broker.ts'
 
 async function start(options: StartBrokerOptions = {}) {
   const broker = await startBroker({ loglet: 'memory', port: 0, ...options })
@@ -166,16 +165,5 @@ describe('a producer', () => {
     await client.producer({ acks: 0 }).sendBatch(spread('a', 3))
     expect(sent.mock.calls).toMatchObject([[{ op: 'produceMany', acks: 0 }]])
     await expect.poll(() => valuesOf(client, 'a', 2)).toEqual(['v'])
-  })
-
-  it('sends each batch alone to a broker that does not announce produceMany', async () => {
-    const broker = await FakeBroker.start()
-    broker.features = []
-    broker.log.create('a', 3)
-    const client = await connect(broker.url)
-    await client.producer().sendBatch(spread('a', 3))
-    expect([broker.count('produce'), broker.count('produceMany')]).toEqual([3, 0])
-    await client.close()
-    await broker.stop()
   })
 })

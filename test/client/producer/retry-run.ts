@@ -44,8 +44,6 @@ export async function run(plan: readonly (FaultName | 'away')[], records: number
   const { log } = broker
   const brokers = [broker]
   while (brokers.length < count) brokers.push(await FakeBroker.start(undefined, log))
-  // A failover may reach an older broker, which gets the same batches in separate requests.
-  for (const old of brokers.slice(1, 2)) old.features = []
   const ports = brokers.map(one => one.port)
   let stopped: { readonly of: FakeBroker; readonly gone: Promise<void> } | undefined
   /** Only one broker is down at a time, so restart the previous one first. */

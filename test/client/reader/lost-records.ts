@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
-import { type Client, connect, type ReadOptions } from '../../../client/index.ts'
+import { type Client, type ReadOptions } from '../../../client/index.ts'
+import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import type { Release } from '../../compatibility/upgrade/release.ts'
 import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { cutPower, type StoredBroker, storedBroker } from '../../support/broker/data-copies.ts'
@@ -25,13 +26,13 @@ export const kinds = {
 }
 
 export async function clientOf({ url }: StoredBroker): Promise<Client> {
-  const client = await connect(url)
+  const client = await connectToAnyRelease(url)
   onTestFinished(() => client.close())
   return client
 }
 
 async function write(broker: StoredBroker, value: string): Promise<void> {
-  const client = await connect(broker.url)
+  const client = await connectToAnyRelease(broker.url)
   await client.producer().send('t', { value })
   await client.close()
 }

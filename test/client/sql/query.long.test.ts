@@ -10,7 +10,6 @@ import { type Client, connect } from '../../../client/index.ts'
 import { RequestChannel } from '../../../wire/transport/channel.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
-import { FakeBroker } from '../fake-broker.ts'
 import { collectWarnings } from '../warnings.ts'
 
 const endlessRows = 'select range as n from range(1000000000000)'
@@ -214,17 +213,11 @@ describe('a lost connection', () => {
   })
 })
 
-it('names the remedy if the broker is too old, or runs without --sql', async () => {
-  const old = await FakeBroker.start()
-  onTestFinished(() => old.stop())
+it('names the remedy if the broker runs without --sql', async () => {
   const off = await startBroker({ loglet: 'memory', port: 0 })
   onTestFinished(() => off.close())
-  for (const [url, remedy] of [
-    [old.url, 'upgrade'],
-    [off.url, '--sql'],
-  ] as const)
-    await expect((await connectTo(url)).sql('select 1')).rejects.toMatchObject({
-      code: 'SQL_UNAVAILABLE',
-      hint: expect.stringContaining(remedy),
-    })
+  await expect((await connectTo(off.url)).sql('select 1')).rejects.toMatchObject({
+    code: 'SQL_UNAVAILABLE',
+    hint: expect.stringContaining('--sql'),
+  })
 })

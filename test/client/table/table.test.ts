@@ -2,19 +2,17 @@
 //
 // Areas: broker/applications/tables
 
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { topic } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/index.ts'
 import {
   collect,
-  connectForTest,
   errorWith,
   keysOf,
   numbers,
   range,
   valuesIn,
 } from '../../support/client/table/setup.ts'
-import { FakeBroker } from '../fake-broker.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { client } = useMemoryBroker()
@@ -149,24 +147,6 @@ describe('a table', () => {
     })
     await expect(collect(rows)).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
     await table.put('k', 4, { ifRevision: (await table.put('k', 3)).revision })
-  })
-
-  it('explains that an old broker has no tables', async () => {
-    const old = await FakeBroker.start()
-    onTestFinished(() => old.stop())
-    const unknown = new LogloomError('UNKNOWN_OP', 'unknown operation')
-    old.plan = op => (/table|lookup|commit/i.test(op) ? unknown : 'serve')
-    const one = await connectForTest(old.url)
-    const table = one.table('t')
-    const calls = [
-      table.get('k'),
-      table.put('k', 'v'),
-      one.transaction(tx => tx.put(table, 'k', 'v')),
-      one.admin().createTable('t'),
-      one.admin().listTables(),
-    ]
-    const explained = errorWith('UNKNOWN_OP', 'does not support tables')
-    await Promise.all(calls.map(call => expect(call).rejects.toMatchObject(explained)))
   })
 })
 

@@ -2,9 +2,10 @@
 //
 // It contains only stable data. Queue locks and delays expire, so acquired and available records are treated alike.
 
-import { type Client, connect } from '../../../client/index.ts'
+import { type Client } from '../../../client/index.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { connected, type Dump, dump } from '../../support/broker/core/snapshot/dump.ts'
+import { connectToAnyRelease } from './connect-any-release.ts'
 
 export interface Contents {
   /** Batches by SHA-256, gaps, configuration, epochs and group offsets. */
@@ -22,7 +23,7 @@ export interface Contents {
 
 export async function contentsOf(url: string): Promise<Contents> {
   const { topics, groups } = await connected(url, connection => dump(connection))
-  const client = await connect(url)
+  const client = await connectToAnyRelease(url)
   const admin = client.admin()
   try {
     const records: Record<string, readonly string[]> = {}

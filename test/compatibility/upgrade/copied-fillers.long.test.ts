@@ -86,7 +86,7 @@ it('a cluster writes no filler marker until its last node is upgraded', () =>
       const old = (await importFrom(
         buildRelease('0.10.0'),
         'loglets/index.js',
-      )) as typeof import('../../../loglets/index.ts')
+      )) as typeof import('../../../loglets/chain.ts')
       expect(() => old.decodeChain(Buffer.from(JSON.stringify(readStoredChain(data))))).toThrow(
         'upgrade logloom',
       )

@@ -11,6 +11,7 @@ import { openLmdbStore } from '../../../broker/core/state/store/lmdb-store.ts'
 import { connect } from '../../../client/index.ts'
 import { startBrokerProcess } from '../../support/broker-process.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
+import { connectToAnyRelease } from './connect-any-release.ts'
 import type { Release } from './release.ts'
 import { withRelease } from './releases.ts'
 
@@ -39,7 +40,7 @@ async function writeRounds(
 }
 
 async function expectRounds(url: string, count: number): Promise<void> {
-  const client = await connect(url)
+  const client = await connectToAnyRelease(url)
   const wrong: unknown[] = []
   let records = 0
   for await (const record of client.read('t', { from: 'beginning', until: 'end' })) {

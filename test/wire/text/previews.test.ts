@@ -4,8 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { openConnection } from '../../../client/connection/open-connection.ts'
 import { connect } from '../../../client/index.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import { loadWindows, type PreviewSource, undoNotice } from '../../../wire/text/previews/preview.ts'
+import { undoNotice } from '../../../wire/text/previews/preview.ts'
 import { previewSettings } from '../../../wire/text/previews/topic-previews.ts'
 import { until } from '../../support/until.ts'
 
@@ -57,23 +56,12 @@ describe('the preview of a setting', () => {
     expect(preview).toMatchObject({ fields: { records: 0 }, isMinor: true })
   })
 
-  it('rejects an invalid value, and assumes the worst of an older broker', async () => {
+  it('rejects an invalid value', async () => {
     const { connection } = await setUp({})
     const change = (value: string) => ({ config: { 'retention.ms': value }, unset: [] })
     await expect(previewSettings(connection, 't', change('soon'))).rejects.toMatchObject({
       code: 'INVALID_CONFIG',
     })
-    const older: PreviewSource = {
-      call: (op, { ifAltered: _ignored, ...fields }) =>
-        op === 'describeHistory'
-          ? Promise.reject(new LogloomError('UNKNOWN_OP', op))
-          : connection.call(op, fields),
-    }
-    expect(await previewSettings(older, 't', change('1d'))).toMatchObject({
-      effects: [expect.stringContaining('may delete up to 20 records')],
-      isMinor: false,
-    })
-    expect(await loadWindows(older)).toBeUndefined()
   })
 })
 

@@ -38,12 +38,12 @@ export async function query<Op extends keyof PreviewResponses>(
   return (await source.call(op, fields, { failFast: true })) as unknown as PreviewResponses[Op]
 }
 
-/** Undefined if the caller lacks the permission, or the broker is too old. */
+/** Undefined if the caller lacks the permission. */
 export async function ifAvailable<T>(response: Promise<T>): Promise<T | undefined> {
   try {
     return await response
   } catch (error) {
-    if (hasCode(error, ['AUTHORIZATION_FAILED', 'UNKNOWN_OP'])) return undefined
+    if (hasCode(error, ['AUTHORIZATION_FAILED'])) return undefined
     throw error
   }
 }

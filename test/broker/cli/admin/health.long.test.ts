@@ -57,7 +57,7 @@ describe('logloom health', () => {
     expect((await run(['health', '--url', url, '--serving', '--wait', '30'])).code).toBe(0)
   })
 
-  it('prints the codes of findings, also beside an older broker that has none', async () => {
+  it('prints the codes of findings, also beside a node that reports none', async () => {
     const broker = await startBroker()
     await broker.run(['log', 'switch', 'file,sync=100ms'])
     expect((await broker.run(['health'])).stdout).toMatch(/^CODES +DURABILITY_REDUCED$/m)

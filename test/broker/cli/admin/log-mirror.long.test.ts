@@ -5,8 +5,6 @@
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { LogloomError } from '../../../../wire/errors.ts'
-import { FakeBroker } from '../../../client/fake-broker.ts'
 import { linesOf, run, start } from '../../../support/broker/cli/cli-process.ts'
 import { SecureBroker } from '../../../support/broker/core/security/secure-broker.ts'
 import { startBucket } from '../../../support/broker/start/bucket.ts'
@@ -185,16 +183,6 @@ describe('logloom log mirror', { timeout: 60_000 }, () => {
     expect(await run(['log', 'mirror', ...args])).toMatchObject({
       code: 2,
       stderr: expect.stringContaining(message),
-    })
-  })
-
-  it('says that an older broker must be upgraded', async () => {
-    const old = await FakeBroker.start()
-    onTestFinished(() => old.stop())
-    old.plan = op => (op === 'changeMirror' ? new LogloomError('UNKNOWN_OP', 'unknown') : 'serve')
-    expect(await run(['log', 'mirror', 'pause', '--url', old.url])).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/does not support mirrors.*upgrade all brokers/s),
     })
   })
 

@@ -4,20 +4,17 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { verifyOffline } from '../../../../broker/cli/admin/verify-offline.ts'
 import {
   type RunningBroker,
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
-import {
-  FileMetaStore,
-  LogletError,
-  LogletLostError,
-  LogletSealedError,
-  nodeDisk,
-} from '../../../../loglets/index.ts'
+import { LogletError, LogletLostError, LogletSealedError } from '../../../../loglets/index.ts'
+import { MemoryLogletProvider } from '../../../../loglets/memory/memory-provider.ts'
+import { FileMetaStore } from '../../../../loglets/metastore/file.ts'
+import { nodeDisk } from '../../../../loglets/ports/node-disk.ts'
 import { rootDirectory } from '../../../repo/sources.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { read, startBucket, write } from '../../../support/broker/start/bucket.ts'
@@ -25,13 +22,13 @@ import { temporaryDirectory } from '../../../support/test-directory.ts'
 import { until } from '../../../support/until.ts'
 
 /** A storage backend whose data lives as long as the module. */
-const factory = (kind = 'remote'): string => `(store => ({ loglets, logger }) => {
-  store ??= new loglets.MemoryLogletProvider()
+const factory = (kind = 'remote'): string => `(store => ({ logger }) => {
+  const open = () => (store ??= new globalThis.MemoryLogletProvider())
   return {
     kind: '${kind}', scope: 'cluster', volatile: false, addressed: true, validate() {},
-    create: (id, params) => store.create(id, params),
-    open: (id, params) => store.open(id, params),
-    remove: id => store.remove(id),
+    create: (id, params) => open().create(id, params),
+    open: (id, params) => open().open(id, params),
+    remove: id => open().remove(id),
     close: () => logger.info({}, 'provider closed'),
   }
 })()`
@@ -47,6 +44,8 @@ let data: string
 let logletModules: string[]
 let logged: string[]
 beforeEach(() => {
+  vi.stubGlobal('MemoryLogletProvider', MemoryLogletProvider)
+  onTestFinished(() => void vi.unstubAllGlobals())
   root = temporaryDirectory()
   data = join(root, 'data')
   logletModules = [save('remote.mjs', `export default ${factory()}`)]

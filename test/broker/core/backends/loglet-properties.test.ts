@@ -1,20 +1,20 @@
 // What the built-in providers declare, and that a custom provider gets the same treatment for the same properties.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { durabilityProblem } from '../../../../broker/applications/verifiable/durability.ts'
+import type { Broker } from '../../../../broker/broker.ts'
 import { openBackends } from '../../../../broker/core/backends/open-backends.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
 import { featureLevel, remoteStateLevel } from '../../../../broker/core/state/feature-level.ts'
-import { type Broker, resolveSettings, startBroker } from '../../../../broker/index.ts'
+import { startBroker } from '../../../../broker/index.ts'
 import { durabilityLosses, type SpecProperties } from '../../../../loglets/durability.ts'
-import {
-  FileLogletProvider,
-  type LogletProperties,
-  LogletRegistry,
-  MemoryLogletProvider,
-} from '../../../../loglets/index.ts'
+import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
+import type { LogletProperties } from '../../../../loglets/index.ts'
+import { MemoryLogletProvider } from '../../../../loglets/memory/memory-provider.ts'
 import { NativeLogletProvider } from '../../../../loglets/native/native-provider.ts'
 import { encodePlacement } from '../../../../loglets/native/placement.ts'
+import { LogletRegistry } from '../../../../loglets/registry.ts'
 import { SharedBackend } from '../../cluster/shared-backend.ts'
 
 /** Properties need no disk or network. */

@@ -41,9 +41,9 @@ const nextIteration = (): Promise<void> => new Promise(resolve => setImmediate(r
 
 /** Replies to `hello`, used round-robin. */
 const hellos: readonly Frame[] = [
-  { serverId: 'f', version: '0', features: ['produceMany'], limits: { creditBytesMax: 2 ** 20 } },
-  { serverId: 7, version: [], features: 7, limits: 7, auth: 'x', brokers: 'no' },
-  { features: [null, 'produceMany'], limits: { creditBytesMax: 1 } },
+  { serverId: 'f', version: '0.24.0', limits: { creditBytesMax: 2 ** 20 } },
+  { serverId: 7, version: [], limits: 7, auth: 'x', brokers: 'no' },
+  { version: '0.x', limits: { creditBytesMax: 1 } },
   { limits: { creditBytesMax: -1, frameBytesMax: 'x', producerInFlightMax: 1e300 } },
   { limits: null, auth: { expiresInMs: 1e300 }, brokers: [null, 7, { url: 7 }, { url: 'no' }] },
 ]
@@ -272,8 +272,6 @@ class Fixture {
     this.link = link
     this.waiting = []
     this.subs = 0
-    // Consumers use a set on every second link.
-    if (this.links++ % 2 === 0) (link.features as Set<string>).add('subscribeMany')
     const socket = this.sockets.latest as FrameSocket
     const close = socket.close.bind(socket)
     const intercepted: Pick<FrameSocket, 'send' | 'sendChunks' | 'close'> = {

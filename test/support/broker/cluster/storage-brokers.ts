@@ -8,7 +8,8 @@ import {
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
-import { type Client, connect } from '../../../../client/index.ts'
+import { type Client } from '../../../../client/index.ts'
+import { connectToAnyRelease } from '../../../compatibility/upgrade/connect-any-release.ts'
 import { type FakeS3, fakeS3Env, startFakeS3 } from '../../loglets/s3/fake-s3.ts'
 import { createDirectory } from '../../temp-directory.ts'
 import { temporaryDirectory } from '../../test-directory.ts'
@@ -72,7 +73,7 @@ export async function withClient<T>(
   use: (client: Client) => Promise<T>,
   token?: string,
 ): Promise<T> {
-  const client = await connect(url, token === undefined ? {} : { token })
+  const client = await connectToAnyRelease(url, token === undefined ? {} : { token })
   try {
     return await use(client)
   } finally {
