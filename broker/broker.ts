@@ -24,7 +24,6 @@ import type { CleaningStats } from './core/maintenance/cleaner/cleaner.ts'
 import type { TieringState } from './core/maintenance/tiering/tiering.ts'
 import type { SnapshotImage } from './core/snapshot/image.ts'
 import type { BatchCommand, Command } from './core/state/commands.ts'
-import { delaysLevel, lowestLevel } from './core/state/feature-level.ts'
 import { recordLocksMax, unfinishedRecordsMax } from './core/state/share/share-partition.ts'
 import type { TopicState } from './core/state/topics/topics.ts'
 import { StateView } from './core/state-view.ts'
@@ -120,8 +119,7 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.options.random
   }
 
-  get unfinishedMax(): number | undefined {
-    if (lowestLevel(this.engine.peers()) < delaysLevel) return undefined
+  get unfinishedMax(): number {
     return this.engine.heapGate.admitsDeliveries ? unfinishedRecordsMax : recordLocksMax
   }
 

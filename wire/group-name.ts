@@ -9,7 +9,7 @@ export function isGroupName(name: string): boolean {
   return alwaysFits || new TextEncoder().encode(name).length <= groupNameBytesMax
 }
 
-/** Whether brokers below feature level 18 accept the name. */
+/** Whether releases before 0.7.0 accepted the name. */
 export function isLegacyGroupName(name: string): boolean {
   return /^[\x21-\x7e]{1,249}$/.test(name)
 }

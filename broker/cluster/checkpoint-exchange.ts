@@ -317,7 +317,6 @@ function parseProgress({ applied, logBytes }: Message = {}): Progress | undefine
     : undefined
 }
 
-/** Releases before 0.18.0 do not send `stored`. */
 function reachedPosition({ applied, stored = 0, checkpoints }: Message): number {
   const newest = Array.isArray(checkpoints) ? Number(checkpoints.at(-1) ?? 0) : 0
   return Number(applied ?? Math.max(Number(stored), newest))

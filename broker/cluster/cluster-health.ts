@@ -35,8 +35,8 @@ export interface ClusterView {
   readonly possible: (segment: Segment) => readonly number[]
   /** Like `possible`, but only the live servers. */
   readonly possibleLive: (segment: Segment) => readonly number[]
-  /** The replicas that are not in sync; undefined before feature level 21. */
-  readonly lagging?: readonly LaggingReplicas[] | undefined
+  /** The replicas that are not in sync. */
+  readonly lagging: readonly LaggingReplicas[]
   /** False if the state cannot be rebuilt from the log alone. */
   readonly isReplayable: boolean
   /** The known voters, as `node` or `node@directory`; undefined if the metastore is on a storage backend. */
@@ -418,10 +418,7 @@ function lostReplicaFindings(
 function corruptReplicaFindings({ members, segments, lagging }: ClusterView): readonly Finding[] {
   return segments
     .map(segment => ({ index: segment.index, nodes: corruptNodes(members, segment) }))
-    .filter(
-      ({ index, nodes }) =>
-        nodes.length > 0 && (lagging?.some(each => each.index === index) ?? true),
-    )
+    .filter(({ index, nodes }) => nodes.length > 0 && lagging.some(each => each.index === index))
     .slice(0, segmentsShown)
     .map(({ index, nodes }) =>
       finding(

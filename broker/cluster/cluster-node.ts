@@ -20,7 +20,7 @@ import type { Finding } from '../core/host/health.ts'
 import { describeLogDirs } from '../core/host/log-dir-status.ts'
 import type { SpaceSource } from '../core/host/log-space.ts'
 import type { Certificate } from '../core/security/certificate.ts'
-import { disasterRecoveryLevel, featureLevel } from '../core/state/feature-level.ts'
+import { featureLevel } from '../core/state/feature-level.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { ClientBalancer } from '../service/balance/client-balancer.ts'
 import { identifyServers } from './absent-servers.ts'
@@ -173,7 +173,13 @@ export class ClusterNode {
     const { metaStore } = membership
     this.membership = membership
     this.metaStore = metaStore
-    this.levels = new NodeLevels(membership, standaloneLog?.isLocal === true)
+    this.levels = new NodeLevels({
+      membership,
+      net,
+      directory,
+      broadcast: () => this.roster.broadcast(),
+      onFatal: options.onFatal,
+    })
     this.chainNotifier = new ChainNotifier(net, membership)
     this.topology = new ClusterTopology({
       membership,
@@ -230,13 +236,12 @@ export class ClusterNode {
         ...(standaloneLog !== undefined && this.announced === undefined ? { brings: true } : {}),
         ...this.describeBroker(),
         ...recovery.describe(),
-        admitsLearners: true,
         ...(membership.hasReplayed && { hasReplayed: true }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
       }),
       onChange: () => {
-        if (!config.roles.has('broker')) this.levels.follow(options)
+        if (!config.roles.has('broker')) this.levels.follow()
         this.brokers.update()
         this.announced?.gateway.announceBrokers()
         this.replication.wake()
@@ -254,7 +259,7 @@ export class ClusterNode {
     })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
-      standaloneLog && new LogImport({ ...importer, standaloneLog, check: () => diverged.check() })
+      standaloneLog && new LogImport({ ...importer, standaloneLog, check: () => this.checkStart() })
     const staying = (): readonly NodeId[] =>
       this.roster
         .logServerNodes()
@@ -270,7 +275,6 @@ export class ClusterNode {
       absentServers: () => this.absentServers(),
       serversTotal: label => staying().filter(node => matchesLabel(topologyOf(node), label)).length,
       serversCounted: () => this.roster.counted(staying()).length,
-      labelLevel: disasterRecoveryLevel,
       get acceptLoss() {
         return recovery.acceptLoss
       },
@@ -328,8 +332,6 @@ export class ClusterNode {
     const isAbsent = (node: NodeId): boolean =>
       !up.has(node) && !membership.isDraining(node) && !membership.peers.joining.has(node)
     const absent = roster.logServerNodes().filter(isAbsent)
-    const levels = absent.map(node => roster.lastSeen(node)?.level ?? 0)
-    if (!this.replication.canRepairOnReturn(levels)) return []
     return identifyServers(absent, {
       lastSeen: node => roster.lastSeen(node),
       segments: membership.log?.chain.segments ?? [],
@@ -349,6 +351,7 @@ export class ClusterNode {
       void this.roster.broadcast()
       return
     }
+    if (this.pendingImport !== undefined) await this.levels.probeOldNodes()
     await this.pendingImport?.handOver(registry, openStandalone)
     const { membership, isNew } = this
     await awaitLog(membership, {
@@ -356,10 +359,17 @@ export class ClusterNode {
       isNew,
       findOtherLog: () => membership.findOtherLog(),
       findOtherBlocker: () => {
-        this.diverged.check()
+        this.checkStart()
         return membership.recovery.blocker
       },
     })
+    await this.levels.probeOldNodes()
+  }
+
+  /** Call it during each wait of a start. @throws LOG_DIVERGED, UNSUPPORTED_VERSION */
+  checkStart(): void {
+    this.diverged.check()
+    this.levels.rejectOldNodes()
   }
 
   /**

@@ -21,9 +21,10 @@ import { LogloomError } from '../../wire/errors.ts'
 import { type Finding, finding } from '../core/host/health.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { type NodeLevel, remoteStateLevel } from '../core/state/feature-level.ts'
+import { minimumLevel, type NodeLevel } from '../core/state/feature-level.ts'
 import { isPeerUrl } from './cluster-settings.ts'
 import { Fence, fencedError } from './fence.ts'
+import { oldNodesError } from './old-nodes.ts'
 import type { Peer } from './rpc/handshake.ts'
 import type { PeerList } from './rpc/peer-list.ts'
 import type { PeerNet } from './rpc/peer-net.ts'
@@ -108,7 +109,7 @@ export class Discovery {
         )
       const others = brokers.filter(({ node }) => node !== self.node)
       // No broker has run on a new log, a mirror or a copy. Its first session must start a timeline.
-      const claimed = level === 0 ? self.level : Math.max(level, remoteStateLevel)
+      const claimed = level === 0 ? self.level : Math.max(level, minimumLevel)
       const own = { ...self, level: claimed, renewals: 0 }
       return withBrokers(registry, [...others, own])
     })
@@ -125,6 +126,32 @@ export class Discovery {
       if (!up) this.wakeUp.abort()
     })
     this.polling = this.poll()
+  }
+
+  /**
+   * Resolves once no broker below the minimum level is registered. One that was killed stays until it is evicted, and
+   * one that is running renews its registration, because it cannot connect to this one.
+   * @throws UNSUPPORTED_VERSION, NODE_FENCED
+   */
+  async awaitOldBrokers(): Promise<void> {
+    const { clock, logger, net } = this.options
+    const reminder = new LogThrottle(clock)
+    for (;;) {
+      this.fence.signal.throwIfAborted()
+      const old = this.unreachable().filter(({ registration }) => registration.level < minimumLevel)
+      const nodes = old.map(({ registration }) => registration.node)
+      if (nodes.length === 0) return
+      const running = nodes.filter(
+        node => this.isPartitioned(node) || net.rejections().get(node)?.code === 'PEER_PROTOCOL',
+      )
+      if (running.length > 0) throw oldNodesError(running)
+      if (reminder.isDue)
+        logger.warn(
+          { nodes },
+          `waiting ${evictAfterMs / 1000} s to see whether old brokers are running`,
+        )
+      await clock.sleep(pollMsMin)
+    }
   }
 
   /** Call it once the broker serves clients. The next poll then registers the feature level that it supports. */

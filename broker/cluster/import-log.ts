@@ -36,7 +36,6 @@ import type { BrokerCore } from '../core/api.ts'
 import { asUnavailable } from '../core/engine/unavailable.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { baseLevel, lowestLevel, nodesBelow, scaleOutLevel } from '../core/state/feature-level.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 import { forgetCluster } from './metastore-kind.ts'
 import type { Roster } from './roster.ts'
@@ -136,16 +135,6 @@ export class LogImport {
     const { roster } = this.options
     await roster.broadcast()
     const members = roster.members()
-    const levels = members.map(({ node, level = baseLevel }) => ({ node, level }))
-    const nodes = nodesBelow(scaleOutLevel, levels)
-    if (nodes.length > 0)
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        `importing a log from this node's disk needs feature level ${scaleOutLevel} on all nodes, ` +
-          `which ${nodes.join(', ')} cannot read. Nothing was changed`,
-        { limit: lowestLevel(levels), actual: scaleOutLevel, nodes },
-        { hint: `upgrade ${nodes.join(', ')}, and ${restartOthers}` },
-      )
     const up = members.filter(({ store }) => store !== undefined).length
     const total = roster.logServersTotal()
     if (up < majority(total))

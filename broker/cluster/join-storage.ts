@@ -46,6 +46,7 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
   await awaitBackend(join, { clock, logger, shouldWait }).catch((error: Error) => {
     throw explainStorageError(error)
   })
+  await discovery.awaitOldBrokers()
 }
 
 /** @throws INVALID_CONFIG */

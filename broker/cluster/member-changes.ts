@@ -38,23 +38,21 @@ export function findPromotionBlocker(
   { members, up }: Pick<MemberView, 'members' | 'up'>,
   learner: NodeDescription,
 ): string | undefined {
-  const { node, level = 0, broker, url, hasReplayed = url !== undefined } = learner
+  const { node, level, broker, hasReplayed = false } = learner
   const others = up.filter(each => each !== learner)
-  const finalized = Math.max(0, ...others.map(each => each.finalized ?? 0))
+  const finalized = Math.max(0, ...others.map(each => each.finalized))
   if (level < finalized) {
     return `upgrade node ${node}: it supports feature level ${level}, and the cluster needs ${finalized}`
   }
   const votes = votesOf([...members, node], others)
   const missing = members.map(nodeOf).filter(each => !votes.up.includes(each))
-  // Releases up to 0.23.0 reject a learner's connections, so it cannot catch up, and they count all votes.
-  const isMixed = others.some(each => each.admitsLearners !== true && votes.up.includes(each.node))
-  if (isMixed ? missing.length > 0 : !hasQuorum(votes)) {
+  if (!hasQuorum(votes)) {
     return (
       `start ${missing.join(', ')}, or run \`logloom cluster remove\` for the nodes that are lost: ` +
       `node ${node} gets its vote once the quorum does not depend on it`
     )
   }
   // While no broker serves, the log may be waiting for this node's log server.
-  const isCaughtUp = isMixed || broker !== true || hasReplayed || !others.some(isServing)
+  const isCaughtUp = broker !== true || hasReplayed || !others.some(isServing)
   return isCaughtUp ? undefined : `do not stop a node yet: node ${node} is catching up with the log`
 }

@@ -34,10 +34,8 @@ export interface NodeDescription extends NodeTopology {
   readonly acceptsLoss?: boolean
   /** The index of the open segment, while it forces a recovery; see restore/node-recovery.ts. */
   readonly forcedIndex?: number
-  /** True once its broker has replayed the log. Releases up to 0.23.0 show that only with `url`. */
+  /** True once its broker has replayed the log. */
   readonly hasReplayed?: boolean
-  /** Absent up to release 0.23.0. */
-  readonly admitsLearners?: boolean
   /** False when it runs no broker. */
   readonly broker?: boolean
   /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
@@ -46,28 +44,28 @@ export interface NodeDescription extends NodeTopology {
   readonly kafkaAddress?: string
   /** Absent while its broker serves; see availability.ts. */
   readonly availability?: 'stalled' | 'withdrawn'
-  /** Its balanced clients; absent up to release 0.18.0. Changes do not count as changes of the membership. */
+  /** Its balanced clients. Changes do not count as changes of the membership. */
   readonly clients?: number
-  /** The size of the state at which its broker rejects new items; absent up to release 0.23.0. */
+  /** The size of the state at which its broker rejects new items. */
   readonly stateBytesMax?: number
   /** Identifies the admin token without revealing it; absent if each node has its own. */
   readonly adminToken?: string
   /** True if the node generated that token at its last start, because it had no token file. */
   readonly madeToken?: boolean
   readonly version: string
-  /** The highest feature level that it supports; absent up to release 0.2.0. */
-  readonly level?: number
+  /** The highest feature level that it supports. */
+  readonly level: number
   /** The finalized feature level, as its data directory records it. */
-  readonly finalized?: number
+  readonly finalized: number
   /** How far its clock is ahead of the observer's, ms; absent while they agree. */
   readonly clockAheadMs?: number
   /** The index of its condition in `nodeConditions`, as the observer sees it; absent while it is healthy. */
   readonly penalty?: number
-  /** The condition of its disks; absent while they are healthy, and while a connected node's release ignores it. */
+  /** The condition of its disks; absent while they are healthy. */
   readonly disk?: DiskCondition
-  /** See `DiskReport`. Absent if there are none, and in the same case as `disk`. */
+  /** See `DiskReport`. Absent if there are none. */
   readonly misplacedReplicas?: readonly string[]
-  /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
+  /** Changes do not count as changes of the membership. */
   readonly logDirs?: readonly LogDirStatus[]
   /** The nodes that it knows, with the URLs of their listeners. */
   readonly peers?: Readonly<Record<NodeId, string>>
@@ -83,6 +81,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
   const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
   const { adminToken, madeToken, level, finalized, lostReplicas, corruptReplicas } = message
   if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
+  if (typeof level !== 'number' || typeof finalized !== 'number') return undefined
   const rack = typeof message.rack === 'string' ? message.rack : ''
   const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
   const { id: restoreId, hasVote } = (message.restored ?? {}) as Message
@@ -104,7 +103,6 @@ export function parseDescription(message: Message): NodeDescription | undefined 
     ...(message.acceptsLoss === true && { acceptsLoss: true }),
     ...(typeof message.forcedIndex === 'number' && { forcedIndex: message.forcedIndex }),
     ...(message.hasReplayed === true && { hasReplayed: true }),
-    ...(message.admitsLearners === true && { admitsLearners: true }),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),
     ...(typeof message.kafkaAddress === 'string' ? { kafkaAddress: message.kafkaAddress } : {}),
@@ -115,8 +113,8 @@ export function parseDescription(message: Message): NodeDescription | undefined 
     ...(typeof message.stateBytesMax === 'number' ? { stateBytesMax: message.stateBytesMax } : {}),
     ...(typeof adminToken === 'string' ? { adminToken } : {}),
     ...(madeToken === true ? { madeToken } : {}),
-    ...(typeof level === 'number' ? { level } : {}),
-    ...(typeof finalized === 'number' ? { finalized } : {}),
+    level,
+    finalized,
     ...(Array.isArray(message.logDirs) ? { logDirs: parseLogDirs(message.logDirs) } : {}),
     version: typeof version === 'string' ? version : 'unknown',
     peers: parsePeers(peers),

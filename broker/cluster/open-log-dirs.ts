@@ -9,12 +9,10 @@ import { readReplicaDirs } from '../../loglets/native/replica-metadata.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import { LogloomError } from '../../wire/errors.ts'
 import type { Settings } from '../core/config/settings.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import { LogDirManager } from '../core/host/log-dir-manager.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { scaleOutLevel } from '../core/state/feature-level.ts'
 import { ownChainOf } from './standalone-log.ts'
 
 /** @throws as {@link LogDirManager.open} */
@@ -34,11 +32,6 @@ export function openLogDirs(
     isReplicated: isNode && directory.clusterId !== undefined,
     used: async () =>
       new Set([...(await standaloneSegments(disk)).flatMap(dirIdsOf), ...(await replicaDirs())]),
-    beforeAdd: async () => {
-      if (!isNode) directory.raiseLevel(scaleOutLevel)
-      else if (directory.level() < scaleOutLevel && (await replicaDirs()).length > 0)
-        throw notUpgraded(directory.level())
-    },
     logger,
     onFatal,
   })
@@ -48,14 +41,4 @@ export function openLogDirs(
 export async function standaloneSegments(disk: Disk): Promise<readonly Segment[]> {
   const chain = await ownChainOf(new FileMetaStore({ disk, dir: 'metastore' }))
   return chain?.segments ?? []
-}
-
-/** After a rollback, the previous release would not find the replicas. A new node has no release to go back to. */
-function notUpgraded(level: number): LogloomError {
-  return new LogloomError(
-    'UNSUPPORTED_VERSION',
-    `logDirs needs feature level ${scaleOutLevel}, but this node is at level ${level}`,
-    { limit: level, actual: scaleOutLevel },
-    { hint: 'upgrade all nodes first, and then add the directories' },
-  )
 }

@@ -24,7 +24,7 @@ export class PeerClocks {
     this.clock = clock
   }
 
-  /** This node's clocks, as fields of a message. Releases up to 0.10.0 know only `time`. */
+  /** This node's clocks, as fields of a message. */
   fields(broker: ClockReading | undefined): Message {
     const time = this.clock.wall()
     if (broker === undefined) return { time }

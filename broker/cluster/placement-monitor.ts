@@ -1,7 +1,6 @@
 // Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
 // removed or lost, has started to drain, or has a faulty disk or another rack or label, the log continues in a loglet
-// with a new placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here,
-// whole, if a replica is lost, corrupt or missing.
+// with a new placement. Sealed segments are the task of repair/.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, only the healthiest brokers count.
@@ -11,7 +10,7 @@ import type { Segment } from '../../loglets/chain.ts'
 import { decodePlacement } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { backoffMs } from '../../wire/async/backoff.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { faultyDisk } from './disks/faulty-disk.ts'
@@ -29,7 +28,6 @@ import {
 } from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
 import {
-  corruptNodes,
   findShortLeaf,
   hasFewerReplicas,
   leafReplicas,
@@ -42,8 +40,6 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
   readonly clock: Clock
   readonly self: string
   readonly logger: BrokerLogger
-  /** Whether repair/ takes care of sealed segments and corrupt entries. */
-  readonly isRepaired: () => boolean
   /** The nodes that are up, but have lost the files of their replica, or were restored from a backup. */
   readonly unusableOn: (segment: Segment) => readonly string[]
 }
@@ -63,10 +59,6 @@ const checksNeeded = 4
 const diskChecksNeeded = 2
 /** A server with a penalty may soon fail again, so it must stay up for a minute before replicas are spread to it. */
 const penalizedChecksNeeded = 120
-/** Delay before the next sealed segment is copied: losing one node may affect hundreds of segments. */
-const nextCopyMs = 10
-/** Backoff between attempts to relocate one segment. */
-const relocationBackoff = { baseMs: 10_000, maxMs: 30 * 60_000 }
 
 /** Runs until the signal is aborted. Never rejects. */
 export async function monitorPlacement(
@@ -76,46 +68,24 @@ export async function monitorPlacement(
   const { log, clock, logger } = options
   let seen = ''
   let checks = 0
-  // After a relocation, other sealed segments that lost a replica with it do not wait for `checksNeeded` checks.
-  let hasCopied = false
-  const backoffs = new Map<number, { readonly until: number; readonly attempts: number }>()
-  const isBackingOff = ({ index }: Segment): boolean =>
-    (backoffs.get(index)?.until ?? 0) > clock.now()
-  const backOff = ({ index }: Segment): void => {
-    const attempts = backoffs.get(index)?.attempts ?? 0
-    const until = clock.now() + backoffMs(relocationBackoff, attempts)
-    backoffs.set(index, { until, attempts: attempts + 1 })
-  }
   while (!signal.aborted) {
-    await clock.sleep(hasCopied ? nextCopyMs : checkIntervalMs, signal).catch(() => {})
-    const problem = findProblem(options, isBackingOff)
+    await sleepUnless(clock, checkIntervalMs, signal)
+    const problem = findProblem(options)
     checks = problem === undefined || problem.reason !== seen ? 1 : checks + 1
     seen = problem?.reason ?? ''
-    const isPersistent =
-      checks >= (problem?.checksMin ?? checksNeeded) ||
-      (hasCopied && problem?.segment.end !== undefined)
-    hasCopied = false
-    if (problem === undefined || !isPersistent || signal.aborted) continue
+    if (problem === undefined || checks < (problem.checksMin ?? checksNeeded) || signal.aborted)
+      continue
     checks = 0
     const { segment, reason } = problem
-    // A failing disk may corrupt each new copy too.
-    if (segment.end !== undefined && corruptNodes(options.members(), segment).length > 0)
-      backOff(segment)
     try {
-      if (segment.index === log.chain.segments.at(-1)?.index) {
-        await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`, {
-          isRecovery: true,
-        })
-      } else if ((await log.modify(segment.index, segment.spec)).installed) {
-        hasCopied = true
-        logger.info({ segment: segment.index, reason }, 'a sealed segment was relocated')
-      }
+      await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`, {
+        isRecovery: true,
+      })
     } catch (error) {
       logger.warn(
         { segment: segment.index, reason, error: (error as Error).message },
         'a segment could not be relocated',
       )
-      backOff(segment)
     }
   }
 }
@@ -125,15 +95,11 @@ export function isPlacementLeader(members: readonly NodeDescription[], self: str
   return chooseLeader(members.filter(({ url }) => url !== undefined)) === self
 }
 
-/** The first problem, starting with the open segment; undefined if there is none, or if another node must act. */
-function findProblem(
-  options: PlacementMonitorOptions,
-  isBackingOff: (segment: Segment) => boolean,
-): PlacementProblem | undefined {
+/** The first problem of the open segment; undefined if there is none, or if another node must act. */
+function findProblem(options: PlacementMonitorOptions): PlacementProblem | undefined {
   const { log, self, members } = options
   if (!isPlacementLeader(members(), self)) return undefined
-  const { segments } = log.chain
-  const last = segments.at(-1)
+  const last = log.chain.segments.at(-1)
   if (last === undefined) return undefined
   const diskFault = faultyDisk(options, last)
   if (diskFault !== undefined)
@@ -145,19 +111,8 @@ function findProblem(
     changedWidth(options, last) ??
     drainingNodes(options, last) ??
     lostLabel(options, last) ??
-    (options.isRepaired() ? unusableReplicas(options, last) : corruptReplicas(options, last))
-  if (reason !== undefined) return { segment: last, reason }
-  const spread = poorSpread(options, last)
-  if (spread !== undefined || options.isRepaired()) return spread
-  for (const segment of segments.slice(0, -1)) {
-    if (isBackingOff(segment)) continue
-    const reason =
-      lostReplicas(options, segment) ??
-      tooFewReplicas(segment, possibleLiveServers(options, segment)) ??
-      corruptReplicas(options, segment)
-    if (reason !== undefined) return { segment, reason }
-  }
-  return undefined
+    unusableReplicas(options, last)
+  return reason === undefined ? poorSpread(options, last) : { segment: last, reason }
 }
 
 /** Reports a segment that has fewer live log servers than it could have, or a smaller replica set. */
@@ -213,30 +168,13 @@ function changedWidth(options: PlacementMonitorOptions, segment: Segment): strin
 
 /** Reports a permanently lost replica: its node was removed, or is up with a different disk. */
 function lostReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
-  const clusterNodes = options.nodes()
   const possible = possibleServers(options.place, segment)
-  for (const [leaf, { servers, gone }] of leafReplicas(options, segment).entries()) {
-    // A copy must give more replicas than are left. The open segment is not copied, and must be sealed to be repaired.
-    const left = segment.end === undefined ? 0 : servers.length - gone.length
-    if (gone.length > 0 && possibleAt(possible, leaf) > left)
-      return (
-        `${gone.map(({ node, store }) => `${node}@${store}`).join(', ')} ` +
-        `of segment ${segment.index} will not come back`
-      )
-    const isShrunk =
-      gone.some(({ node }) => !clusterNodes.has(node)) && possibleAt(possible, leaf) > 0
-    if (isShrunk)
-      return `${gone.map(({ node }) => node).join(', ')} of segment ${segment.index} was removed`
+  for (const [leaf, { gone }] of leafReplicas(options, segment).entries()) {
+    if (gone.length === 0 || possibleAt(possible, leaf) === 0) continue
+    const servers = gone.map(({ node, store }) => `${node}@${store}`)
+    return `${servers.join(', ')} of segment ${segment.index} will not come back`
   }
   return undefined
-}
-
-/** Reports a corrupt replica if there is another one to copy from. */
-function corruptReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
-  const nodes = corruptNodes(options.members(), segment)
-  if (nodes.length === 0 || possibleServers(options.place, segment).length === 0) return undefined
-  if (leafReplicas(options, segment).some(({ servers }) => servers.length === 1)) return undefined
-  return `segment ${segment.index} has a corrupt replica on ${nodes.join(', ')}`
 }
 
 /** Reports a segment that was created on fewer log servers than are `possible` now. */

@@ -108,10 +108,7 @@ function placeAgain(place: PlacementView['place'], segment: Segment): readonly N
   }
 }
 
-/**
- * The leaves of a new loglet; undefined if it cannot be placed now, or would have fewer replicas or fewer live ones.
- * The monitor of a release before 0.18.0 would undo a move to fewer live replicas.
- */
+/** The leaves of a new loglet; undefined if it cannot be placed now, or would have fewer replicas or live ones. */
 export function findReplacement(
   view: LiveView,
   segment: Segment,

@@ -98,9 +98,9 @@ export class Roster implements PeerClockSource {
     const others = [...this.known.values()].filter(
       ({ node, incarnation }) => reachable.get(node) === incarnation && this.reports.has(node),
     )
-    const { reports, usesDisks } = this.view
+    const { reports } = this.view
     return [this.options.self(), ...others].map(described => {
-      const member = usesDisks ? withDisk(described, reports.get(described.node)?.disk) : described
+      const member = withDisk(described, reports.get(described.node)?.disk)
       const penalty = nodeConditions.indexOf(this.view.condition(member.node))
       return penalty > 0 ? { penalty, ...member } : member
     })
@@ -288,9 +288,8 @@ export class Roster implements PeerClockSource {
     this.receive(node, response, roundTripMs)
   }
 
-  /** A request contains the sender's description, unless the sender runs an older version. */
   private receive(from: NodeId, message: Message, roundTripMs = Number.POSITIVE_INFINITY): void {
-    const { clock, nodes } = this.options
+    const { clock } = this.options
     const description = parseDescription(message)
     if (description?.node !== from) return
     const before = this.known.get(from)
@@ -301,7 +300,7 @@ export class Roster implements PeerClockSource {
       clockAheadMs = stepsAhead(message.time, clock.wall() - roundTripMs / 2)
     }
     const after = { ...description, ...(clockAheadMs !== 0 && { clockAheadMs }) }
-    const [lastReport, report] = [this.reports.get(from), parseLinkReport(message, nodes())]
+    const [lastReport, report] = [this.reports.get(from), parseLinkReport(message)]
     this.known.set(from, after)
     this.reports.set(from, report)
     if (!before || !lastReport || fingerprint(before, lastReport) !== fingerprint(after, report))
@@ -311,9 +310,8 @@ export class Roster implements PeerClockSource {
 
   private heartbeat(): Message {
     const { peers, ...fields } = this.options.self()
-    // Releases before 0.18.0 read only `reaches`.
-    const reaches = [fields.node, ...this.reachable().keys()]
-    return { peers: { ...peers }, reaches, network: this.ownReport(), ...fields }
+    // Without `admitsLearners`, release 0.24.0 would give a learner its vote before it has caught up.
+    return { peers: { ...peers }, network: this.ownReport(), admitsLearners: true, ...fields }
   }
 
   private ownReport(): LinkReport {
@@ -389,7 +387,7 @@ function linkFingerprint({ links, returning, suspects }: LinkReport): string {
   ])
 }
 
-/** How far a clock is ahead, in whole steps. Nodes that run older versions do not report their time. */
+/** How far a clock is ahead, in whole steps. */
 function stepsAhead(theirs: MessageValue | undefined, ours: number): number {
   if (typeof theirs !== 'number') return 0
   return Math.trunc((theirs - ours) / clockStepMs) * clockStepMs

@@ -13,7 +13,6 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
-import { scaleOutLevel } from '../core/state/feature-level.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 
 export interface StandaloneLog {
@@ -42,8 +41,6 @@ export function createStandaloneLog(
     from,
     isLocal: imported.segments.some(({ spec }) => isLocal(spec)),
     adopt: async (log, dirs) => {
-      // Older releases cannot read the adopted chain.
-      directory.raiseLevel(scaleOutLevel)
       await settle(log)
       const server = { node: config.self, store: directory.store }
       return adoptChain(log.chain, { dirs, server, lost: log.lostSegments() })

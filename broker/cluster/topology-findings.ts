@@ -22,8 +22,6 @@ export interface TopologyView extends PlacementView {
   readonly liveServers: readonly NodeId[]
   /** Empty if the metastore is on a storage backend. */
   readonly voters: readonly NodeId[]
-  /** False while a release that ignores racks is running, and may be the one that repairs. */
-  readonly isEnforced: boolean
 }
 
 /** None for a cluster without racks and labels. */
@@ -62,16 +60,15 @@ function replicaSetFindings(view: TopologyView): readonly Finding[] {
     const [rack] = leaves.flatMap(leaf => findCriticalRack(replicaSetOf(view, leaf)) ?? [])
     if (rack === undefined) continue
     const isPending =
-      view.isEnforced &&
-      (segment.end === undefined
+      segment.end === undefined
         ? unevenRacks(view, segment) !== undefined
-        : leaves.some(leaf => canImprove(view, leaf)))
+        : leaves.some(leaf => canImprove(view, leaf))
     const list = isPending ? pending : stuck
     list.push(`segment ${segment.index} in rack ${rack}`)
   }
   const describe = (list: readonly string[]): string =>
     `${pluralize(list.length, 'segment')} would lose the quorum with one rack (first: ${list[0]})`
-  const remedy = view.isEnforced ? 'start or add log servers in other racks' : 'upgrade all nodes'
+  const remedy = 'start or add log servers in other racks'
   return [
     ...(pending.length > 0
       ? [

@@ -32,7 +32,7 @@ export function votesOf(
     const [node = '', voterDirectory] = voter.split('@')
     const member = members.find(each => each.node === node)
     if (member === undefined) continue
-    // The directory is unknown until the metastore has recorded it, and for nodes that run an older version.
+    // The directory is unknown until the metastore has recorded it.
     const { directory = voterDirectory, restored } = member
     if (directory !== (voterDirectory ?? directory)) found.replaced.push(node)
     else if (restored?.hasVote === false) found.restored.push(node)

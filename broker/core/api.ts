@@ -30,8 +30,8 @@ export interface EngineApi
   /** Applications use this clock and {@link random}, so that they can be simulated. */
   readonly clock: Clock
   readonly random: Random
-  /** The `unfinishedMax` for `acquireRecords`; undefined while an older broker counts delayed records as locked. */
-  readonly unfinishedMax: number | undefined
+  /** The `unfinishedMax` for `acquireRecords`. */
+  readonly unfinishedMax: number
   /** Log time, or the wall clock if it is ahead, ms. Log time alone stops when there are no writes. */
   readonly now: number
   /** The broker's jump-protected wall clock, ms since the epoch. */

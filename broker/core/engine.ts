@@ -2,14 +2,13 @@
 // to each other. It knows nothing about sockets or how the log stores data. lifecycle.ts starts and stops it.
 
 import { setMaxListeners } from 'node:events'
-import { acceptedLossEndOf, holesMax, isPromotionGap } from '../../loglets/chain.ts'
+import { acceptedLossEndOf, isPromotionGap } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { inheritRetention } from './config/retention-defaults.ts'
 import { Applier } from './engine/applier.ts'
 import {
-  type BrokerOptions,
   type BrokerSettings,
   defaultBrokerSettings,
   type EngineOptions,
@@ -49,13 +48,6 @@ import { LogThrottle } from './host/log-throttle.ts'
 import { Maintenance } from './maintenance/maintenance.ts'
 import type { BatchCommand, Command } from './state/commands.ts'
 import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from './state/entry/entry.ts'
-import {
-  batchesRebalances,
-  cleaningLevel,
-  longRunLevel,
-  lowestLevel,
-  scaleOutLevel,
-} from './state/feature-level.ts'
 import type { HeapGrowth } from './state/heap-size.ts'
 import type { Session } from './state/sessions.ts'
 import type { HashSample } from './state/state-hash.ts'
@@ -128,12 +120,6 @@ export class Engine {
       members: options.members ?? (() => []),
       onLevel: options.onLevel ?? (() => {}),
     })
-    options.log.gateFillerMarkers(() =>
-      this.levels.findError(
-        `copying a segment with over ${holesMax} ranges of fillers`,
-        longRunLevel,
-      ),
-    )
     this.tasks = new BackgroundTasks(clock, options.logger, this.stopping.signal)
     this.clockGuard = new ClockGuard({
       clock,
@@ -143,7 +129,6 @@ export class Engine {
       store: options.clockStore,
       isShared: settings.shared,
       source: clockSource,
-      reachableLevel: () => this.levels.reachable,
       session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
       propose: command => proposeOne(this, command),
     })
@@ -231,16 +216,12 @@ export class Engine {
       backlogBytesMax: settings.backlogBytesMax,
       appliedBytes: () => machine.meter.total,
       stamp: () => this.clockGuard.stamp(),
-      batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
-      hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
-      withOpen: () => {
-        const finalize = this.levels.finalizeCommands()
-        return [
-          ...finalize,
-          ...this.clockGuard.openCommands(),
-          ...this.timelines.openCommands(finalize),
-        ]
-      },
+      hasHeads: () => settings.shared,
+      withOpen: () => [
+        ...this.levels.finalizeCommands(),
+        ...this.clockGuard.openCommands(),
+        this.timelines.begin(),
+      ],
       beforeReopen: () => this.beforeReopen(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
@@ -255,7 +236,7 @@ export class Engine {
       },
       onUnavailable: (index, cause) => this.barrier.healer.heal(index, cause.message),
     })
-    this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
+    this.checkpointer = new Checkpointer({ ...options, persister: this.persister })
     this.space = new SpaceMonitor({
       ...options,
       checkpointer: this.checkpointer,
@@ -351,7 +332,6 @@ export class Engine {
       logOperations: this.logOperations,
       now: () => this.clockGuard.now,
       isLeader: () => this.isLeader,
-      canClean: () => this.isLeader && lowestLevel(this.peers()) >= cleaningLevel,
     })
     const fenced = options.fence?.signal
     const { signal } = this.stopping
@@ -404,7 +384,8 @@ export class Engine {
     const marked = this.machine.applications.markInline(command)
     const noSpace = this.space.gate.admit(marked, now)
     if (noSpace !== undefined) throw noSpace
-    return this.levels.admit(marked)
+    this.levels.requireCommand(marked)
+    return marked
   }
 
   /** Size of the live batches, and of all untrimmed log entries. */

@@ -13,7 +13,6 @@ import { clockFindings } from './engine/time/clock-findings.ts'
 import type { Engine } from './engine.ts'
 import { type Finding, finding } from './host/health.ts'
 import { findUnfinished } from './maintenance/unfinished-findings.ts'
-import { longRunLevel } from './state/feature-level.ts'
 
 export function findingsOf(engine: Engine): readonly Finding[] {
   const { machine, clockGuard } = engine
@@ -35,7 +34,7 @@ export function quickFindingsOf(engine: Engine): readonly Finding[] {
     ...engine.mirroring.findings(),
     ...storeFindings(engine.persister),
     ...engine.space.findings(),
-    ...clockFindings(clockGuard, options.clock, !options.readOnly && levels.has(longRunLevel)),
+    ...clockFindings(clockGuard, options.clock, !options.readOnly),
     ...(problem === undefined ? [] : [finding('LOG_UNAVAILABLE', problem)]),
     ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
     ...engine.maintenance.tierFindings(),

@@ -149,10 +149,10 @@ export class Lifecycle {
 
   /** No client is served before the log is recovered. */
   private async openFirstSession(): Promise<void> {
-    const { levels, options, proposer, timelines } = this.engine
-    if (!options.readOnly) await timelines.inspect(levels)
+    const { options, proposer, timelines } = this.engine
+    if (!options.readOnly) await timelines.inspect()
     await proposer.open()
-    await Promise.all(timelines.finishStart().map(command => proposeOne(proposer, command)))
+    timelines.finishStart()
   }
 
   /** @throws NODE_FENCED if the mirror was promoted while this broker was down */
@@ -228,9 +228,7 @@ export class Lifecycle {
       tasks.every('leader-check', stampEveryMs, () => abortable(this.resignIfUnfit(), signal)),
       tasks.every('feature-level', finalizeCheckMs, async () => {
         for (const command of engine.levels.finalizeCommands()) await proposeOne(proposer, command)
-        const isFinal = engine.levels.has(featureLevel)
-        await engine.timelines.beginAfterUpgrade(command => proposeOne(proposer, command))
-        return isFinal ? taskDone : undefined
+        return engine.levels.has(featureLevel) ? taskDone : undefined
       }),
     )
   }

@@ -17,7 +17,6 @@ import { isKnownLoss, type VerifyResult, verifyLog } from './engine/verify-log.t
 import type { Engine } from './engine.ts'
 import { packImage, type SnapshotImage } from './snapshot/image.ts'
 import { copyState } from './snapshot/state-copy.ts'
-import { disasterRecoveryLevel, longRunLevel, mirrorRepairLevel } from './state/feature-level.ts'
 import { deletionWaitMs } from './state/time/clock-wait.ts'
 
 export class LogAdmin {
@@ -54,16 +53,12 @@ export class LogAdmin {
 
   /** Resolves once the change is recorded; {@link describeMirror} shows its progress. */
   changeMirror(change: MirrorChange): Promise<void> {
-    const { levels, mirrorContext, mirroring, options } = this.engine
+    const { mirrorContext, mirroring, options } = this.engine
     const describeBrokers = mirroring.describeBrokers.bind(mirroring)
     const checkSpec = async (spec: string): Promise<void> => options.prove?.(spec)
     const { kafkaClusterId } = options.mirror ?? {}
     const { signal } = this.engine.stopping
     return this.ifWritable(async () => {
-      levels.require('a mirror', disasterRecoveryLevel)
-      if (change.action === 'start' && options.log.isCopy) {
-        levels.require('a mirror of a copied data directory', mirrorRepairLevel)
-      }
       await changeMirror(
         { ...mirrorContext, checkSpec, describeBrokers, kafkaClusterId, signal },
         change,
@@ -160,7 +155,6 @@ export class LogAdmin {
   /** See {@link ClockGuard.confirm}. */
   async confirmTime(time: number): ReturnType<ClockGuard['confirm']> {
     const { engine } = this
-    engine.levels.require('confirmTime', longRunLevel)
     await engine.barrier.fresh()
     const result = await engine.clockGuard.confirm(time)
     await engine.checkClock()

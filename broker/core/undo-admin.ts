@@ -26,7 +26,6 @@ import type { Engine } from './engine.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
 import { type PastSelection, PastSnapshot } from './snapshot/past-snapshot.ts'
 import { copySecurity } from './snapshot/state-copy.ts'
-import { historyLevel } from './state/feature-level.ts'
 import type { StateMachine } from './state/state-machine.ts'
 import { MemoryStore } from './state/store/memory-store.ts'
 import type { StateStore } from './state/store/store.ts'
@@ -105,13 +104,12 @@ export class UndoAdmin {
     return { ...window.describe('log', options.log, dead), ...(mirror && { mirror }) }
   }
 
-  /** Resolves once later mistakes can be undone. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+  /** Resolves once later mistakes can be undone. @throws INVALID_REQUEST */
   async setWindow(
     windows: { readonly windowMs?: number; readonly mirrorWindowMs?: number },
     event: EventNote,
   ): Promise<void> {
     const { engine } = this
-    engine.levels.require('a history window', historyLevel)
     const { logEraseIntervalMs } = engine.settings
     const limit = windowMsMax(logEraseIntervalMs)
     const actual = Math.max(windows.windowMs ?? 0, windows.mirrorWindowMs ?? 0)

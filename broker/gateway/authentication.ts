@@ -9,7 +9,6 @@ import type { Principal } from '../core/security/principal.ts'
 import { readScope } from '../core/security/scope.ts'
 import { tokenVersionFor } from '../core/security/scoped-tokens.ts'
 import { checkSubject, isMinter } from '../core/security/subject.ts'
-import { readKeysLevel, subjectsLevel } from '../core/state/feature-level.ts'
 import type { HandlerContext } from '../service/context.ts'
 import { principalReply } from './hello.ts'
 import type { Session } from './session.ts'
@@ -44,14 +43,12 @@ export async function mintToken(
   { scope, ttlMs, subject }: MintRequest,
   { principal }: Session,
 ): Promise<ServiceResponse<'mintToken'>> {
-  const { authenticator, broker } = context
+  const { authenticator } = context
   const tokenVersion = tokenVersionFor(subject, scope)
   if (!authenticator.required || tokenVersion === 1)
     return { ...authenticator.mint(principal, scope, ttlMs) }
   const isInherited = subject === undefined || subject === principal.subject
   const issuer = isInherited ? principal : await withSubject(context, principal, subject)
-  broker.levels.require('a token with a subject or a key', subjectsLevel)
-  if (tokenVersion === 3) broker.levels.require('a token with a read key', readKeysLevel)
   return { ...authenticator.mint(issuer, scope, ttlMs), tokenVersion }
 }
 

@@ -17,7 +17,7 @@ export type TransactionRequest = Omit<PublishRequest, 'records' | 'markerTopic'>
 
 /** What an application adds to transactions. `R` has its fields of the request. */
 export interface TransactionPart<R = object> {
-  /** The operation that requires this part. Each part has one, because an older broker would ignore its fields. */
+  /** The operation that requires this part. Each part has one, because a broker without it would ignore its fields. */
   readonly operation: string
   /** Whether that operation accepts strings that are not UTF-8. */
   readonly hasByteStrings?: boolean
@@ -27,7 +27,7 @@ export interface TransactionPart<R = object> {
   parse(frame: Frame, isRequired: boolean): R
   authorize(access: Access, request: R): void
   /** Called before the request waits for anything. @throws the reason to reject it */
-  check(context: ApplicationContext, request: R): void
+  check?(request: R): void
   /** Called once the request has its slot in the lane, and again if the request starts over. */
   prepare(
     context: ApplicationContext,
@@ -76,7 +76,7 @@ export function transactionOperation<R extends object>(
       mayPublish(access, request)
     },
     handle: async (context, request, caller) => {
-      for (const part of parts) part.check(context, request)
+      for (const part of parts) part.check?.(request)
       if (isLogged(request)) return commit(context, request, caller, parts)
       const response = {}
       for (const part of parts)

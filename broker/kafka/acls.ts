@@ -38,8 +38,8 @@ export function operationCode(operation: AclOperation): number {
   return firstOperation + allOperations.indexOf(operation)
 }
 
-/** `canMark`: the feature level allows `separate`. @throws ApiError, INVALID_REQUEST */
-export function bindingsOf(acl: KafkaAcl, canMark: boolean): readonly AclBinding[] {
+/** @throws ApiError, INVALID_REQUEST */
+export function bindingsOf(acl: KafkaAcl): readonly AclBinding[] {
   const { host, patternType, permissionType, principal, resourceName, resourceType } = acl
   const resource = allResourceTypes[resourceType - firstResourceType]
   if (resource === undefined) invalidRequest(`unsupported resource type ${resourceType}`)
@@ -56,7 +56,7 @@ export function bindingsOf(acl: KafkaAcl, canMark: boolean): readonly AclBinding
   const operation = allOperations[acl.operation - firstOperation]
   if (operation === undefined) invalidRequest(`unsupported operation ${acl.operation}`)
   const binding = bindingOf(operation)
-  const isMarked = canMark && operationsOn[resource].includes(operation)
+  const isMarked = operationsOn[resource].includes(operation)
   return [isMarked ? { ...binding, separate: true } : binding]
 }
 

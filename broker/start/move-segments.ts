@@ -1,20 +1,14 @@
-// What a log needs before its chain can move to a bucket (move-to-storage.ts): all segments on S3, the open one at the
-// bucket's address, and the feature level that stores checkpoints there.
+// What a log needs before its chain can move to a bucket (move-to-storage.ts): all segments on S3, and the open one at
+// the bucket's address.
 
 import { type Chain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
-import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { isInBucket, locationOf } from '../../loglets/s3/s3-address.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import type { ClusterNode } from '../cluster/cluster-node.ts'
 import type { Settings } from '../core/config/settings.ts'
-import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { remoteStateLevel } from '../core/state/feature-level.ts'
 import type { Core } from './open-core.ts'
-
-const levelPollMs = 50
 
 /** Segments in other buckets, such as tiered ones, can stay there. */
 const isOnS3 = ({ spec }: Segment): boolean => isInBucket(spec)
@@ -68,21 +62,4 @@ export function requireMovedSegments(chain: Chain, storage: string): void {
         `\`logloom log move all '${storage}'\`, then add --storage again`,
     },
   )
-}
-
-/** Waits for the nodes that are down, whose version is unknown. @throws UNSUPPORTED_VERSION naming the older nodes */
-export async function awaitLevel(
-  { broker: { levels } }: Core,
-  cluster: ClusterNode,
-  logger: BrokerLogger,
-): Promise<void> {
-  const reminder = new LogThrottle(nodeClock)
-  while (!levels.has(remoteStateLevel)) {
-    const behind = cluster.levels.others().filter(({ level }) => level < remoteStateLevel)
-    if (behind.some(({ level }) => level > 0)) levels.require('storage', remoteStateLevel)
-    const nodes = behind.map(({ node }) => node)
-    if (nodes.length > 0 && reminder.isDue)
-      logger.warn({ nodes }, `waiting for all nodes, to finalize feature level ${remoteStateLevel}`)
-    await nodeClock.sleep(levelPollMs)
-  }
 }

@@ -29,12 +29,7 @@ import type { Settings } from '../core/config/settings.ts'
 import { annotations } from '../core/host/chain-annotations.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
 import { nodeSteps, standaloneSteps } from './core-steps.ts'
-import {
-  awaitLevel,
-  moveSegments,
-  requireMovedSegments,
-  withoutLocalSegments,
-} from './move-segments.ts'
+import { moveSegments, requireMovedSegments, withoutLocalSegments } from './move-segments.ts'
 import { convertToCache, type OldDeployment, oldSettings } from './old-deployment.ts'
 import { type Core, type CoreSteps, openCore } from './open-core.ts'
 import { ResourceStack } from './resource-stack.ts'
@@ -88,7 +83,6 @@ class Move {
       await this.withCore(async core => {
         const { cluster } = core
         if (cluster === undefined) throw new LogloomError('INTERNAL', 'the node has no cluster')
-        await awaitLevel(core, cluster, this.options.logger)
         await this.handOver(cluster.metaStore, core)
         // The other nodes register in the bucket before this one looks for them there.
         await cluster.chainNotifier.notify(Number.MAX_SAFE_INTEGER, followTimeoutMs)

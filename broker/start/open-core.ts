@@ -303,8 +303,7 @@ async function prepareForWrites(
   { cluster }: Host,
   { settings, directory, logger, onFlagChecked }: CoreOptions,
 ): Promise<void> {
-  const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
-  if (directory !== undefined) await establishOwnership(log, directory, usage, logger)
+  if (directory !== undefined) await establishOwnership(log, directory, settings.tierTo, logger)
   const isRemoved = await removeMirror(log, settings.removeMirror, logger)
   onFlagChecked?.('removeMirror', isRemoved ? undefined : describeOtherMirror(log.chain.mirror))
 }

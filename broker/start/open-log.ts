@@ -40,6 +40,7 @@ import { memorySpace, type SpaceSource, standaloneSpace } from '../core/host/log
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 import { currentBootId } from '../core/host/process-liveness.ts'
+import { minimumLevel } from '../core/host/release-level.ts'
 import type { StateApplication } from '../core/state/application.ts'
 import type { Cordon } from '../service/context.ts'
 import { monitorLogDirs } from './log-dir-monitor.ts'
@@ -134,7 +135,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       onEvent: event => reportEvent(event, observer, logger),
     },
     storeCheck(options, metaStore, registry),
-    logger,
+    options,
     'waiting for the storage backend',
     error => (exists ? error instanceof LogletUnavailableError : isOverloaded(error)),
   )
@@ -183,8 +184,6 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     const standalone = { ...options, cluster: undefined, settings: { ...settings, loglet: 'file' } }
     return (await openStandaloneLog(standalone)).log
   })
-  // The stored formats depend on the level, and an empty directory does not know it.
-  options.directory?.raiseLevel(cluster.levels.registered)
   const logOptions: VirtualLogOptions = {
     metaStore: metastore,
     registry,
@@ -199,10 +198,10 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     openWithRetry(
       logOptions,
       () => findClusterLoss(options, cluster, registry, check),
-      logger,
+      options,
       metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
       () => {
-        cluster.diverged.check()
+        cluster.checkStart()
         cluster.fence?.signal.throwIfAborted()
         return true
       },
@@ -233,7 +232,6 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     const { net, replication } = cluster
     const up = cluster.members().map(member => member.node)
     const source = await cordonOnNode(net, up, node, dir)
-    if (!replication.canRepair) return source
     return { ...source, moveOut: id => replication.moveOut(id, node, source.id) }
   }
   return { log, probe, cordon }
@@ -313,22 +311,20 @@ function storeCheck(
 function openWithRetry(
   options: VirtualLogOptions,
   check: StoreCheck,
-  logger: BrokerLogger,
+  { directory, logger }: OpenLogOptions,
   waitMessage: string,
   canWait: (error: unknown) => boolean,
 ): Promise<VirtualLog> {
   const logThrottle = new LogThrottle(options.clock)
   const open = async (): Promise<VirtualLog> => {
-    const log = await VirtualLog.open({ ...options, acceptedLoss: await check() })
-    // A cluster node may copy a segment before its broker has started, and has replaced this gate.
-    log.gateFillerMarkers(
-      () =>
-        new LogloomError(
-          'LOG_UNAVAILABLE',
-          'the feature level is not known yet: retry in a moment',
-        ),
-    )
-    return log
+    const acceptedLoss = await check()
+    if (directory !== undefined && directory.level() < minimumLevel) {
+      // From here on, the formats are too new for the release that wrote the directory. Until the metastore responds,
+      // that release may still have the quorum.
+      await options.metaStore.read()
+      directory.raiseLevel(minimumLevel)
+    }
+    return VirtualLog.open({ ...options, acceptedLoss })
   }
   return retry(open, {
     backoff: { baseMs: openRetryMs, maxMs: openRetryMs },

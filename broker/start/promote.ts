@@ -11,7 +11,6 @@ import { invalidConfig } from '../core/config/setting-value.ts'
 import type { Settings } from '../core/config/settings.ts'
 import { checkStore } from '../core/engine/check-store.ts'
 import { stampOf } from '../core/state/entry/entry.ts'
-import { timelinesLevel } from '../core/state/feature-level.ts'
 import { lostOffsets } from '../core/state/topics/topics.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
 import type { ObjectCheck } from './plan/facts.ts'
@@ -89,7 +88,7 @@ export function promote(options: BucketStepOptions, objects: ObjectCheck): Promi
 export function requireSupportedJump({ mirrorOf }: Chain, { offsetJump }: PromotionSettings): void {
   if (offsetJump === lostOffsets || mirrorOf?.hasTimelines) return
   throw invalidConfig(
-    `offsetJump is ${offsetJump}, but a mirror below feature level ${timelinesLevel} can only jump by ` +
+    `offsetJump is ${offsetJump}, but a mirror of a release before 0.16.0 can only jump by ` +
       `${lostOffsets}; nothing was changed`,
     'offsetJump',
     'omit --offset-jump, or upgrade the primary first',

@@ -10,7 +10,6 @@ import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { awaitBackend, isOutage } from '../core/backends/await-backend.ts'
 import type { DataDirectory } from '../core/host/data-directory.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { featureLevel, integrityLevel } from '../core/state/feature-level.ts'
 
 /** A standalone log is identified by its data directory, and a cluster's log by its metastore. */
 export function ownershipOf(
@@ -30,7 +29,7 @@ export function ownershipOf(
 export async function establishOwnership(
   log: VirtualLog,
   directory: DataDirectory,
-  { isStandalone, tierTo }: { readonly isStandalone: boolean; readonly tierTo: string },
+  tierTo: string,
   logger: BrokerLogger,
 ): Promise<void> {
   const { origin } = directory
@@ -38,11 +37,6 @@ export async function establishOwnership(
   if (tierTo !== '') specs.push(tierTo)
   origin.updateRecord(specs.some(spec => backendOf(spec) !== undefined))
   if (!origin.isTakeoverPending) return
-  if (isStandalone) directory.raiseLevel(featureLevel)
-  if (directory.level() < integrityLevel) {
-    logger.warn({}, 'the previous owner is not fenced yet: restart once all nodes are upgraded')
-    return
-  }
   const takeOver = async (): Promise<void> => {
     await log.takeOver()
     if (log.chain.mirror)

@@ -93,6 +93,7 @@ export async function startLogServer({
       onFatal,
     })
     resources.use(node)
+    await node.levels.probeOldNodes()
     serveCordon(node.net, logDirs)
     startUsageMeter({ dirs: logDirs.dirs, cluster: node })
     const stopping = new AbortController()

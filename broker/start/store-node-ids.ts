@@ -4,7 +4,6 @@
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogThrottle } from '../core/host/log-throttle.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
-import { lowestLevel, operationsLevel } from '../core/state/feature-level.ts'
 import { withNodeIds } from '../kafka/node-ids.ts'
 import type { Core } from './open-core.ts'
 
@@ -20,10 +19,7 @@ export async function storeNodeIds(
   if (cluster === undefined) return
   while (!signal.aborted) {
     const nodes = cluster.membership.nodes().map(({ node }) => node)
-    const others = cluster.levels.others().filter(({ node }) => node !== cluster.self)
-    // Older brokers ignore the stored ids, and all brokers must report the same ones.
-    const isSupported = broker.levels.has(operationsLevel) || lowestLevel(others) >= operationsLevel
-    if (isSupported && withNodeIds(log.chain, nodes) !== log.chain)
+    if (withNodeIds(log.chain, nodes) !== log.chain)
       await log
         .annotate(chain => withNodeIds(chain, nodes))
         .catch(({ message }: Error) => {

@@ -72,12 +72,10 @@ export interface BlockLogletOptions {
   readonly preferred: NodeId
   /** See {@link Markers}. */
   readonly graceMs: number
-  /** See `BlockProviderOptions.writesChecksums`. */
-  readonly writesChecksums: () => boolean
   /** See `BlockProviderOptions.writesHeads`. */
-  readonly writesHeads: (() => boolean) | undefined
-  /** See `BlockProviderOptions.splitter`. */
-  readonly splitter: () => SplitEntry | undefined
+  readonly writesHeads: boolean
+  /** See `BlockProviderOptions.split`. */
+  readonly split: SplitEntry | undefined
   readonly onClosed: () => Promise<void>
 }
 
@@ -122,7 +120,7 @@ export class BlockLoglet implements Loglet {
 
   constructor(options: BlockLogletOptions) {
     const { id, kind, clock, random, cache, cachePrefix, isNew, sequencing, preferred } = options
-    const { writesChecksums, writesHeads, splitter, flushMs } = options
+    const { writesHeads, split, flushMs } = options
     const closing = this.closeController.signal
     // One listener per request.
     setMaxListeners(0, closing)
@@ -153,7 +151,6 @@ export class BlockLoglet implements Loglet {
         this.publishTail()
       },
       onCorrupt: block => this.reader.invalidate(block),
-      writesChecksums,
       onSkipped: () => {
         this.publishTail()
         this.writer.onSkipped()
@@ -180,13 +177,13 @@ export class BlockLoglet implements Loglet {
       onCommitted: (first, entries) => this.keepRecent(first, entries),
       flushMs,
       nodes: () => Math.max(1, sequencing?.members().length ?? 1),
-      trailerOffset: () => (writesHeads?.() === true ? (this.headOffset ?? 0) : undefined),
-      writesChecksums,
-      splitter,
+      trailerOffset: () => (writesHeads ? (this.headOffset ?? 0) : undefined),
+      split,
     })
     this.trimmer = new Trimmer({ id, store, markers, blocks, clock, closing, readHeader })
-    const storedHeads =
-      writesHeads && new StoredHeads({ id, store, markers, blocks, cache, cachePrefix })
+    const storedHeads = writesHeads
+      ? new StoredHeads({ id, store, markers, blocks, cache, cachePrefix })
+      : undefined
     this.storedHeads = storedHeads
     this.headsReader =
       storedHeads === undefined
@@ -308,8 +305,8 @@ export class BlockLoglet implements Loglet {
 
   seal(): Promise<void> {
     const { blocks, store } = this
-    const { id, random, writesChecksums } = this.options
-    return this.run(undefined, () => seal({ id, store, blocks, random, writesChecksums }))
+    const { id, random } = this.options
+    return this.run(undefined, () => seal({ id, store, blocks, random }))
   }
 
   close(): Promise<void> {

@@ -51,15 +51,10 @@ export interface BlockProviderOptions<T>
   readonly cacheBytesMax?: number
   /** Default: a pool of its own. */
   readonly caches?: CachePool
-  /** False while any process that uses the store cannot read checksummed blocks. Default: true. */
-  readonly writesChecksums?: () => boolean
   /** For a store with range reads: whether large blocks get a copy of their heads (`stored-heads.ts`). */
-  readonly writesHeads?: () => boolean
-  /**
-   * For a store with range reads: how to split entries, so that blocks are grouped by key (`group-entries.ts`). It
-   * returns undefined while any process that uses the store cannot read grouped blocks.
-   */
-  readonly splitter?: () => SplitEntry | undefined
+  readonly writesHeads?: boolean
+  /** For a store with range reads: how to split entries, so that blocks are grouped by key (`group-entries.ts`). */
+  readonly split?: SplitEntry | undefined
   /** The flush interval of an address (`flush-interval.ts`), if it has one. */
   readonly flushMsOf?: (address: T) => number | undefined
 }
@@ -187,9 +182,9 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
   }
 
   fence(id: string, params: LogletParams): Promise<void> {
-    const { random, writesChecksums = () => true } = this.options
+    const { random } = this.options
     return this.withStore(params, async (store, release) => {
-      await sealAfterLastKey({ id, store: this.retrying(store), random, writesChecksums })
+      await sealAfterLastKey({ id, store: this.retrying(store), random })
       await release()
     })
   }
@@ -233,8 +228,8 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
     release: () => Promise<void>,
     isNew: boolean,
   ): BlockLoglet {
-    const { kind, clock, random, sequencing, writesChecksums = () => true } = this.options
-    const { parse, flushMsOf, writesHeads, splitter = () => undefined } = this.options
+    const { kind, clock, random, sequencing } = this.options
+    const { parse, flushMsOf, writesHeads = false, split } = this.options
     const { isUncached = false } = params
     const ownCache = isUncached ? new PartCache(privateCacheBytes(), this.caches) : undefined
     const loglet = new BlockLoglet({
@@ -251,9 +246,8 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
       ...(sequencing === undefined ? {} : { sequencing }),
       preferred: params.placement ?? '',
       graceMs: this.graceMs,
-      writesChecksums,
       writesHeads,
-      splitter,
+      split,
       onClosed: async () => {
         stop?.()
         ownCache?.close()

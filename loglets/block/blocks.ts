@@ -41,7 +41,6 @@ export interface BlocksOptions {
   readonly onSealed: () => void
   /** Called for a block with a corrupt header. */
   readonly onCorrupt: (block: number) => Promise<void>
-  readonly writesChecksums: () => boolean
   /** Blocks were trimmed before this process saw them, so the outcome of its in-flight blocks is unknown. */
   readonly onSkipped: () => void
 }
@@ -302,11 +301,11 @@ export class Blocks {
 
   /** Stores full pages, and the partial page after a seal. The next full page or the next open retries a failure. */
   private async storeIndex(): Promise<void> {
-    const { store, id, markers, writesChecksums } = this.options
+    const { store, id, markers } = this.options
     try {
       for (let [full] = this.unstoredPages; full !== undefined; [full] = this.unstoredPages) {
         const page = Math.floor(full.block / pageBlocks.value)
-        await store.create(pageKey(id, page, full.tail), [full.encode(writesChecksums())])
+        await store.create(pageKey(id, page, full.tail), [full.encode()])
         if (this.unstoredPages[0] !== full) return
         if (this.pageTails.length === 0) this.firstPage = page
         this.pageTails.push(full.tail)
@@ -314,9 +313,7 @@ export class Blocks {
         this.unstoredPages.shift()
       }
       if (this.sealed && markers.seal === undefined)
-        await store.create(sealKey(id, this.tail, this.openPage.next - 1), [
-          this.openPage.encode(writesChecksums()),
-        ])
+        await store.create(sealKey(id, this.tail, this.openPage.next - 1), [this.openPage.encode()])
     } catch {
       // The index is only an optimization: the blocks are readable without it.
     }

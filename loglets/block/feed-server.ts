@@ -7,7 +7,6 @@
 //   KIND.slices   { id, slices } → { slices }                            null for each that is not in memory
 //
 // It passes on only blocks that `blocks.ts` has accepted and entries that are committed, neither of which ever changes.
-// Releases up to 0.4.0 serve only `wait`, send no `block`, and respond with no fields.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
 import { type Position, position, type Slice, type TailState } from '../contract.ts'
@@ -57,7 +56,6 @@ export class FeedServer {
     const { blocks, recent } = this.options
     const known = countField(request, 'known')
     await this.waitTail(known, countField(request, 'timeoutMs'))
-    if (request.block === undefined) return {}
     const block = countField(request, 'block')
     const skipped = block - (this.nextBlock - this.headers.length)
     const headers = skipped < 0 ? [] : this.headers.slice(skipped)

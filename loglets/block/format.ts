@@ -6,7 +6,7 @@
 //   "LLB1"    header | count × entry end | entries
 //
 // "LLBG" is a grouped block: its entries are stored as runs of pieces with the same key (directory.ts).
-// "LLB1" has no checksums and is written below feature level 12. Entry ends are relative to the first entry. Numbers
+// "LLB1" has no checksums, and is from releases before 0.3.0. Entry ends are relative to the first entry. Numbers
 // are big-endian and 4 bytes unless noted; a nonce is 8 bytes. CRCs are CRC-32.
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
@@ -25,6 +25,7 @@ export interface BlockHeader {
   readonly nonce: string
   /** The nonce of the preceding block; {@link noNonce} for the first block. */
   readonly previous: string
+  /** False only in a block that was read. */
   readonly hasChecksums: boolean
   /** Set only in a grouped block. */
   readonly directoryBytes?: number
@@ -76,10 +77,9 @@ export function blockBytes({
 }
 
 export function encodeHeader(header: BlockHeader): Buffer {
-  const { hasChecksums, directoryBytes } = header
+  const { directoryBytes } = header
   const bytes = Buffer.allocUnsafe(headerBytes)
-  const ungroupedMagic = hasChecksums ? checksummedMagic : plainMagic
-  bytes.writeUInt32BE(directoryBytes === undefined ? ungroupedMagic : groupedMagic, 0)
+  bytes.writeUInt32BE(directoryBytes === undefined ? checksummedMagic : groupedMagic, 0)
   bytes.writeUInt8(kinds.indexOf(header.kind), 4)
   bytes.writeDoubleBE(header.first, 5)
   bytes.writeUInt32BE(header.count, 13)
@@ -88,28 +88,27 @@ export function encodeHeader(header: BlockHeader): Buffer {
   bytes.write(header.previous, 29, 'hex')
   let at = fieldBytes
   if (directoryBytes !== undefined) at = bytes.writeUInt32BE(directoryBytes, at)
-  if (hasChecksums) at = bytes.writeUInt32BE(crc32(bytes.subarray(0, at)), at)
+  at = bytes.writeUInt32BE(crc32(bytes.subarray(0, at)), at)
   return bytes.subarray(0, at)
 }
 
 /** Encodes the header and the entry table of a block that is not grouped. */
 export function encodePreamble(header: BlockHeader, entries: readonly Entry[]): Uint8Array {
-  const { hasChecksums } = header
-  const bytes = Buffer.allocUnsafe(preambleBytes(entries.length, hasChecksums))
+  const bytes = Buffer.allocUnsafe(preambleBytes(entries.length, true))
   let at = encodeHeader(header).copy(bytes)
   let end = 0
   for (const entry of entries) {
     end += entryBytes(entry)
     at = bytes.writeUInt32BE(end, at)
-    if (hasChecksums) at = bytes.writeUInt32BE(entryCrc(entry), at)
+    at = bytes.writeUInt32BE(entryCrc(entry), at)
   }
-  if (hasChecksums) bytes.writeUInt32BE(crc32(bytes.subarray(checksummedHeaderBytes, at)), at)
+  bytes.writeUInt32BE(crc32(bytes.subarray(checksummedHeaderBytes, at)), at)
   return bytes
 }
 
-export function encodeSealBlock(nonce: string, hasChecksums: boolean): Uint8Array {
+export function encodeSealBlock(nonce: string): Uint8Array {
   const empty = { first: 0, count: 0, entryBytes: 0, previous: noNonce }
-  return encodePreamble({ kind: 'seal', nonce, hasChecksums, ...empty }, [])
+  return encodePreamble({ kind: 'seal', nonce, hasChecksums: true, ...empty }, [])
 }
 
 /** @throws {Error} if the bytes do not start with a valid header */

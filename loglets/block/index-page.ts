@@ -4,7 +4,7 @@
 //   block (float64) | first position (float64) | nonce (8 bytes) | for each block: end, bytes | CRC-32 of the above
 //
 // `end` is the first position after the block, relative to the page's first position. Void blocks and seals hold no
-// positions. Numbers are big-endian and 4 bytes unless noted. Pages written below feature level 12 have no CRC, which
+// positions. Numbers are big-endian and 4 bytes unless noted. Pages of releases before 0.3.0 have no CRC, which
 // is detected from their length.
 //
 // If the page has a grouped block, each block also has its `directory bytes`, and a zero byte precedes the CRC. Earlier
@@ -13,7 +13,7 @@
 import { partitionPoint } from '../../wire/binary-search.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { Knob } from '../knob.ts'
-import { endsWithCrc } from './format.ts'
+import { crcBytes, endsWithCrc } from './format.ts'
 import type { ResumePoint } from './keys.ts'
 
 /** A block's index entry. */
@@ -80,12 +80,11 @@ export class IndexPage {
     return { block, first, count, bytes, directoryBytes }
   }
 
-  encode(writesChecksums: boolean): Uint8Array {
+  encode(): Uint8Array {
     const hasGrouped = this.directorySizes.some(size => size > 0)
-    const hasChecksum = writesChecksums || hasGrouped
     const step = hasGrouped ? 12 : 8
     const length = pageHeaderBytes + step * this.firstPositions.length + (hasGrouped ? 1 : 0)
-    const bytes = Buffer.alloc(length + (hasChecksum ? 4 : 0))
+    const bytes = Buffer.alloc(length + crcBytes)
     const base = this.firstPositions[0] ?? this.tail
     bytes.writeDoubleBE(this.block, 0)
     bytes.writeDoubleBE(base, 8)
@@ -96,7 +95,7 @@ export class IndexPage {
       bytes.writeUInt32BE(size, at + 4)
       if (hasGrouped) bytes.writeUInt32BE(this.directorySizes[i] as number, at + 8)
     })
-    if (hasChecksum) bytes.writeUInt32BE(crc32(bytes.subarray(0, length)), length)
+    bytes.writeUInt32BE(crc32(bytes.subarray(0, length)), length)
     return bytes
   }
 

@@ -60,7 +60,6 @@ class Inspector {
       onSealed: () => {},
       onSkipped: () => {},
       onCorrupt: async () => {},
-      writesChecksums: () => true,
     })
   }
 

@@ -10,21 +10,18 @@ import { encodeSealBlock } from './format.ts'
 import { blockKey, blockPrefix, parseBlockKey } from './keys.ts'
 import type { WriterOptions } from './writer.ts'
 
-export type SealContext = Pick<
-  WriterOptions,
-  'id' | 'store' | 'blocks' | 'random' | 'writesChecksums'
->
+export type SealContext = Pick<WriterOptions, 'id' | 'store' | 'blocks' | 'random'>
 
 const keysPerRoundMax = 256
 const listPageSize = 1000
 
 export async function seal(context: SealContext): Promise<void> {
-  const { id, store, blocks, random, writesChecksums } = context
+  const { id, store, blocks, random } = context
   await blocks.catchUp()
   let from = blocks.resumePoint.block
   for (let keys = 1; !blocks.sealed; keys = Math.min(4 * keys, keysPerRoundMax)) {
     const round = Array.from({ length: keys }, (_, i) =>
-      store.create(blockKey(id, from + i), [encodeSealBlock(random.hex(8), writesChecksums())]),
+      store.create(blockKey(id, from + i), [encodeSealBlock(random.hex(8))]),
     )
     const created = await Promise.all(round)
     from += keys
@@ -37,7 +34,7 @@ export async function seal(context: SealContext): Promise<void> {
 
 /** Writes a seal block after the last stored key, where a writer that is past a missing block runs into it. */
 export async function sealAfterLastKey(context: Omit<SealContext, 'blocks'>): Promise<void> {
-  const { id, store, random, writesChecksums } = context
+  const { id, store, random } = context
   let next = 0
   for (let after = blockPrefix(id); ; ) {
     const keys = await store.list(blockPrefix(id), { after, limit: listPageSize })
@@ -45,7 +42,7 @@ export async function sealAfterLastKey(context: Omit<SealContext, 'blocks'>): Pr
     if (keys.length < listPageSize) break
     after = keys.at(-1) as string
   }
-  const bytes = [encodeSealBlock(random.hex(8), writesChecksums())]
+  const bytes = [encodeSealBlock(random.hex(8))]
   // A busy writer keeps claiming the next keys.
   for (let step = 1; !(await store.create(blockKey(id, next), bytes)); step *= 2) next += step
 }

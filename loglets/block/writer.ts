@@ -53,9 +53,8 @@ export interface WriterOptions {
   readonly nodes: () => number
   /** Where the entries' heads start; undefined if blocks must not get a trailer (`stored-heads.ts`). */
   readonly trailerOffset: () => number | undefined
-  readonly writesChecksums: () => boolean
   /** Undefined if blocks must not be grouped. */
-  readonly splitter: () => SplitEntry | undefined
+  readonly split: SplitEntry | undefined
 }
 
 interface InFlightBlock {
@@ -275,7 +274,7 @@ export class Writer {
   }
 
   private send(group: readonly PendingAppend[]): void {
-    const { blocks, random, writesChecksums } = this.options
+    const { blocks, random } = this.options
     const last = this.inFlight.at(-1)
     const resumePoint = blocks.resumePoint
     const header: BlockHeader = {
@@ -285,7 +284,7 @@ export class Writer {
       entryBytes: group.reduce((sum, { bytes }) => sum + bytes, 0),
       nonce: random.hex(8),
       previous: last?.header.nonce ?? resumePoint.nonce,
-      hasChecksums: writesChecksums(),
+      hasChecksums: true,
     }
     const block = last === undefined ? resumePoint.block : last.block + 1
     const sent: InFlightBlock = { block, header, group, state: 'sent' }
@@ -298,12 +297,12 @@ export class Writer {
   }
 
   private async writeBlock(sent: InFlightBlock): Promise<void> {
-    const { store, markers, clock, id, closing, splitter, trailerOffset } = this.options
+    const { store, markers, clock, id, closing, trailerOffset } = this.options
     const entries = sent.group.map(({ entry }) => entry)
     const { entryBytes } = sent.header
     // A mirror is rarely read, and grouping its blocks would delay the acks of its primary.
     const isMirrored = sent.group[0]?.onlyAt !== undefined
-    const split = !isMirrored && isWorthGrouping(entryBytes, store) ? splitter() : undefined
+    const split = !isMirrored && isWorthGrouping(entryBytes, store) ? this.options.split : undefined
     const grouped = split && (await groupEntries(sent.header, entries, split, clock, closing))
     // Once its appends are settled or requeued, the block must not use their buffers.
     if (!this.inFlight.includes(sent)) return

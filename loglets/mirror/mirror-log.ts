@@ -364,7 +364,7 @@ export class MirrorLog {
   async trimSegment(index: number, signal: AbortSignal): Promise<void> {
     const { spec } = this.options
     const trimPoint = (): Lsn => this.trimPoint
-    const request = { index, spec, scope: 'cluster', trimPoint, markerError: undefined } as const
+    const request = { index, spec, scope: 'cluster', trimPoint } as const
     await modifySegment(this.view, this.lifecycle, request, { signal, isTrimmed: true })
   }
 

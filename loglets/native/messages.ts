@@ -19,12 +19,10 @@
 //                  limit?                                            next, if the positions below `limit` are taken
 //   log.committed                                                    knownTail      to the sequencer's node
 //
-// Since peer protocol 2, `log.store` and `log.append` also open streams, whose messages are in stream-messages.ts.
+// `log.store` and `log.append` also open streams, whose messages are in stream-messages.ts.
 //
 // Every message carries `knownTail`, a lower bound on the global tail; receivers keep the maximum. `store` must be the
 // id of the server's data directory, or it responds with UNKNOWN_LOGLET, which does not count toward any quorum.
-// Releases up to 0.4.0 ignore `headOffset`: they send no heads with a wait, and whole entries for a read. They
-// ignore `limit` too, and append anyway.
 
 import type { Entry, GapKind, LogItem, Slice, SliceResult } from '../contract.ts'
 import { position } from '../contract.ts'

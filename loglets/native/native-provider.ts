@@ -89,8 +89,6 @@ export interface NativeProviderOptions extends RestoreChecks {
   readonly sealProblem?: () => string | undefined
   /** See `LogletContext`. */
   readonly sequencerState?: (id: string, node: NodeId) => SequencerState
-  /** The feature level from which all nodes accept `on=LABEL`. */
-  readonly labelLevel?: number
 }
 
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
@@ -126,8 +124,7 @@ export class NativeLogletProvider implements LogletProvider {
         : `acked records are in the memory of a majority of their log servers and on disk within ${ms} ms: ` +
           'a power failure on one node loses none, ' +
           `a simultaneous power failure on a majority loses up to the last ${ms} ms`
-    const featureLevel = options.on === undefined ? undefined : this.options.labelLevel
-    return { durability, replicas, unsyncedMs: ms, ...(featureLevel && { featureLevel }) }
+    return { durability, replicas, unsyncedMs: ms }
   }
 
   width(params: LogletParams): number {

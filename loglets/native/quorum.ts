@@ -63,7 +63,7 @@ export interface QuorumOptions {
 
 /**
  * What the failure detector knows. `working`: the sequencer is reachable, and reports that it can commit, so a delay is
- * a queue. `unknown`: it runs an older release, which does not report that, or its segment is not the open one.
+ * a queue. `unknown`: its segment is not the open one.
  * `failed` may only mean that its first report has not arrived yet, while `isolated` is the verdict on its node.
  */
 export type SequencerState = 'working' | 'failed' | 'isolated' | 'unreachable' | 'unknown'

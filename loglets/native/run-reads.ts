@@ -1,5 +1,5 @@
 // `readRuns` on a native loglet. Each server sorts its replica on its own, so a client asks only the server that it
-// reads from anyway, and only once that has reported sorted positions. Releases up to 0.23.0 report none.
+// reads from anyway, and only once that has reported sorted positions.
 //
 //   request    slices   for each: u32 key | u64 position | u32 start | u32 length
 //   response   bytes, offsets (i32 for each slice), and crc, which covers both

@@ -89,7 +89,7 @@ async function findRestoreEvidence(
 ): Promise<string | undefined> {
   const restored = responses.find(({ value }) => value.original !== true)
   if (restored !== undefined) {
-    return `${restored.server.node} has a restored data directory, or runs a release before 0.18.0 (then upgrade it)`
+    return `${restored.server.node} has a restored data directory`
   }
   // A power failure explains missing entries, and has its own rules.
   if (responses.some(({ value }) => value.cut)) return undefined

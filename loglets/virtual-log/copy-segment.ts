@@ -4,12 +4,12 @@
 //   copy      |--trimmed--|-e-|-e-|-marker-|-e-|--x---|     x is recorded as a hole
 //
 // Loglets refuse empty entries, so a filler is stored as a marker (filler-marker.ts). Any other position without
-// content gets a one-byte placeholder, and the chain marks it as a gap; so do fillers while an older release shares the
-// log. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
+// content gets a one-byte placeholder, and the chain marks it as a gap. The first segment may have been open for years,
+// so its copy omits a long trimmed prefix and starts later.
 // Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take hours.
 
 import { TimeSlicer } from '../../wire/async/time-slice.ts'
-import { type Hole, holesMax, isRecordedAsLost } from '../chain.ts'
+import { type Hole, isRecordedAsLost } from '../chain.ts'
 import {
   type Loglet,
   LogletFailedError,
@@ -30,8 +30,6 @@ import { WriteWindow } from './write-window.ts'
 export interface CopyOptions {
   readonly clock: Clock
   readonly random: Random
-  /** Why the copy must not have a filler marker. It is thrown if the chain cannot list all fillers instead. */
-  readonly markerError: Error | undefined
   /** Aborts the copy. */
   readonly signal: AbortSignal
   /** Throttles the copy: resolves when `bytes` more may be copied. */
@@ -59,7 +57,6 @@ export interface CopyResult {
 const placeholder = Uint8Array.of(0)
 /** A trimmed prefix up to this length is cheap to copy, so the segment keeps its range. */
 const trimmedPrefixMax = new Knob('copy.trimmedPrefix', 1000)
-const copyHolesMax = new Knob('copy.holes', holesMax)
 
 /**
  * The copy is complete, sealed and verified once this resolves.
@@ -71,7 +68,7 @@ export async function copySegment(
   copy: Loglet,
   options: CopyOptions,
 ): Promise<CopyResult> {
-  const { clock, random, markerError, signal, pace, trimPoint, isTrimmed, reopen } = options
+  const { clock, random, signal, pace, trimPoint, isTrimmed, reopen } = options
   const source = withoutDiscarded(reader)
   const { segment } = source
   const end = segment.end as Lsn
@@ -111,12 +108,11 @@ export async function copySegment(
         // Earlier entries are trimmed too, even if they were read before the trim.
         trimmed = item.to
         digest.crc = 0
-      } else if (item.gap === 'filler' && markerError === undefined) {
+      } else if (item.gap === 'filler') {
         fillerMarker ??= newFillerMarker(random)
         content = Buffer.from(fillerMarker, 'hex')
       } else if (!isAccepted) {
         addHole(holes, item.gap, item.from, item.to)
-        if (markerError !== undefined && copyHolesMax.isExceededBy(holes.length)) throw markerError
       }
       for (let at: number = item.from; at < item.to; at++) {
         await writes.add(at - start, [content], content.length)

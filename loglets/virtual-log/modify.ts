@@ -44,8 +44,6 @@ export interface ModifyRequest {
   /** The copy must be reachable by every process that uses the log. */
   readonly scope: Scope
   readonly trimPoint: () => Lsn
-  /** See `CopyOptions.markerError`. */
-  readonly markerError: Error | undefined
 }
 
 /**
@@ -55,7 +53,7 @@ export interface ModifyRequest {
 export async function modifySegment(
   view: ChainView,
   lifecycle: LogletLifecycle,
-  { index, spec, scope, trimPoint, markerError }: ModifyRequest,
+  { index, spec, scope, trimPoint }: ModifyRequest,
   { signal, pace, isMerged, ...options }: ModifyOptions = {},
 ): Promise<boolean> {
   const { clock, random, onEvent, registry } = view.options
@@ -86,7 +84,6 @@ export async function modifySegment(
     const copyOptions = {
       clock,
       random,
-      markerError,
       signal: linked.signal,
       pace,
       isFirst,

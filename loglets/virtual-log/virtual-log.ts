@@ -94,7 +94,6 @@ export class VirtualLog {
   private readonly tasks = new Set<Promise<unknown>>()
   private trimmed: Lsn = lsn(0)
   private reconfiguring = 0
-  private findMarkerError: (() => Error | undefined) | undefined
   private closed: Promise<void> | undefined
 
   private constructor(options: VirtualLogOptions) {
@@ -442,18 +441,9 @@ export class VirtualLog {
       spec: newSpec,
       scope: this.scope,
       trimPoint: () => this.trimPoint,
-      markerError: this.findMarkerError?.(),
     }
     const installed = await this.track(modifySegment(this.view, this.lifecycle, request, options))
     return { installed }
-  }
-
-  /**
-   * For a log that is shared with releases before 0.11.0, which cannot open a chain with a `Segment.fillerMarker`.
-   * While `findError` returns an error, copies list their fillers in the chain, and fail with it beyond 1,000 ranges.
-   */
-  gateFillerMarkers(findError: () => Error | undefined): void {
-    this.findMarkerError = findError
   }
 
   /**

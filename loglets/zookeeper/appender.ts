@@ -232,12 +232,7 @@ export class Appender {
     const creations = entries.map(({ entry, length }, i) => ({
       type: 'create' as const,
       path: layout.nextEntry,
-      data: encodeInline(
-        { writer, number: group.first + i },
-        entry,
-        length,
-        options.writesChecksums(),
-      ),
+      data: encodeInline({ writer, number: group.first + i }, entry, length),
       sequential: true,
     }))
     this.send(group, bytes, [...guards(layout, writer), ...creations])
@@ -267,7 +262,7 @@ export class Appender {
     }
     if ('error' in failure) this.onError(group, failure.error)
     else if (this.endError === undefined) {
-      const manifest = encodeManifest(author, entry, length, options.writesChecksums())
+      const manifest = encodeManifest(author, entry, length)
       this.send(group, 0, commitWrites(layout, author, length, manifest), failure)
     } else {
       this.removeGroup(group)

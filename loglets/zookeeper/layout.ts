@@ -11,7 +11,7 @@
 //   inline entry     kind u8 | W (8 bytes) | S u32 | entry | node CRC
 //   entry in parts   kind u8 | W (8 bytes) | S u32 | length u32 | part size u32 | entry CRC | node CRC
 //
-// CRCs are CRC-32. Kinds 0 and 1 have none and are written below feature level 12.
+// CRCs are CRC-32. Kinds 0 and 1 have none, and are from releases before 0.3.0.
 //
 // Large entries are split because servers keep their last 500 requests in memory, regardless of size.
 
@@ -103,36 +103,25 @@ export interface StoredEntry {
 }
 
 /** Encodes an entry that fits in one node. */
-export function encodeInline(
-  id: AppendId,
-  entry: Entry,
-  length: number,
-  hasChecksum: boolean,
-): Uint8Array {
-  const data = new Uint8Array(headerBytes + length + (hasChecksum ? crcBytes : 0))
-  writeHeader(data, hasChecksum ? kinds.checkedWhole : kinds.whole, id)
+export function encodeInline(id: AppendId, entry: Entry, length: number): Uint8Array {
+  const data = new Uint8Array(headerBytes + length + crcBytes)
+  writeHeader(data, kinds.checkedWhole, id)
   let at = headerBytes
   for (const buffer of entry) {
     data.set(buffer, at)
     at += buffer.length
   }
-  if (hasChecksum) viewOf(data).setUint32(at, entryCrc(entry, crc32(data.subarray(0, headerBytes))))
+  viewOf(data).setUint32(at, entryCrc(entry, crc32(data.subarray(0, headerBytes))))
   return data
 }
 
 /** Encodes the node of an entry that is stored in parts. */
-export function encodeManifest(
-  id: AppendId,
-  entry: Entry,
-  length: number,
-  hasChecksum: boolean,
-): Uint8Array {
-  const data = new Uint8Array(manifestBytes + (hasChecksum ? 2 * crcBytes : 0))
-  writeHeader(data, hasChecksum ? kinds.checkedParts : kinds.parts, id)
+export function encodeManifest(id: AppendId, entry: Entry, length: number): Uint8Array {
+  const data = new Uint8Array(manifestBytes + 2 * crcBytes)
+  writeHeader(data, kinds.checkedParts, id)
   const view = viewOf(data)
   view.setUint32(headerBytes, length)
   view.setUint32(headerBytes + 4, partBytes)
-  if (!hasChecksum) return data
   view.setUint32(manifestBytes, entryCrc(entry))
   view.setUint32(manifestBytes + crcBytes, crc32(data.subarray(0, -crcBytes)))
   return data

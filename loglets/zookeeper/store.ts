@@ -18,7 +18,6 @@ export interface LogletStoreOptions extends ErrorContext {
   readonly clock: Clock
   readonly random: Random
   readonly layout: Layout
-  readonly writesChecksums: () => boolean
 }
 
 export class LogletStore {

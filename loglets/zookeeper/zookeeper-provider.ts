@@ -33,8 +33,6 @@ export interface ZooKeeperProviderOptions {
   readonly random: Random
   /** The source of the credentials, such as a setting name, for error messages. */
   readonly credentialsSource?: string
-  /** False while any process that uses the ensemble cannot read checksummed entries. Default: true. */
-  readonly writesChecksums?: () => boolean
 }
 
 const probeTimeoutMs = 4000
@@ -160,7 +158,7 @@ export class ZooKeeperLogletProvider implements LogletProvider {
   }
 
   private openStore(id: string, params: LogletParams): { store: LogletStore; lease: Lease } {
-    const { clock, random, credentialsSource, writesChecksums = () => true } = this.options
+    const { clock, random, credentialsSource } = this.options
     const address = addressOf(params)
     const lease = this.connections.acquire(address)
     const layout = new Layout(`${pathOf(address)}/${id}`)
@@ -174,7 +172,6 @@ export class ZooKeeperLogletProvider implements LogletProvider {
         layout,
         name,
         credentialsSource,
-        writesChecksums,
       }),
       lease,
     }

@@ -39,21 +39,17 @@ async function withEachBitFlipped(bytes: Uint8Array, check: () => unknown): Prom
 describe('blocks on S3 and etcd', () => {
   const blocks = { kind: 'blocks', options: {}, address: 'sim' }
 
-  function providerOf(store: SimBlockStore, writesChecksums = (): boolean => true): LogletProvider {
+  function providerOf(store: SimBlockStore): LogletProvider {
     const ports = { clock: nodeClock, random: nodeRandom }
     const open = (): SimBlockStore => store
     const options = { kind: 'blocks', scope: 'cluster', parse: String, open } as const
-    return new BlockLogletProvider({ ...options, ...ports, writesChecksums })
+    return new BlockLogletProvider({ ...options, ...ports })
   }
 
   /** One block for each group of entries. */
-  async function written(
-    groups: readonly (readonly string[])[],
-    isSealed: boolean,
-    hasChecksums = true,
-  ) {
+  async function written(groups: readonly (readonly string[])[], isSealed: boolean) {
     const store = new SimBlockStore({ blockBytes: 4 << 20, parallel: 4 })
-    const loglet = await providerOf(store, () => hasChecksums).create(id, blocks)
+    const loglet = await providerOf(store).create(id, blocks)
     for (const group of groups)
       await Promise.all(group.map(text => loglet.append([Buffer.from(text)])))
     if (isSealed) await loglet.seal()
@@ -107,11 +103,30 @@ describe('blocks on S3 and etcd', () => {
     expect(await read()).toEqual(texts)
   })
 
+  /** Rewrites the block with this single entry as a release before 0.3.0 wrote it. */
+  function removeChecksums({ objects }: SimBlockStore, text: string, cutBytes = 0): void {
+    const [key, block] =
+      [...objects].find(([, bytes]) => Buffer.from(bytes).includes(text)) ?? expect.unreachable()
+    const table = Uint8Array.of(0, 0, 0, text.length)
+    const old = Buffer.concat([
+      Buffer.from('LLB1'),
+      block.subarray(4, 37),
+      table,
+      Buffer.from(text),
+    ])
+    objects.set(key, old.subarray(0, old.length - cutBytes))
+  }
+
+  it('are read with and without checksums in one loglet', async () => {
+    const { store, read } = await written([['first'], ['second'], ['third']], false)
+    removeChecksums(store, 'first')
+    expect(await read()).toEqual(['first', 'second', 'third'])
+  })
+
   it('report a truncated block that has no checksums', async () => {
-    const { store, read } = await written([['a'], ['bbb'], ['c']], true, false)
-    for (const [key, bytes] of store.objects)
-      if (Buffer.from(bytes).includes('bbb')) store.objects.set(key, bytes.subarray(0, -1))
-    expect(await read()).toEqual(['a', 'lost', 'c'])
+    const { store, read } = await written([['first'], ['second'], ['third']], false)
+    removeChecksums(store, 'second', 1)
+    expect(await read()).toEqual(['first', 'lost', 'third'])
   })
 
   it('are read again after a repair', async () => {
@@ -125,32 +140,14 @@ describe('blocks on S3 and etcd', () => {
     expect(await readAll(loglet)).toEqual(['abc'])
     await loglet.close()
   })
-
-  it('get checksums in the middle of a loglet, once they are allowed', async () => {
-    const store = new SimBlockStore({ blockBytes: 4 << 20, parallel: 4 })
-    let isAllowed = false
-    const loglet = await providerOf(store, () => isAllowed).create(id, blocks)
-    await loglet.append([Buffer.from('a')])
-    isAllowed = true
-    await loglet.append([Buffer.from('b')])
-    await loglet.close()
-    const stored = [...store.objects].filter(([key]) => key.includes('/b/'))
-    expect(stored.map(([, bytes]) => Buffer.from(bytes).toString('latin1', 0, 4))).toEqual([
-      'LLB1',
-      'LLB2',
-    ])
-    const again = await providerOf(store).open(id, blocks)
-    expect(await readAll(again)).toEqual(['a', 'b'])
-    await again.close()
-  })
 })
 
 describe('entries on ZooKeeper', () => {
   const author = { writer: '0123456789abcdef', number: 7 }
 
   it.each([
-    ['an entry', encodeInline(author, entryOf('a'), 16, true)],
-    ['the manifest of an entry in parts', encodeManifest(author, entryOf('a'), 16, true)],
+    ['an entry', encodeInline(author, entryOf('a'), 16)],
+    ['the manifest of an entry in parts', encodeManifest(author, entryOf('a'), 16)],
   ])('report each flipped bit of %s', async (_, data) => {
     expect(decodeEntry(data)).toMatchObject({ length: 16 })
     await withEachBitFlipped(data, () => expect(decodeEntry(data)).toBeUndefined())

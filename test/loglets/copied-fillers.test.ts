@@ -166,16 +166,3 @@ it('keeps trimmed fillers trimmed', async () => {
   await log.modify(0, 'memory')
   await expectContent(log, [...content].fill('trimmed', 0, 10))
 })
-
-it('writes the old form while it is gated, and converts that in a later copy', async () => {
-  const content = generate(20)
-  const log = await openLog(content)
-  log.gateFillerMarkers(() => new Error('upgrade first'))
-  await log.modify(0, 'file')
-  expect(chainText(log)).toMatch(/^{"format":1,.*"holes"/)
-  await expectContent(log, content)
-  log.gateFillerMarkers(() => undefined)
-  await log.modify(0, 'file')
-  expect(chainText(log)).toMatch(/^{"format":4,(?!.*"holes")/)
-  await expectContent(log, content)
-})

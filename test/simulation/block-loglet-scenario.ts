@@ -187,9 +187,9 @@ class LogletRun {
       graceMs,
       cacheBytesMax: world.rng.pick([500, 5000, 1 << 20]),
       flushMsOf: () => this.flushMs,
-      writesHeads: () => true,
+      writesHeads: true,
       // Both formats alternate in one loglet.
-      splitter: () => (this.payloads % 3 === 0 ? undefined : splitAnywhere),
+      split: entry => (this.payloads % 3 === 0 ? [] : splitAnywhere(entry)),
       ...(this.isSequenced && self !== this.stranger ? { sequencing } : {}),
     })
   }

@@ -51,8 +51,8 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
         graceMs,
         cacheBytesMax: rng.pick([5000, 1 << 20]),
         flushMsOf: () => flushMs,
-        writesHeads: () => true,
-        splitter: () => (seed % 2 === 0 ? splitAnywhere : undefined),
+        writesHeads: true,
+        ...(seed % 2 === 0 && { split: splitAnywhere }),
         ...(isSequenced ? { sequencing: { net, self, incarnation, members } } : {}),
       }),
     ]

@@ -196,13 +196,10 @@ export class BrokersRun {
     clients.catch(error => this.world.fail(error))
     const upgrade = this.upgrade?.run()
     upgrade?.catch(error => this.world.fail(error))
-    const supported = this.waitForBaseLevel()
-    const keyed = supported.then(() => this.keyed?.run())
-    keyed.catch(error => this.world.fail(error))
-    const groups = supported.then(() => Promise.all(this.groups.map(group => group.run())))
+    const keyed = this.keyed?.run()
+    keyed?.catch(error => this.world.fail(error))
+    const groups = Promise.all(this.groups.map(group => group.run()))
     groups.catch(error => this.world.fail(error))
-    // Most faults should hit the higher levels, which change the stored formats.
-    if (upgrade && rng.chance(0.7)) await Promise.race([supported, this.driver.sleep(3000)])
     // Tables and upgrades need more time.
     const rounds = ((this.tables ?? this.upgrade) === undefined ? 1 : 3) + rng.int(4)
     for (let round = 0; round < rounds; round++) {
@@ -226,13 +223,6 @@ export class BrokersRun {
       await this.finish(await creating)
     }
     await expectProgress(this.strict, this.cluster, finish())
-  }
-
-  /** Compaction, added partitions and share groups need it. */
-  private async waitForBaseLevel(): Promise<void> {
-    const { upgrade } = this
-    if (upgrade === undefined) return
-    while (!this.everywhere(broker => upgrade.hasBaseLevel(broker))) await this.driver.sleep(20)
   }
 
   private reached(state: string): void {

@@ -43,7 +43,7 @@ export function bucketScenario(seed: number, hasTables = false): Promise<RunResu
           clock: process,
           random: rng,
           graceMs: 100,
-          splitter: () => splitByPartition,
+          split: splitByPartition,
           sequencing: { net, self, incarnation, members },
         }),
       ]

@@ -190,11 +190,9 @@ export const otherSeeds: SeedTable = {
   upgrade: {
     seeds: 10,
     states: [
-      'at level 1',
-      'at level 11',
-      'at level 22',
-      'level 2 UNSUPPORTED_VERSION',
-      'level 20 UNSUPPORTED_VERSION',
+      'at level 34',
+      'at level 35',
+      'level 35 UNSUPPORTED_VERSION',
       'replayed all levels',
       'checkpoint checked',
       'crash: torn',

@@ -30,7 +30,6 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'chain.segments': { values: [2, 3, 5], reachedIn: 'brokers', only: ['log', 'broker', 'brokers'] },
   'checkpoint.loggedKeys': { values: [1, 8], reachedIn: 'verifiable' },
   'checkpoint.opsPerFile': { values: [2, 8], reachedIn: 'snapshots' },
-  'copy.holes': { values: [1, 2], reachedIn: 'moves', only: ['moves'] },
   'copy.trimmedPrefix': { values: [0, 3], reachedIn: 'moves' },
   'file.openFiles': { values: [1, 3], reachedIn: 'log' },
   'groups.movedClaims': { values: [0, 1], reachedIn: 'groups' },

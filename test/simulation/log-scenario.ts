@@ -10,7 +10,6 @@ import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { LogloomError } from '../../wire/errors.ts'
 import { crashDisk } from './crash.ts'
 import { expectAppendError, expectEvent } from './expected-errors.ts'
 import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
@@ -36,7 +35,6 @@ const specs = [
   'memory',
 ] as const
 const appendErrors = [...flakyErrors, 'LOGLET_SEALED']
-const oldReleaseError = new LogloomError('UNSUPPORTED_VERSION', 'an older release shares the log')
 const healMs = 20_000
 const runMs = 60_000
 const text = new TextEncoder()
@@ -116,12 +114,12 @@ export class LogRun {
     const registry = this.registry(process)
     const metaStore = this.metaStore(process)
     const isChaotic = this.chaos.enabled
-    const open = async (isGated: boolean): Promise<VirtualLog> => {
+    const open = async (): Promise<VirtualLog> => {
       for (let tries = 1; ; tries++)
         try {
           // Opening must finish every partial seal; with enough stripes and faults it would never succeed.
           if (tries > 10) this.chaos.enabled = false
-          const opened = await this.openLog(process, registry, metaStore, isGated)
+          const opened = await this.openLog(process, registry, metaStore)
           this.chaos.enabled = isChaotic
           return opened
         } catch (error) {
@@ -130,9 +128,9 @@ export class LogRun {
           await this.driver.sleep(5)
         }
     }
-    const log = await open(false)
+    const log = await open()
     // It copies as during a rolling upgrade, so segments alternate between both ways to store fillers.
-    const other = await open(this.moves)
+    const other = await open()
     this.log = log
     this.clients = [log, other]
     const go = (task: () => Promise<void>): void => {
@@ -149,7 +147,7 @@ export class LogRun {
     if (rng.chance(0.5)) go(() => this.trimmer(process, log))
     if (!this.moves) return
     go(() => this.mover(process, log, flakyErrors))
-    go(() => this.mover(process, other, [...flakyErrors, oldReleaseError.code]))
+    go(() => this.mover(process, other, flakyErrors))
   }
 
   private registry(process: Process): LogletRegistry {
@@ -182,7 +180,6 @@ export class LogRun {
     process: Process,
     registry: LogletRegistry,
     metaStore: MetaStore,
-    isGated = false,
   ): Promise<VirtualLog> {
     const log = await VirtualLog.open({
       metaStore,
@@ -194,7 +191,7 @@ export class LogRun {
       onEvent: event => {
         if (!process.alive) return
         expectEvent(this.strict, flakyErrors, event)
-        if (event.type === 'modified') this.checkCopy(event.to, isGated)
+        if (event.type === 'modified') this.checkCopy(event.to)
         this.model.reached(
           event.type === 'cas'
             ? `cas ${event.outcome}`
@@ -204,7 +201,6 @@ export class LogRun {
         )
       },
     })
-    if (isGated) log.gateFillerMarkers(() => oldReleaseError)
     this.model.chain(log.chain)
     log.onChain(chain => {
       if (!process.alive) return
@@ -217,11 +213,10 @@ export class LogRun {
     return log
   }
 
-  private checkCopy({ index, holes = [], fillerMarker }: Segment, isGated: boolean): void {
+  private checkCopy({ index, holes = [], fillerMarker }: Segment): void {
     if (fillerMarker !== undefined) this.model.reached('copied with a filler marker')
-    if (isGated ? fillerMarker !== undefined : holes.some(({ gap }) => gap === 'filler')) {
-      const form = isGated ? 'has a filler marker' : 'lists fillers in the chain'
-      this.world.fail(new InvariantError(`the copy of segment ${index} ${form}`))
+    if (holes.some(({ gap }) => gap === 'filler')) {
+      this.world.fail(new InvariantError(`the copy of segment ${index} lists fillers in the chain`))
     }
   }
 

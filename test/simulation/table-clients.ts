@@ -16,7 +16,6 @@ import { tableConfig } from '../../broker/applications/tables/state/topic-rules.
 import type { Broker } from '../../broker/broker.ts'
 import { commandOf, conditionsOf } from '../../broker/core/state/application.ts'
 import type { Command, Decision } from '../../broker/core/state/commands.ts'
-import { applicationsLevel } from '../../broker/core/state/feature-level.ts'
 import { GatewayStats } from '../../broker/core/stats/stats.ts'
 import type { Call, Caller } from '../../broker/service/caller.ts'
 import type { ServiceContext } from '../../broker/service/context.ts'
@@ -148,7 +147,7 @@ export class TableClients {
     const { use, strict, firstClient, driver } = this.options
     const submit = (command: Command): Promise<Decision | undefined> =>
       use(firstClient + client, broker =>
-        broker.levels.has(applicationsLevel) && knows.every(id => broker.topicById(id))
+        knows.every(id => broker.topicById(id))
           ? strict.call('propose', proposeErrors, () => broker.propose(command))
           : undefined,
       )

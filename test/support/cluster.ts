@@ -23,8 +23,8 @@ export interface ClusterProcessOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Extra flags for node `i`, read at each start with this build. */
   readonly nodeArgs?: (i: number) => readonly string[]
-  /** Gives each node a ZooKeeper port. With `upgraded`, only while it runs this build: `cli` lacks the flag. */
-  readonly zookeeper?: boolean | 'upgraded'
+  /** Gives each node a ZooKeeper port. */
+  readonly zookeeper?: boolean
 }
 
 /** Runs `work` with three nodes and a client. */
@@ -48,7 +48,6 @@ export class ClusterOfProcesses {
   readonly urls: readonly string[]
   /** Empty without the `zookeeper` option. */
   zookeeperPorts: readonly number[] = []
-  private zookeeper: boolean | 'upgraded' = false
   private cli = cliPath
   private args: readonly string[] = []
   private env: Readonly<Record<string, string>> = {}
@@ -91,7 +90,6 @@ export class ClusterOfProcesses {
     cluster.args = args
     cluster.env = env
     cluster.nodeArgs = nodeArgs
-    cluster.zookeeper = zookeeper
     if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
     if (smallDisk) {
       const mount = join(directory, cluster.names.at(-1) as string)
@@ -117,8 +115,7 @@ export class ClusterOfProcesses {
 
   /** `cli` selects the build. */
   async startNode(i: number, cli = this.cli): Promise<void> {
-    const lacksFlag = this.zookeeper === 'upgraded' && cli !== cliPath
-    const zookeeperPort = lacksFlag ? undefined : this.zookeeperPorts[i]
+    const zookeeperPort = this.zookeeperPorts[i]
     await this.nodes.startNode(i, {
       peerPortOf: to => (this.links.get(`${i}>${to}`) as TcpProxy).port,
       cli,

@@ -5,7 +5,6 @@ import { type ReplayPage, replayOffsetHeader } from '../../../wire/dead-letters.
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { commandOf } from '../../core/state/application.ts'
-import { consumerFailuresLevel } from '../../core/state/feature-level.ts'
 import { heapWeights } from '../../core/state/heap-size.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -48,7 +47,6 @@ export async function replayDeadLetters(
   selection: LetterSelection,
   caller: Caller,
 ): Promise<ReplayPage> {
-  context.broker.levels.require('replaying dead letters', consumerFailuresLevel)
   await context.broker.fresh()
   const topic = await existingTopic(context, selection.topic)
   const { letters, next } = await readPending(context, topic, selection)

@@ -13,7 +13,6 @@ import { rows } from '../../gateway/parse/fields.ts'
 import type { TransactionPart, TransactionRequest } from '../../gateway/transaction.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
-import { rejectionError } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import type { WriteAction } from '../../service/write/append.ts'
 import { sequenceReused } from '../../service/write/duplicates.ts'
@@ -22,17 +21,8 @@ import { withDelay } from './corrected-schedule.ts'
 import { firstRun } from './repeat.ts'
 import { RequestBatches } from './request-batches.ts'
 import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
-import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
-import {
-  compactActions,
-  hasBatch,
-  type JobAction,
-  type JobResult,
-  jobControlsLevel,
-  jobsLevel,
-  maxDelayLevel,
-  runNowLevel,
-} from './state/commands.ts'
+import { estimateGrowth } from './state/byte-limit.ts'
+import { compactActions, hasBatch, type JobAction, type JobResult } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import { recordBytes, type Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
@@ -63,17 +53,6 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
   },
   authorize(access, { jobs }) {
     for (const action of jobs) requirePermission(access, action)
-  },
-  check({ broker: { levels } }, { jobs }) {
-    levels.require('jobs', jobsLevel)
-    for (const job of jobs) {
-      if (job.type === 'replace') levels.require("ifExists: 'replace'", jobControlsLevel)
-      if (job.type === 'replace' && job.maxDelayMs !== undefined)
-        levels.require('maxDelayMs', maxDelayLevel)
-      if (job.type === 'runNow') levels.require('runNow', runNowLevel)
-      if (job.type === 'repeat' && job.repeat.overlap === false)
-        levels.require('overlap: false', jobControlsLevel)
-    }
   },
   prepare: async (context, request, caller) => ({
     batches: [],
@@ -111,7 +90,7 @@ async function prepare(
   context: ApplicationContext,
   request: JobCommitRequest,
   caller: Caller,
-  sharesBatches = request.jobs.length > 1 && context.broker.levels.has(jobControlsLevel),
+  sharesBatches = request.jobs.length > 1,
 ): Promise<WriteAction> {
   // The batch of a run is built from the stored schedule.
   if (request.jobs.some(({ type }) => type === 'runNow')) await context.broker.fresh()
@@ -127,12 +106,6 @@ async function prepare(
   )
   const { broker, settings } = context
   const machine = broker.machineOf(jobState)
-  // Apply knows the effect of concurrent requests, and gives a retry the decision of its first attempt.
-  const limit = broker.levels.has(jobControlsLevel)
-    ? { bytesMax: settings.jobsBytesMax }
-    : undefined
-  const rejection = limit ? undefined : checkByteLimit(machine, actions, settings.jobsBytesMax)
-  if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false }, byteLimitHint)
   // An application that repeats a job at each start must be able to start, and to drain a full log.
   const isBulk =
     request.jobs.some(({ type }) => type === 'add' || type === 'replace' || type === 'runNow') ||
@@ -140,7 +113,7 @@ async function prepare(
   const options = { rows: rowsPerJob * actions.length, isBulk }
   const command = commandOf(
     jobState,
-    { type: 'changeJobs', actions: compactActions(actions), ...limit },
+    { type: 'changeJobs', actions: compactActions(actions), bytesMax: settings.jobsBytesMax },
     options,
   )
   const batches = builder.batches.build()

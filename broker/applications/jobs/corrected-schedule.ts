@@ -1,7 +1,6 @@
 // The due times of jobs after a correction of log time (docs/internals/adr/0017-doubted-clocks.md). A job for a fixed
 // time keeps it.
 
-import { longRunLevel } from '../../core/state/feature-level.ts'
 import { clockLeadMsMax } from '../../core/state/time/corrections.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
 import { nextRun } from './repeat.ts'
@@ -9,7 +8,7 @@ import type { Schedule } from './state/rows.ts'
 
 /** Adds what {@link delayedUntil} needs, if the time may be wrong. */
 export function withDelay(broker: ApplicationBroker, schedule: Schedule, ms: number): Schedule {
-  if (!broker.clockGuard.isProvisional || !broker.levels.has(longRunLevel)) return schedule
+  if (!broker.clockGuard.isProvisional) return schedule
   return { ...schedule, delay: { ms, lsn: broker.applied, time: broker.now } }
 }
 

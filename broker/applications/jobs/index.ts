@@ -29,7 +29,6 @@ import { clearJobsOperation, removeFinishedOperation, sweepDropped } from './rem
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
 import { Scheduler } from './scheduler.ts'
-import { jobControlsLevel, jobsLevel } from './state/commands.ts'
 import { limitSettings } from './state/limit.ts'
 import { jobState } from './state/machine.ts'
 
@@ -146,14 +145,8 @@ function rulesOf(broker: ApplicationBroker): ServiceRules {
     },
     checkChange(command, topic) {
       // An older broker would store the setting, but not enforce it.
-      for (const key of 'config' in command ? Object.keys(command.config) : []) {
-        if (!key.startsWith(jobsConfigKey)) continue
-        const level = key in limitSettings ? jobControlsLevel : jobsLevel
-        broker.levels.require(
-          `the topic setting ${key}`,
-          key === keepsJobsConfigKey ? safeDefaultsLevel : level,
-        )
-      }
+      if ('config' in command && keepsJobsConfigKey in command.config)
+        broker.levels.require(`the topic setting ${keepsJobsConfigKey}`, safeDefaultsLevel)
       const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)
       // It is not in the log, so it has not used up the producer's sequence number.
       if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })

@@ -20,7 +20,6 @@ import type { Caller } from '../../service/caller.ts'
 import { topic as topicRule } from '../../service/permissions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
-import { jobsLevel } from './state/commands.ts'
 
 interface OpenJobsRequest {
   readonly topic: string
@@ -51,7 +50,6 @@ async function openJobs(
   checkTopicName(name)
   checkTopicName(failedTopicName(name))
   await broker.fresh()
-  broker.levels.require('jobs', jobsLevel)
   const topic = await findOrCreate(context, caller, name, { [jobsConfigKey]: 'true' })
   requireJobTopic(topic)
   if (worker) {

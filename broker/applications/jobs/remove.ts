@@ -9,7 +9,6 @@ import { workersGroupName } from '../../../wire/jobs.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
 import { commandOf } from '../../core/state/application.ts'
-import { historyLevel } from '../../core/state/feature-level.ts'
 import { partitionsMax, type TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -22,7 +21,7 @@ import { rowsPerJob } from './batches.ts'
 import { countSkipped, describeQueue, releasedCancellations, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'
 import { optDuration, parseId } from './requests.ts'
-import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
+import { type JobCommand, type RemovalFilter } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import {
   type RemovalResult,
@@ -73,7 +72,7 @@ export const clearJobsOperation: ApplicationOperation<
   }),
   rule: topicRule('delete'),
   async handle(context, { topic: name, cursor, boundsOnly }, caller) {
-    const topic = await findQueue(context, name, 'clearing a job queue')
+    const topic = await findQueue(context, name)
     const { broker } = context
     const startPass = (bound: number, count: number): Cursor => {
       const ends = topic.partitions.map(({ next }) => next)
@@ -85,7 +84,7 @@ export const clearJobsOperation: ApplicationOperation<
       const first = { ...startPass(nextSequence, 0), hasSchedules: scheduled > 0 }
       // After the bounds are taken, so that the moment before the event has each job that is removed.
       const event = eventBy(caller, 'clearQueue', { topicIds: [topic.id] })
-      if (broker.levels.has(historyLevel)) await broker.propose({ type: 'recordEvent', event })
+      await broker.propose({ type: 'recordEvent', event })
       return respond(first)
     }
     const response = await remove(context, topic, cursor, { beforeSequence: cursor.bound })
@@ -119,7 +118,7 @@ export const removeFinishedOperation: ApplicationOperation<RemoveFinishedRequest
   },
   rule: topicRule('delete'),
   async handle(context, { topic: name, jobId: id, olderThanMs = 0, dryRun, cursor }) {
-    const topic = await findQueue(context, name, 'removing finished jobs')
+    const topic = await findQueue(context, name)
     const filterOf = (finishedBy: number): RemovalFilter => ({
       finishedBy,
       isAnyAge: olderThanMs === 0,
@@ -192,13 +191,8 @@ function parseCursor(frame: Frame): Cursor | undefined {
   }
 }
 
-async function findQueue(
-  context: ApplicationContext,
-  name: string,
-  feature: string,
-): Promise<TopicState> {
+async function findQueue(context: ApplicationContext, name: string): Promise<TopicState> {
   await context.broker.fresh()
-  context.broker.levels.require(feature, jobControlsLevel)
   const topic = await existingTopic(context, name)
   requireJobTopic(topic)
   return topic

@@ -21,7 +21,6 @@ import {
   parseRecord,
   timeMax,
 } from './requests.ts'
-import { jobControlsLevel, skippedRangesLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import {
   cancellationKey,
@@ -45,10 +44,6 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
     if (!(key instanceof Uint8Array && value instanceof Uint8Array)) throw malformed()
     const [expectedKey, row] = parseRow(Buffer.from(key), unpackRow(value))
     if (!expectedKey.equals(key)) throw malformed()
-    if (needsJobControls(row))
-      context.broker.levels.require('restoring the jobs of this snapshot', jobControlsLevel)
-    if (key[0] === sections.skipped)
-      context.broker.levels.require('restoring the jobs of this snapshot', skippedRangesLevel)
     return [key, packFrame(withoutUndefined(row))]
   })
   const command = { type: 'restoreJobs', topicId: uint(page, 'topicId'), rows }
@@ -56,12 +51,6 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
     context,
     commandOf(jobState, command, { rows: 2 * rows.length, isBulk: true }),
   )
-}
-
-/** An older broker would ignore these fields. */
-function needsJobControls(row: Frame): boolean {
-  if (row['isBlocked'] === true || optMap(row, 'repeat')?.['overlap'] === false) return true
-  return (row['previous'] ?? row['wasRunning']) !== undefined
 }
 
 /** BAD_FRAME would say that the request itself cannot be decoded. */

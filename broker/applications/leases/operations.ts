@@ -9,7 +9,6 @@ import { str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../wire/tables.ts'
 import type { Principal } from '../../core/security/principal.ts'
-import { applicationsLevel } from '../../core/state/feature-level.ts'
 import type { AnyOperation, ApplicationOperation } from '../../gateway/application.ts'
 import { invalid } from '../../gateway/parse/fields.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
@@ -49,7 +48,6 @@ export function leaseOperations(broker: ApplicationBroker): Readonly<Record<stri
   return {
     grantLease: operation(parseTtl, async (ttlMs, caller) => {
       const { principal } = caller
-      broker.levels.require('a lease', applicationsLevel)
       const id = broker.random.hex(idBytes)
       const owner = ownerName(principal) ?? null
       const scope = scopeDigest(principal)

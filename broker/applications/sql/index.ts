@@ -12,9 +12,6 @@ import { postgresProtocol } from './postgres/index.ts'
 import { SqlService } from './service.ts'
 import { requireDuckDb } from './session/installation.ts'
 
-/** The feature level that added declared columns. */
-const sqlLevel = 19
-
 export const sql: Application<ServiceContext> = {
   checkSettings: settings => {
     if (settings.sql) requireDuckDb()
@@ -32,7 +29,7 @@ export const sql: Application<ServiceContext> = {
           default: '',
           doc: 'The columns that SQL sees, as in CREATE TABLE. Without it they are inferred.',
           isPublic: true,
-          parse: list => sqlColumnsOf(context, list),
+          parse: list => sqlColumnsOf(list),
         },
       },
       rules: { checkRow },
@@ -43,9 +40,8 @@ export const sql: Application<ServiceContext> = {
   },
 }
 
-/** Statements parse the list. @throws INVALID_CONFIG; UNSUPPORTED_VERSION while a node could not restore or keep it */
-function sqlColumnsOf({ broker }: ServiceContext, list: string): string {
-  broker.levels.require(`CREATE TABLE (${sqlColumnsKey})`, sqlLevel)
+/** Statements parse the list. @throws INVALID_CONFIG */
+function sqlColumnsOf(list: string): string {
   const [key, limit, actual] = [sqlColumnsKey, sqlColumnsBytesMax, Buffer.byteLength(list)]
   if (actual > 0 && actual <= limit) return list
   const message = `${key} has ${actual} bytes: use 1 to ${limit} (sqlColumnsBytesMax)`

@@ -4,7 +4,6 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'
 import type { TopicChange } from '../../core/state/application.ts'
 import type { Application } from '../../gateway/application.ts'
-import type { ApplicationBroker } from '../../service/application-context.ts'
 import { checkContentType, contentTypeOf } from './content.ts'
 import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'
@@ -12,7 +11,6 @@ import { ProducerOrder } from './http/producer-order.ts'
 import { ProducerRetries } from './http/producer-retries.ts'
 import { streamRoutes } from './http/routes.ts'
 import { streamOperations } from './operations.ts'
-import { streamsLevel } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
 import { streamKeys } from './state/stream-topics.ts'
 import { renewalCheckMs, WriterLeases } from './writer-leases.ts'
@@ -26,7 +24,7 @@ export const streams: Application = {
     return {
       operations: streamOperations(expiry, writers),
       routes: streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
-      rules: { checkChange: command => checkRestoredStream(broker, command) },
+      rules: { checkChange: command => checkRestoredStream(command) },
       managedTopics: {
         find: (name, topicId) => currentStream(context, name, topicId),
         notFoundError: unknownStream,
@@ -67,10 +65,9 @@ export const streams: Application = {
   },
 }
 
-/** Apply trusts the config of a stream, which here comes from a file. @throws UNSUPPORTED_VERSION, INVALID_REQUEST */
-function checkRestoredStream(broker: ApplicationBroker, command: TopicChange): void {
+/** Apply trusts the config of a stream, which here comes from a file. @throws INVALID_REQUEST */
+function checkRestoredStream(command: TopicChange): void {
   if (command.type !== 'restoreTopic' || !isStreamTopic(command.topic)) return
-  broker.levels.require('a stream', streamsLevel)
   const { config, epochs, topic } = command
   checkContentType(contentTypeOf(command))
   const isValid =

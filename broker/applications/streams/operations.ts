@@ -145,13 +145,13 @@ const appendOperation = (
     // Apply rejects an id that is outdated.
     const known = context.broker.managedTopic(name)
     // An attachment is then proposed before the first values that follow it.
-    const isProposed = !isEmpty || (pipe !== undefined && writers.isEnabled)
+    const isProposed = !isEmpty || pipe !== undefined
     const isKnown = known !== undefined && known.id === topicId && isProposed
     const topic = isKnown ? known : await currentStream(context, name, topicId)
     if (isEmpty) {
       if (isClosedStream(topic)) throw streamClosed(topic)
       expiry.touch(topic)
-      const attached = pipe !== undefined && writers.isEnabled
+      const attached = pipe !== undefined
       if (attached && request.isNewPipe && writers.hasOtherOutput(caller, pipe, topic)) {
         // It is proposed before the pipe's own values, which then fail too.
         await appendToStream(context, topic, { close: 'failed', reason: secondPipeReason }, [])

@@ -36,7 +36,6 @@ import {
   type AppendResult,
   type AppendStream,
   rowsPerStream,
-  streamsLevel,
   type Writer,
 } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
@@ -77,7 +76,6 @@ export async function createStream(
   const { topic: name, contentType, ttlMs, expiresAt, requestId, initial } = request
   checkStreamName(streamNameOf(name))
   checkContentType(contentType)
-  broker.levels.require('a stream', streamsLevel)
   const isNew = !broker.managedTopics.byName.has(name)
   if (isNew) {
     const more = { topics: 1, partitions: 1 }

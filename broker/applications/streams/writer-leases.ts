@@ -14,7 +14,7 @@ import { proposeLeaseCommand } from '../leases/propose.ts'
 import { Renewals } from '../leases/renewals.ts'
 import { leaseState } from '../leases/state/lease-machine.ts'
 import { writerId } from './service.ts'
-import { attachedWritersLevel, type StreamCommand } from './state/commands.ts'
+import { type StreamCommand } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
 
 /** How often {@link WriterLeases.renew} must be called. */
@@ -40,11 +40,6 @@ export class WriterLeases {
   constructor(context: ApplicationContext) {
     this.context = context
     this.renewals = new Renewals(command => proposeLeaseCommand(context.broker, command))
-  }
-
-  /** Whether the cluster's feature level allows {@link attach}. */
-  get isEnabled(): boolean {
-    return this.context.broker.levels.has(attachedWritersLevel)
   }
 
   /** Whether the stream has values, and another writer is attached to it. */

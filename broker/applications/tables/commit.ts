@@ -41,7 +41,7 @@ export const rowsPart: TransactionPart<TableCommitRequest> = {
   hasByteStrings: true,
   parse: parseCommit,
   authorize: mayCommitRows,
-  check: (_, request) => checkRequest(request),
+  check: checkRequest,
   async prepare(context, request, caller) {
     if (!request.tables.every(element => isKnown(context, element))) await context.broker.fresh()
     const topics = request.tables.map(element => topicOf(context, element))

@@ -1,6 +1,5 @@
 // What the service checks before it proposes a command for a table's topic.
 
-import { applicationsLevel } from '../../core/state/feature-level.ts'
 import type { HandlerContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { TopicServiceHooks } from '../../service/topic-hooks.ts'
@@ -14,9 +13,6 @@ export function tableTopicHooks(context: HandlerContext): TopicServiceHooks {
     owns: isTable,
     defaults: { partitions: 1, config: tableConfig },
     checkChange(command, topic) {
-      // An older broker would store the setting without keeping any rows.
-      if ('config' in command && isTable(command))
-        broker.levels.require('tables', applicationsLevel)
       const rejection = checkTableChange(command, topic)
       // It is not in the log, so it has not used up the producer's sequence number.
       if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })

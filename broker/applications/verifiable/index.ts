@@ -16,7 +16,7 @@ import { Hasher } from './hasher.ts'
 import { verifiableOperations } from './operations.ts'
 import { verifiableRoutes } from './routes.ts'
 import { checkKeyFile, Signing } from './signing.ts'
-import { isVerifiable, verifiableLevel } from './state/topic-rules.ts'
+import { isVerifiable } from './state/topic-rules.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
 import { verifiableFindings, verifiableMetrics } from './status.ts'
 import { TreeReader } from './tree-reader.ts'
@@ -68,8 +68,6 @@ function rulesOf(broker: BrokerCore, signing: Signing): ServiceRules {
   return {
     checkChange(command, topic) {
       const isSet = 'config' in command && isVerifiable(command)
-      // An older broker would store the setting, but not enforce it.
-      if (isSet) broker.levels.require('a verifiable topic', verifiableLevel)
       const rejection = machine.topicRules.checkChange?.(command, topic)
       if (rejection !== undefined) {
         // It is not in the log, so it has not used up the producer's sequence number.

@@ -2,7 +2,6 @@
 
 import type { AdminContext, ClusterContext } from '../../service/context.ts'
 import type { Stats } from './metrics.ts'
-import { zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 const reports = ['srvr', 'stat', 'envi', 'mntr']
@@ -29,11 +28,7 @@ export function fourLetterResponse(
 }
 
 function isServing({ broker }: ClusterContext & AdminContext): boolean {
-  return (
-    broker.levels.has(zookeeperLevel) &&
-    broker.machineOf(zookeeperState).unfinishedRestore === undefined &&
-    broker.isReady
-  )
+  return broker.machineOf(zookeeperState).unfinishedRestore === undefined && broker.isReady
 }
 
 function report(

@@ -6,13 +6,11 @@
 // session's previous connection. Clients authenticate after the handshake, so if that is required, attaching waits for
 // it: an unauthenticated client writes nothing.
 
-import type { LogloomError } from '../../../wire/errors.ts'
 import { JuteReader } from '../../../wire/zookeeper/jute.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { finalizeCheckMs } from '../../core/engine/level-gate.ts'
 import { hashOf } from '../../core/security/secrets.ts'
 import { propose } from './propose.ts'
-import { limits, zookeeperLevel } from './state/limits.ts'
+import { limits } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 export interface SessionRequest {
@@ -24,9 +22,8 @@ export interface SessionRequest {
 }
 
 export const passwordBytes = 16
-const levelWaitMsMax = 10_000
 
-/** @returns undefined if the session has expired or the password is wrong @throws {JuteError}, UNSUPPORTED_VERSION */
+/** @returns undefined if the session has expired or the password is wrong @throws {JuteError} */
 export async function negotiate(
   broker: BrokerCore,
   bytes: Uint8Array,
@@ -35,7 +32,6 @@ export async function negotiate(
   reader.int()
   const lastZxid = reader.safeLong()
   const [requestedMs, session, given] = [reader.int(), reader.safeLong(), reader.buffer()]
-  await requireLevel(broker)
   const isNew = session === 0
   const password = isNew ? Buffer.from(broker.random.hex(passwordBytes), 'hex') : Buffer.from(given)
   const passwordHash = hashOf(password.toString('hex')).toString('hex')
@@ -64,21 +60,6 @@ export async function attach(
   const command = { type: 'zkAttach', session, isNew, passwordHash, timeoutMs } as const
   const { epoch } = await propose(broker, command, { isUrgent: true })
   return epoch as number | undefined
-}
-
-/**
- * With `storage`, the level is finalized shortly after the start. The protocol has no retriable error, so this waits.
- * @throws UNSUPPORTED_VERSION
- */
-async function requireLevel({ levels, clock }: BrokerCore): Promise<void> {
-  for (let waitedMs = 0; ; waitedMs += finalizeCheckMs) {
-    try {
-      return levels.require('a ZooKeeper session', zookeeperLevel)
-    } catch (error) {
-      if (!(error as LogloomError).retriable || waitedMs >= levelWaitMsMax) throw error
-    }
-    await clock.sleep(finalizeCheckMs)
-  }
 }
 
 /** A safe integer with 52 random bits. */

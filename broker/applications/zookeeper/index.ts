@@ -12,7 +12,6 @@ import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'
 import { checkRestore, restorePage } from './restore.ts'
 import type { Server } from './server.ts'
-import { zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 /** `health` reports the tree as nearly full above this fraction of `zookeeperBytesMax`. */
@@ -86,14 +85,6 @@ function containerTask(broker: BrokerCore, intervalMs: number): Task {
 
 function findingsOf({ broker, settings }: ServiceContext): readonly Finding[] {
   const { unfinishedRestore, nodes } = broker.machineOf(zookeeperState)
-  // Not degraded, because a rolling upgrade waits for each node to be healthy.
-  if (!broker.levels.has(zookeeperLevel))
-    return [
-      finding(
-        'UPGRADE_PENDING',
-        `the ZooKeeper port accepts no sessions before feature level ${zookeeperLevel}`,
-      ),
-    ]
   if (unfinishedRestore !== undefined)
     return [
       finding(

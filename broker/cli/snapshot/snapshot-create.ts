@@ -57,7 +57,7 @@ export interface CreatedSnapshot {
   readonly sha256: string
   readonly totals: Totals
   readonly applications: ApplicationTotals
-  /** Age in ms of the oldest open transaction that cut a partition short (below feature level 12 only), or 0. */
+  /** Age in ms of the oldest open transaction that cut a partition short in a state from before release 0.3.0, or 0. */
   readonly openForMs: number
   /** The part of `totals.lostOffsets` that is not in a jump. */
   readonly unreadable: number

@@ -22,7 +22,6 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
-import { operationsLevel } from '../../core/state/feature-level.ts'
 import { requireLabeledServers } from '../labeled-servers.ts'
 import { changeLearners, checkRemoval, type Membership } from '../membership.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
@@ -35,9 +34,9 @@ import { sendRemovalNotice } from './removal-notice.ts'
 export interface DecommissionOptions extends Membership {
   readonly net: Net
   readonly log: VirtualLog
-  readonly broker: Pick<BrokerCore, 'levels' | 'endSessions'>
+  readonly broker: Pick<BrokerCore, 'endSessions'>
   readonly roster: Pick<Roster, 'view' | 'logServerNodes' | 'brokerNodes'>
-  readonly replication: Pick<Replication, 'survey' | 'progress' | 'isTracking'>
+  readonly replication: Pick<Replication, 'survey' | 'progress'>
   /** False if the state cannot be rebuilt from the log alone. */
   readonly isReplayable: () => boolean
 }
@@ -52,10 +51,9 @@ export class Decommission {
     this.options = options
   }
 
-  /** Starts moving the node's replicas. Idempotent. @throws UNKNOWN_NODE, TOO_FEW_NODES, UNSUPPORTED_VERSION */
+  /** Starts moving the node's replicas. Idempotent. @throws UNKNOWN_NODE, TOO_FEW_NODES */
   async drain(node: NodeId): Promise<DrainStatus> {
     const voters = await this.refreshForRemoval(node)
-    this.options.broker.levels.require('draining a node', operationsLevel)
     await this.startDraining(node, draining => {
       this.checkVotes(voters, node)
       this.checkRemaining(node, draining)
@@ -95,12 +93,11 @@ export class Decommission {
     const wasDraining = this.isDraining(node)
     let losses: readonly SegmentLoss[]
     try {
-      const canDrain = broker.levels.has(operationsLevel)
-      if (canDrain) await this.avoid(node, force)
+      await this.avoid(node, force)
       await sendRemovalNotice(this.options, node, 'removing')
       // From here on, no node can promote it.
       await changeLearners(this.options, all => all.filter(each => each.node !== node))
-      losses = await this.removeVoter(node, force, canDrain)
+      losses = await this.removeVoter(node, force)
     } catch (error) {
       const isRejected = hasCode(error, ['TOO_FEW_NODES', 'NODE_EXISTS'])
       if (isRejected) await sendRemovalNotice(this.options, node, 'rejected')
@@ -248,7 +245,7 @@ export class Decommission {
     const members = this.options.members()
     const nodes = new Set(voters.map(nodeOf))
     const view = { members: () => members, nodes: () => nodes }
-    const losses = findLosses({ ...view, leaves, hasInventories: replication.isTracking }, node)
+    const losses = findLosses({ ...view, leaves }, node)
     const isUp = members.some(member => member.node === node)
     if (losses.length > 0 && !force) throw lossError(node, isUp, losses)
     return losses
@@ -268,18 +265,14 @@ export class Decommission {
   }
 
   /** The change succeeds only for the members that the check saw, so concurrent removals cannot each pass it. */
-  private async removeVoter(
-    node: NodeId,
-    force: boolean,
-    wasDraining: boolean,
-  ): Promise<readonly SegmentLoss[]> {
+  private async removeVoter(node: NodeId, force: boolean): Promise<readonly SegmentLoss[]> {
     const { log, metaStore } = this.options
     const lost = new Map<number, SegmentLoss>()
     for (;;) {
       await log.refresh()
       const { members } = await metaStore.known()
       const losses = await this.check(members, node, force)
-      if (wasDraining && !this.isDraining(node)) throw drainCancelled(node)
+      if (!this.isDraining(node)) throw drainCancelled(node)
       for (const loss of losses) lost.set(loss.index, loss)
       if (!(await this.dropLastCopies(node, losses))) continue
       const rest = members.filter(member => nodeOf(member) !== node)
@@ -294,14 +287,14 @@ export class Decommission {
    * for it. False if the chain has changed.
    */
   private async dropLastCopies(node: NodeId, losses: readonly SegmentLoss[]): Promise<boolean> {
-    const { broker, log, members, onChainChanged, peers } = this.options
+    const { log, members, onChainChanged, peers } = this.options
     const { segments, version } = log.chain
     const lost = new Set(losses.flatMap(({ index, loses }) => (loses === 'records' ? [index] : [])))
     const affected = segments.slice(0, -1).filter(({ index }) => lost.has(index))
     const [other] = members().flatMap(({ node: name, store }) =>
       store === undefined || this.isDraining(name) ? [] : [{ node: name, store }],
     )
-    if (affected.length === 0 || !other || !broker.levels.has(operationsLevel)) return true
+    if (affected.length === 0 || !other) return true
     const placements = affected.map(segment => {
       const placement = nativeLeaves(segment).map(({ sequencer, servers }) => {
         const rest = servers.filter(each => each.node !== node && peers.all.has(each.node))

@@ -17,5 +17,5 @@ export async function findLogDirLosses(
   const dirs = await readReplicaDirs(disk)
   const leaves = surveyed.filter(({ id }) => ids.includes(dirs.get(id) ?? ''))
   const { view } = cluster.membership
-  return findLosses({ ...view, leaves, hasInventories: replication.isTracking }, cluster.self)
+  return findLosses({ ...view, leaves }, cluster.self)
 }

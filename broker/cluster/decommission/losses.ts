@@ -16,8 +16,6 @@ import { leafReplicas, type MembershipView } from '../segment-replicas.ts'
 
 export interface LossInput extends MembershipView {
   readonly leaves: readonly LeafSurvey[]
-  /** False while a node runs a release without inventories. */
-  readonly hasInventories: boolean
 }
 
 const lossesListedMax = 1000
@@ -62,10 +60,7 @@ function lossOf(
   const { required } = leaf
   if (required.length === 0) return undefined
   const discarded = isSurveyed(own) ? intersect(required, own.held ?? []) : required
-  const isKept = input.hasInventories
-    ? covers(union(others.map(({ held = [] }) => held)), discarded)
-    : working.length > length - majority(length)
-  if (!isKept) return 'records'
+  if (!covers(union(others.map(({ held = [] }) => held)), discarded)) return 'records'
   return others.length < quorum ? 'quorum' : undefined
 }
 
@@ -75,7 +70,7 @@ export function lossError(
   losses: readonly SegmentLoss[],
 ): LogloomError {
   const remedy = isUp
-    ? `drain it first, as \`logloom cluster remove ${node}\` does once all nodes are upgraded`
+    ? `drain it first, as \`logloom cluster remove ${node}\` does`
     : 'start the nodes that are down, or wait until `logloom health` shows no repair'
   return new LogloomError(
     'TOO_FEW_NODES',

@@ -5,7 +5,6 @@
 //   cluster.leave { stage: "rejected" }   serve clients again
 
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
-import { operationsLevel } from '../../core/state/feature-level.ts'
 import { handoverMsMax } from '../../gateway/handover.ts'
 import type { Availability } from '../availability.ts'
 import type { Membership } from '../membership.ts'
@@ -19,8 +18,8 @@ export async function sendRemovalNotice(
   node: NodeId,
   stage: 'removing' | 'removed' | 'rejected',
 ): Promise<void> {
-  const { level = 0, incarnation } = members().find(member => member.node === node) ?? {}
-  if (level < operationsLevel) return
+  const { incarnation } = members().find(member => member.node === node) ?? {}
+  if (incarnation === undefined) return
   try {
     await net.call(node, verb, { stage, incarnation }, { timeoutMs })
   } catch (error) {

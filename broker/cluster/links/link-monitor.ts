@@ -121,7 +121,7 @@ export class LinkMonitor {
       const link = delayed.find(each => each.node === node)
       const isDue = this.meterOf(node).onRound(link !== undefined, clock.now())
       if (isDue && link && reference && !this.isChecking) void this.check(link, reference)
-      if (hasOutgoing && reports.get(node)?.isLegacy === false) void this.ping(node)
+      if (hasOutgoing && reports.has(node)) void this.ping(node)
     }
   }
 

@@ -27,34 +27,26 @@ export type LinkReport = Traffic & {
   readonly returning: readonly NodeId[]
   /** The loglets whose sequencers run on the node and can commit. */
   readonly sequencing: readonly string[]
-  /** Absent up to release 0.23.0. */
   readonly disk?: DiskReport
   /** Set if the node is shutting down, which is not a failure. */
   readonly isStopping?: boolean
-  /** Set for a release before 0.18.0, which reports only the nodes that it has a connection with. */
-  readonly isLegacy?: boolean
 }
 
 export function isTwoWay(state: LinkState | undefined): boolean {
   return state === 'up' || state === 'slow'
 }
 
-/** Reads the report in a heartbeat. Releases up to 0.4.0 send none, and are assumed to reach all `nodes`. */
-export function parseLinkReport(heartbeat: Message, nodes: readonly NodeId[]): LinkReport {
-  const { network, reaches = nodes } = heartbeat
+/** Reads the report in a heartbeat. */
+export function parseLinkReport({ network }: Message): LinkReport {
   const { links, suspects, returning, sequencing, disk, isStopping } = asMap(network)
-  const isLegacy = network === undefined
   return {
-    links: isLegacy
-      ? strings(reaches).map(to => ({ to, state: 'up' }))
-      : asList(links).flatMap(parseLink),
+    links: asList(links).flatMap(parseLink),
     ...parseTraffic(asMap(network)),
     suspects: asList(suspects).flatMap(parseSuspicion),
     returning: strings(returning),
     sequencing: strings(sequencing),
     ...(disk !== undefined && { disk: parseDiskReport(disk) }),
     isStopping: isStopping === true,
-    isLegacy,
   }
 }
 

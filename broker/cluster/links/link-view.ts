@@ -44,8 +44,6 @@ export class LinkView {
   reports: ReadonlyMap<NodeId, LinkReport> = new Map()
   /** Whether the reports show a majority whose nodes are all connected. This node need not belong to it. */
   hasMajority = false
-  /** False while an older release ignores the disks: its placements and those of this one would undo each other. */
-  usesDisks = true
   readonly self: NodeId
   private readonly states = new Map<NodeId, NodeState>()
   private updatedAt = 0
@@ -75,7 +73,7 @@ export class LinkView {
     return this.updatedAt - (this.states.get(node)?.unhealthySince ?? this.updatedAt)
   }
 
-  /** As the node itself reports it; undefined if it is not connected, or runs a release up to 0.23.0. */
+  /** As the node itself reports it; undefined if it is not connected. */
   disk(node: NodeId): DiskCondition | undefined {
     return this.reports.get(node)?.disk?.condition
   }
@@ -86,12 +84,12 @@ export class LinkView {
     readonly disk?: DiskCondition
     readonly links?: readonly LinkStatus[]
   } {
-    const { links, isLegacy } = this.reports.get(node) ?? {}
+    const { links } = this.reports.get(node) ?? {}
     const disk = this.disk(node)
     return {
       condition: this.condition(node),
       ...(disk && { disk }),
-      ...(links && !isLegacy && { links }),
+      ...(links && { links }),
     }
   }
 
@@ -128,12 +126,9 @@ export class LinkView {
 
   update({ nodes, servers, reports, now }: LinkViewInput): void {
     this.reports = reports
-    this.usesDisks = [...reports.values()].every(({ disk }) => disk !== undefined)
     this.updatedAt = now
     for (const node of this.states.keys()) if (!nodes.includes(node)) this.states.delete(node)
-    // An older release ignores speed and failures, so its placements and those of this one would undo each other.
-    const isMixed = [...reports.values()].some(({ isLegacy }) => isLegacy)
-    const matrix = buildMatrix(nodes, reports, isMixed)
+    const matrix = buildMatrix(nodes, reports)
     const returning = new Set(this.trustedReports().flatMap(report => report.returning))
     const assessment = assessNodes(matrix, servers, returning)
     this.hasMajority = assessment.viable.length > 0
@@ -141,7 +136,7 @@ export class LinkView {
       this.updateCondition(node, matrix, assessment, now)
       this.updateProbation(node, assessment, now)
     }
-    const suspects = isMixed ? [] : this.trustedReports().flatMap(report => report.suspects)
+    const suspects = this.trustedReports().flatMap(report => report.suspects)
     this.suspects = suspects.sort((a, b) => b.remainingMs - a.remainingMs)
   }
 
@@ -205,11 +200,7 @@ export function isImpaired(condition: NodeCondition): boolean {
 }
 
 /** A link is as bad as the worse of its two reports. If neither end has sent one, it is assumed to be good. */
-function buildMatrix(
-  all: readonly NodeId[],
-  reports: ReadonlyMap<NodeId, LinkReport>,
-  ignoresSpeed: boolean,
-): LinkMatrix {
+function buildMatrix(all: readonly NodeId[], reports: ReadonlyMap<NodeId, LinkReport>): LinkMatrix {
   const rows = new Map<NodeId, ReadonlyMap<NodeId, LinkState>>()
   const running = new Set(reports.keys())
   for (const [node, { links }] of reports) {
@@ -225,7 +216,7 @@ function buildMatrix(
       const there = reported(a, b)
       const back = reported(b, a)
       if (!isTwoWay(there) || !isTwoWay(back)) return 'broken'
-      return ignoresSpeed || (there === 'up' && back === 'up') ? 'good' : 'slow'
+      return there === 'up' && back === 'up' ? 'good' : 'slow'
     },
   }
 }

@@ -69,7 +69,6 @@ export class PreVote {
     if (report === undefined || !view.isLinked(node)) {
       return condition === 'healthy' || condition === 'suspect' ? 'unreachable' : 'failed'
     }
-    if (report.isLegacy) return 'unknown'
     return report.sequencing.includes(id) ? 'working' : 'failed'
   }
 

@@ -4,7 +4,6 @@ import { nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
 import { sealQuorum } from '../../../loglets/native/quorum.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
-import { disasterRecoveryLevel } from '../../core/state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
 import { diskFaultFindings } from '../disks/disk-findings.ts'
 import { linkFindings } from '../links/link-findings.ts'
@@ -80,7 +79,7 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
     segments,
     possible: segment => possibleServers(place, segment),
     possibleLive: ({ spec }) => live.get(spec) ?? [],
-    lagging: replication.canRepair ? replication.laggingSegments() : undefined,
+    lagging: replication.laggingSegments(),
     isReplayable,
     voters: metaStore.isVoted ? metaStore.members : undefined,
     metaStoreError: metaStore.trouble,
@@ -106,7 +105,6 @@ export function placementFindings(sources: HealthSources): readonly Finding[] {
       .placeable()
       .flatMap(({ node, store, disk }) => (store === undefined || disk === 'failed' ? [] : node)),
     voters: metaStore.isVoted ? metaStore.members.map(nodeOf) : [],
-    isEnforced: membership.members().every(({ level = 0 }) => level >= disasterRecoveryLevel),
   })
 }
 

@@ -22,7 +22,7 @@ import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import type { DataDirectory } from '../../core/host/data-directory.ts'
 import type { BrokerLogger } from '../../core/host/logger.ts'
-import { baseLevel, featureLevel } from '../../core/state/feature-level.ts'
+import { featureLevel } from '../../core/state/feature-level.ts'
 import type { Availability } from '../availability.ts'
 import { findOtherLog } from '../await-log.ts'
 import { explainNotMember } from '../cluster-health.ts'
@@ -260,7 +260,7 @@ export class NodeMembership implements Membership {
         peerUrl,
         ...(url === undefined ? {} : { url }),
         ...(version === undefined ? {} : { version }),
-        ...(member === undefined ? {} : { featureLevel: member.level ?? baseLevel }),
+        ...(member === undefined ? {} : { featureLevel: member.level }),
         ...(member === undefined ? {} : { logServer: member.store !== undefined }),
         ...(logDirs === undefined ? {} : { logDirs }),
       }

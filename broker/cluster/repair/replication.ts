@@ -11,7 +11,6 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { LaggingReplicas } from '../../../wire/responses/log.ts'
 import type { VerifyResult } from '../../core/engine/verify-log.ts'
 import type { Finding } from '../../core/host/health.ts'
-import { longRunLevel, operationsLevel } from '../../core/state/feature-level.ts'
 import type { ReplicaSummary } from '../../service/context.ts'
 import {
   isPlacementLeader,
@@ -65,7 +64,6 @@ const summaryTtlMs = pollMs
 const pollMsMin = 20
 /** Brokers without clients append fewer entries than this. */
 const busyEntriesPerSecond = 8
-const levelBlocker = `upgrade and start all nodes: repairing a single replica needs feature level ${operationsLevel}`
 
 export class Replication {
   private readonly options: ReplicationOptions
@@ -89,16 +87,6 @@ export class Replication {
     )
   }
 
-  /** Whether the feature level allows single replicas to be repaired. */
-  get canRepair(): boolean {
-    return this.options.members().some(({ finalized = 0 }) => finalized >= operationsLevel)
-  }
-
-  /** Whether `canRepair` will hold once the absent nodes, which support these feature levels, have returned. */
-  canRepairOnReturn(levels: readonly number[]): boolean {
-    return this.canRepair || (this.isTracking && levels.every(level => level >= operationsLevel))
-  }
-
   /** Whether a server cannot fetch the entries that it should, typically for lack of space. */
   get isRejected(): boolean {
     const { plans = [] } = this.last ?? {}
@@ -114,9 +102,6 @@ export class Replication {
       log,
       place: this.place,
       self: options.net.self,
-      // Once all nodes are upgraded, the level is about to rise.
-      isRepaired: () =>
-        this.canRepair || (this.isTracking && options.members().length >= options.nodes().size),
       unusableOn: (segment: Segment) => this.unusableOn(segment),
     }
     const unsubscribe = log.onChain(() => this.wake())
@@ -146,14 +131,10 @@ export class Replication {
     const isListed = ({ leaf, isMisplaced }: LeafPlan): boolean =>
       (isMisplaced || lagging.has(leaf.id)) &&
       (node === undefined || leaf.servers.some(server => server.node === node))
-    const progress = summarizePlans(this.current()?.plans.filter(isListed) ?? [])
-    return progress.segments === 0 || this.canRepair
-      ? progress
-      : { ...progress, blocker: levelBlocker }
+    return summarizePlans(this.current()?.plans.filter(isListed) ?? [])
   }
 
   findings(): readonly Finding[] {
-    if (!this.isTracking) return []
     // A rollback that a node has witnessed has its own finding, which is a note once that node serves again.
     const witnessed = (this.last?.chain.recoveries ?? []).filter(({ isWitness }) => isWitness)
     const excluded = (this.last?.excluded ?? []).filter(({ index }) =>
@@ -202,9 +183,8 @@ export class Replication {
     return [...(this.last?.reports.values() ?? [])]
   }
 
-  /** Reads all replicas, unless a node runs a release that cannot. */
+  /** Reads all replicas. */
   async verify(): Promise<VerifyResult['damaged']> {
-    if (!this.isTracking) return []
     const isInSync = (leaf: Leaf, node: NodeId): boolean =>
       this.tracker.isInSync(
         leaf,
@@ -245,13 +225,6 @@ export class Replication {
     }
   }
 
-  /** While an older release is running, gaps cannot be repaired, so reporting them would block a rolling upgrade. */
-  get isTracking(): boolean {
-    return (
-      this.canRepair || this.options.members().every(({ level = 0 }) => level >= operationsLevel)
-    )
-  }
-
   private async runPolls(): Promise<void> {
     const { clock, signal } = this.options
     for (let delayMs = pollMsMin; !signal.aborted; ) {
@@ -277,7 +250,7 @@ export class Replication {
       const isDue =
         last !== undefined && last !== handled && !members().some(({ brings }) => brings)
       handled = last
-      if (isDue && this.canRepair && isPlacementLeader(members(), net.self)) {
+      if (isDue && isPlacementLeader(members(), net.self)) {
         const step = repairer
           .run(last)
           .then(async hasProgressed => hasProgressed && (await this.poll()))
@@ -298,14 +271,12 @@ export class Replication {
       const at = clock.now()
       const up = new Map(members().map(({ node, incarnation }) => [node, incarnation]))
       const servers = members().flatMap(({ node, store }) =>
-        store === undefined || !this.isTracking ? [] : [{ node, store }],
+        store === undefined ? [] : [{ node, store }],
       )
-      // Earlier releases do not read compacted tombstones.
-      const mayCompact = members().some(({ finalized = 0 }) => finalized >= longRunLevel)
       const firstIndex = chain.segments[0]?.index ?? 0
       const reports = await this.inventories.poll(
         servers,
-        { version: chain.version, isBusy: this.load.isBusy, ...(mayCompact && { firstIndex }) },
+        { version: chain.version, isBusy: this.load.isBusy, firstIndex },
         signal,
       )
       const observation = this.observe(chain, reports)
@@ -399,7 +370,6 @@ export class Replication {
   }
 
   private lagging(): readonly LaggingReplica[] {
-    if (!this.isTracking) return []
     const now = this.options.clock.now()
     const members = new Map(this.options.members().map(member => [member.node, member]))
     return (this.current()?.leaves ?? []).flatMap(leaf =>

@@ -16,7 +16,7 @@ export async function findCommitPoint(net: Net, segment: Segment): Promise<numbe
       const { knownTail } = await net.call(sequencer.node, verbs.committed, { id }, { timeoutMs })
       return typeof knownTail === 'number' ? toLsn(knownTail) : Number.POSITIVE_INFINITY
     } catch (error) {
-      // Its node is down, or runs a release up to 0.23.0.
+      // Its node is down.
       if (isCallError(error)) return Number.POSITIVE_INFINITY
       throw error
     }

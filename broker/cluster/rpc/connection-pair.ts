@@ -1,5 +1,5 @@
 // The data and control connections that one node has opened to another, at either end (protocol.md 9.4). They are
-// usable together or not at all. Before peer protocol 3, the data connection is the only one.
+// usable together or not at all.
 //
 // On a full link, TCP's retransmission backoff can silence one connection for seconds, so bytes on either connection
 // show that the peer is reachable. An MTU black hole looks the same at first: the data connection stops at its first
@@ -50,7 +50,7 @@ export class ConnectionPair {
 
   /** False while the control connection is still to be added. */
   get isComplete(): boolean {
-    return !this.data.isPaired || this.members.length === 2
+    return this.members.length === 2
   }
 
   add(connection: PeerConnection): void {

@@ -18,6 +18,8 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { namePattern } from '../../core/host/cluster-file.ts'
+import { previousRelease } from '../../core/host/release-level.ts'
+import { isOldRelease } from '../old-nodes.ts'
 import { isSocketUrl } from './socket-url.ts'
 
 /** The protocol versions that a node supports, both ends inclusive. */
@@ -36,7 +38,7 @@ export interface Identity {
   /** Unique for each process of the node. */
   readonly incarnation: string
   readonly protocols: ProtocolRange
-  /** Software version; informational only. */
+  /** The release. */
   readonly version: string
   /**
    * The id of this node's metastore; undefined while the node does not know it. Distinguishes clusters with the same
@@ -55,9 +57,9 @@ export interface Peer {
   readonly incarnation: string
   readonly protocol: number
   readonly version: string
-  /** The latest metastore instance that a dialer knows. Releases up to 0.23.0 show only whether there is one. */
+  /** The latest metastore instance that a dialer knows. */
   readonly instance?: number
-  /** The URL of a dialer's listener; absent up to release 0.23.0. */
+  /** The URL of a dialer's listener. */
   readonly url?: string
 }
 
@@ -66,11 +68,7 @@ export const otherMetaStoreReason = 'birth'
 /** The same for two histories of one metastore. */
 export const divergedReason = 'diverged'
 
-/** The first version with streams. */
-export const streamProtocol = 2
-/** The first version with a control connection and MTU probes. */
-export const controlProtocol = 3
-export const protocolRange: ProtocolRange = { min: 1, max: controlProtocol }
+export const protocolRange: ProtocolRange = { min: 3, max: 3 }
 
 /** What a connection carries; see control-verbs.ts. */
 export type Channel = 'data' | 'control'
@@ -172,6 +170,7 @@ export function checkHello(
       `node ${node} is trying to reach node ${to}, but this is node ${me.node}`,
       { expected: to, actual: me.node },
     )
+  rejectOldRelease(me, dialer)
   const ownBirth = me.birth()
   if (birth !== undefined && ownBirth !== undefined && birth !== ownBirth)
     throw new LogloomError(
@@ -208,7 +207,7 @@ export function checkHello(
 
 /**
  * Checks the acceptor's response to our hello.
- * @throws BAD_FRAME, PEER_SECRET, PEER_MISDIRECTED, PEER_CLUSTER, or the rejection that was received instead
+ * @throws BAD_FRAME, PEER_SECRET, PEER_MISDIRECTED, PEER_PROTOCOL, PEER_CLUSTER, or the rejection that was received
  */
 export function checkWelcome(
   me: Identity,
@@ -237,8 +236,20 @@ export function checkWelcome(
       supported: [me.protocols.min, me.protocols.max],
       actual: peer.protocol,
     })
+  rejectOldRelease(me, peer)
   checkHead(me, to, frame)
   return peer
+}
+
+/** Several such releases have the current protocol, but not its messages. @throws PEER_PROTOCOL */
+function rejectOldRelease(me: Identity, { node, version }: Pick<Peer, 'node' | 'version'>): void {
+  if (!isOldRelease(version)) return
+  throw new LogloomError(
+    'PEER_PROTOCOL',
+    `node ${node} runs logloom ${version}, but node ${me.node} needs ${previousRelease} or later`,
+    { node, limit: previousRelease, actual: version },
+    { hint: `upgrade node ${node}` },
+  )
 }
 
 function headFields(me: Identity): { instance?: number; record?: string } {
@@ -283,7 +294,6 @@ function proveHello(
 ): string {
   const { clusterId, node, incarnation, version, protocols } = dialer
   const claims = [clusterId, node, incarnation, to, version, `${protocols.min}`, `${protocols.max}`]
-  // The proof of a data connection is the same in all protocol versions.
   if (channel === 'control') claims.push(channel)
   return prove(secret, ['logloom peer dialer', ...claims, dialerNonce, challenge])
 }

@@ -9,7 +9,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
 import { CongestionProbe } from './congestion-probe.ts'
-import { controlProtocol, type Peer, streamProtocol } from './handshake.ts'
+import { type Peer } from './handshake.ts'
 import { streamHeaderBytes, streamIdOf } from './messages.ts'
 import {
   closeGraceMs,
@@ -26,7 +26,6 @@ const padding = new Uint8Array(probeBytes)
 
 export class PeerConnection {
   readonly peer: Peer
-  /** Requires {@link isPaired}. */
   readonly congestion = new CongestionProbe(() => this.send(packFrame({ op: 'peer-echo' })))
   receivedBytes = 0
   /** For how long nothing had arrived at the last tick. */
@@ -81,15 +80,6 @@ export class PeerConnection {
     return this.paused
   }
 
-  /** Whether the protocol has separate connections for data and control. */
-  get isPaired(): boolean {
-    return this.peer.protocol >= controlProtocol
-  }
-
-  get hasStreams(): boolean {
-    return this.peer.protocol >= streamProtocol
-  }
-
   /** Bytes accepted by `send` that the kernel has not taken yet. */
   get outputBytes(): number {
     return this.socket.bufferedAmount
@@ -130,7 +120,7 @@ export class PeerConnection {
     this.flush()
   }
 
-  /** Resolves once a full-size packet has passed in each direction, which may be never. Requires {@link isPaired}. */
+  /** Resolves once a full-size packet has passed in each direction, which may be never. */
   probe(): Promise<void> {
     return new Promise(resolve => {
       this.onProbeReply = resolve
@@ -138,7 +128,7 @@ export class PeerConnection {
     })
   }
 
-  /** Makes the peer send a full-size packet. Requires {@link isPaired}. */
+  /** Makes the peer send a full-size packet. */
   requestPadding(): void {
     this.send(packFrame({ op: 'peer-probe' }))
   }
@@ -198,7 +188,7 @@ export class PeerConnection {
       const first = chunks[0] as Buffer
       if (first.length < streamHeaderBytes && chunks.length > 1)
         return this.receive([joinChunks(chunks)])
-      const stream = this.hasStreams ? streamIdOf(first) : undefined
+      const stream = streamIdOf(first)
       if (stream === undefined) {
         const bytes = joinChunks(chunks)
         this.dispatch(unpackFrame(bytes, peerGuardLimits), bytes.length)

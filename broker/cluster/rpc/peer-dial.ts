@@ -81,7 +81,6 @@ export class PeerDial {
   private async connect(): Promise<ConnectionPair> {
     const data = await this.authenticate(await this.openSocket(), 'data')
     const pair = new ConnectionPair(data, this.options.peerTimeoutMs)
-    if (pair.isComplete) return pair
     pair.onEnd = reason => this.fail(this.stepError(reason))
     const probed = data.probe()
     const socket = await this.openSocket()

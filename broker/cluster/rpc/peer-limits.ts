@@ -23,8 +23,6 @@ export const servedBytesMax = 32 << 20
 export const servedCallsMax = 4096
 /** Open streams on one connection: two for each stripe of an open or recently sealed segment. */
 export const streamsMax = 4096
-/** How long buffered replies may make no progress, before peer protocol 3. */
-export const outputStallMsMax = 10_000
 /** Corked bytes that are flushed immediately, before the event loop iteration ends. */
 export const corkedBytesMax = 256 << 10
 /** Maximum reconnect backoff; the first is 50 ms. */

@@ -76,7 +76,7 @@ export interface PeerNetOptions {
 
 /** @throws INVALID_CONFIG */
 export function parseIdentity(options: PeerNetOptions): Identity {
-  const { self, clusterId, clusterSecret, incarnation, version = '0' } = options
+  const { self, clusterId, clusterSecret, incarnation, version = 'unknown' } = options
   if (!nodeIdPattern.test(self)) throw invalid('self', `${self} is not a valid node id`)
   for (const [name, value] of Object.entries({ clusterId, incarnation, version })) {
     if (!isName(value)) throw invalid(name, `${name} must be 1 to 64 visible ASCII characters`)

@@ -9,13 +9,7 @@ import { map, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { codedError, packError, packReply } from './messages.ts'
 import type { PeerConnection } from './peer-connection.ts'
-import {
-  outputStallMsMax,
-  peerOutputBytesMax,
-  replyBytesMax,
-  servedBytesMax,
-  servedCallsMax,
-} from './peer-limits.ts'
+import { peerOutputBytesMax, replyBytesMax, servedBytesMax, servedCallsMax } from './peer-limits.ts'
 import { ReadGate } from './read-gate.ts'
 import { type OnInternalError, StreamTable } from './stream-table.ts'
 
@@ -29,8 +23,6 @@ export class PeerSession {
   private readonly running = new Set<Promise<void>>()
   private readonly reads = new ReadGate()
   private servedBytes = 0
-  private waitingBytes = 0
-  private waitingSince = 0
 
   constructor(
     connection: PeerConnection,
@@ -60,19 +52,9 @@ export class PeerSession {
     void this.settled().finally(this.onSettled)
   }
 
-  tick(now: number, stalledMs: number): void {
-    // Streams add to the output too.
+  /** Streams add to the output too. A peer that reads nothing notices the stall itself, and closes the pair. */
+  tick(): void {
     this.applyBackpressure()
-    // The output shrinks only when a whole write completes, which can take long on a full link. The peer sees each
-    // byte, and can report a stall by closing the other connection.
-    if (this.connection.isPaired) return
-    const { outputBytes } = this.connection
-    if (outputBytes === 0 || outputBytes < this.waitingBytes || this.waitingBytes === 0)
-      this.waitingSince = now
-    else this.waitingSince += stalledMs
-    this.waitingBytes = outputBytes
-    if (now - this.waitingSince >= outputStallMsMax)
-      this.connection.end(`no reply was read for ${outputStallMsMax} ms (outputStallMsMax)`, 3008)
   }
 
   private receive(frame: Frame, bytes: number): void {

@@ -119,7 +119,7 @@ export class RemoteNode {
   tick(now: number, stalledMs: number): void {
     this.link.tick(now, stalledMs)
     this.incoming?.tick(now, stalledMs)
-    for (const session of this.sessions) session.tick(now, stalledMs)
+    for (const session of this.sessions) session.tick()
   }
 
   close(reason: string): void {

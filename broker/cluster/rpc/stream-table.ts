@@ -56,7 +56,7 @@ export class StreamTable {
   open(verb: string, request: Message, listener: StreamListener): Stream | undefined {
     const { connection, streams } = this
     const isFull = streams.size >= streamsMax || this.lastId === streamIdMax
-    if (!connection.hasStreams || isFull) return undefined
+    if (isFull) return undefined
     const id = ++this.lastId
     connection.send(packOpen(id, verb, request))
     streams.set(id, { verb, listener })
@@ -69,7 +69,7 @@ export class StreamTable {
    * @throws BAD_FRAME, INVALID_REQUEST
    */
   receive(frame: Frame, handlers?: ReadonlyMap<string, StreamHandler>): boolean {
-    if (frame.stream === undefined || !this.connection.hasStreams) return false
+    if (frame.stream === undefined) return false
     const id = uint(frame, 'stream')
     const error = readError(frame)
     if (error !== undefined) {

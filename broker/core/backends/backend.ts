@@ -18,12 +18,6 @@ export interface WriteFence {
 export interface StorePolicy {
   /** True on a copy of a data directory, and for a read-only broker. */
   readonly isReadOnly: () => boolean
-  /** False until all cluster members can read checksummed entries. */
-  readonly writesChecksums: () => boolean
-  /** False until all cluster members know the copy of the heads at the end of a block. */
-  readonly writesHeads: () => boolean
-  /** False until all cluster members can read blocks that are grouped by partition. */
-  readonly groupsBlocks: () => boolean
   /** Undefined unless this process is registered in the metastore. */
   readonly fence?: () => WriteFence | undefined
 }

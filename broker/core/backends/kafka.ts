@@ -10,7 +10,6 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Settings } from '../config/settings.ts'
 import { finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { remoteStateLevel } from '../state/feature-level.ts'
 import type { Backend } from './backend.ts'
 import { type BackendStatus, outageFindings } from './backend-monitor.ts'
 import { readAuth, readTls } from './credentials.ts'
@@ -54,8 +53,8 @@ export function kafkaBackend(settings: Settings, caches: CachePool, logger: Brok
             'a power failure there loses the latest ones, and a disk failure all'
           : `acked records are in the memory of at least ${majority(replicas)} of ${replicas} Kafka replicas, ` +
             'which do not sync them: a simultaneous power failure on those loses the latest ones'
-      const [location, featureLevel] = [withoutOptions(address), remoteStateLevel]
-      return { durability, replicas, stripes, location, featureLevel, unsyncedMs: Infinity }
+      const location = withoutOptions(address)
+      return { durability, replicas, stripes, location, unsyncedMs: Infinity }
     },
     prove: async params => (await loaded()).prove(params),
     list: async params => (await loaded()).list(params),

@@ -16,7 +16,7 @@ export type ProbeableStore = BlockStore & { probe(): Promise<void>; close(): Pro
 export interface ObjectStoreBackendOptions<T>
   extends Pick<
     BlockProviderOptions<T>,
-    'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads' | 'splitter'
+    'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads' | 'split'
   > {
   readonly policy: StorePolicy
   /** Whether a copied data directory may write there nevertheless. */
@@ -66,7 +66,6 @@ export function objectStoreBackend<T>({
         },
         clock: nodeClock,
         random: nodeRandom,
-        writesChecksums: policy.writesChecksums,
         ...(sequencing === undefined ? {} : { sequencing }),
       }),
     monitors: () => [...monitors.values()],

@@ -14,7 +14,6 @@ import type { Finding } from '../host/health.ts'
 import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { budgetBytes } from '../load/memory-budget.ts'
-import { groupedBlocksLevel, integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { AwsEnvironment } from './aws-environment.ts'
 import type { StorePolicy, WriteFence } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
@@ -70,9 +69,6 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const policy: StorePolicy = {
     fence: () => writeFence,
     isReadOnly: () => settings.readOnly || directory?.origin.isCopy === true,
-    writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
-    writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
-    groupsBlocks: () => (directory?.level() ?? 0) >= groupedBlocksLevel,
   }
   const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy, aws })
   const builtIn = [

@@ -28,7 +28,6 @@ import type { BrokerLogger } from '../host/logger.ts'
 import { packageRoot } from '../host/package-version.ts'
 import { loaderFlags } from '../host/plug-n-play.ts'
 import { splitByPartition } from '../state/entry/entry-pieces.ts'
-import { remoteStateLevel } from '../state/feature-level.ts'
 import { AwsEnvironment } from './aws-environment.ts'
 import type { Backend, StorePolicy } from './backend.ts'
 import { objectStoreBackend, type ProbeableStore } from './object-store-backend.ts'
@@ -77,15 +76,13 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
         durability: 'acked records are in the bucket, as durable as its provider guarantees',
         metered: true,
         location: s3LocationOf(address),
-        featureLevel:
-          address.includes('=') && withoutWriteOptions(address) !== address ? remoteStateLevel : 0,
       }),
       nameOf: address => `s3://${address}`,
       open: address => openS3Store(s3OptionsOf(address)),
       cached: diskCaches(options),
       flushMsOf: address => parseS3Address(address).flushMs,
-      writesHeads: options.policy.writesHeads,
-      splitter: () => (options.policy.groupsBlocks() ? splitByPartition : undefined),
+      writesHeads: true,
+      split: splitByPartition,
     }),
     stats,
     buckets: {

@@ -52,7 +52,6 @@ export function zookeeperBackend(
     clock: nodeClock,
     random: nodeRandom,
     credentialsSource: 'zookeeperAuthFile',
-    writesChecksums: policy.writesChecksums,
   })
   const metastoreSessions: ZooKeeperSession[] = []
   const addressOf = (address: string): BackendAddress =>

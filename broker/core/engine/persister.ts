@@ -11,8 +11,7 @@
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { retry } from '../../../wire/async/backoff.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
-import { compactStateLevel } from '../state/feature-level.ts'
-import { isIndexMigrated, migrateIndex } from '../state/index/index-migration.ts'
+import { isIndexMigrated, migrateIndex } from '../state/old-formats/index-migration.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { StateStore, StoreOp } from '../state/store/store.ts'
 import { type PausedScanOptions, runInSlices, runWithApplyPaused } from './paused-scan.ts'
@@ -40,15 +39,13 @@ const commitLength: ReplayLength = {
 const earlyCommit = { rowBytesMin: 2 << 20, batchesMax: 2000, gapMs: 1000 } as const
 /** Uncommitted changes, in commits, below which an interval counts as idle. */
 const idleBacklog = 0.01
-/** Below `compactStateLevel`, a commit has two rows per batch. */
-const singlesPerCommit = 1000
 /** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
 const throttleBacklog = 2
 const pauseBacklog = 4
 const indexBytesPerBatch = 16
 /** Minimum time between commits. */
 const commitGapMs = 10
-/** The longest interval after a failure, below `compactStateLevel`, and while the log cannot be replayed. */
+/** The longest interval after a failure, and while the log cannot be replayed. */
 const shortIntervalMs = 1000
 /** A commit with more operations is passed to the store in a separate event loop iteration. */
 const opsPerSlice = 1000
@@ -96,8 +93,7 @@ export class Persister {
   private persistedLsn: number
   private persistedLength: ReplayLength
   private intervalStart: number
-  /** Undefined until the stored state has reached `compactStateLevel`. */
-  private isMigrated: boolean | undefined
+  private isMigrated: boolean
   private migrationCommits = 0
   private resumeApply: (() => void) | undefined
 
@@ -106,7 +102,7 @@ export class Persister {
     this.persistedLsn = options.machine.applied
     this.persistedLength = this.appliedLength()
     this.intervalStart = options.clock.now()
-    this.noteStoredLevel(options.machine.level)
+    this.isMigrated = isIndexMigrated(options.store)
   }
 
   /** True while commits fail, for example on a full disk. Callers must then stop producing new changes. */
@@ -218,7 +214,8 @@ export class Persister {
       const isDue = machine.applied > this.persistedLsn && (isOverdue || this.isCommitDue())
       try {
         if (isDue || this.uncommitted !== undefined) await this.commit()
-        else if (this.isMigrated === false) await this.commit(() => this.migrationStep())
+        else if (!this.isMigrated && this.persistedLsn > 0)
+          await this.commit(() => this.migrationStep())
       } catch (error) {
         if (this.fatalError !== undefined) return
         onError(error as Error)
@@ -232,7 +229,7 @@ export class Persister {
     const shortMs = Math.min(intervalMs, shortIntervalMs)
     const mustWait = this.uncommitted !== undefined || this.paused
     await sleepUnless(clock, mustWait ? shortMs : Math.min(commitGapMs, shortMs), signal)
-    if (mustWait || this.isCommitDue() || this.isMigrated === false) return
+    if (mustWait || this.isCommitDue() || !this.isMigrated) return
     // The interval becomes short when the log is switched to a volatile loglet.
     const waitMs = Math.min(shortMs, this.intervalStart + this.intervalMs() - clock.now())
     this.wake = new AbortController()
@@ -240,9 +237,8 @@ export class Persister {
   }
 
   private intervalMs(): number {
-    const { intervalMs, isLogVolatile, machine } = this.options
-    const isShort = machine.level < compactStateLevel || isLogVolatile?.() === true
-    return isShort ? Math.min(intervalMs, shortIntervalMs) : intervalMs
+    const { intervalMs, isLogVolatile } = this.options
+    return isLogVolatile?.() === true ? Math.min(intervalMs, shortIntervalMs) : intervalMs
   }
 
   private appliedLength(): ReplayLength {
@@ -265,24 +261,16 @@ export class Persister {
   private isCommitDue(): boolean {
     const { clock, commitLength: limit = commitLength, machine } = this.options
     const { batches, bytes } = this.persistedLength
+    // The migration of a new store waits for its first state.
+    if (this.persistedLsn === 0 && !this.isMigrated) return true
     if (this.backlog() >= 1 || machine.meter.total - bytes >= limit.bytes) return true
     // A recovery skips many positions. They take no memory, but the recovered state is stored at once.
     if (machine.applied - this.persistedLsn >= limit.entries) return true
-    if (machine.level < compactStateLevel)
-      return machine.topics.indexChanges - batches >= singlesPerCommit
-    if (
+    return (
       this.unstoredRowBytes >= earlyCommit.rowBytesMin &&
       machine.topics.indexChanges - batches <= earlyCommit.batchesMax &&
       clock.now() - this.intervalStart >= earlyCommit.gapMs
     )
-      return true
-    // The migration waits until the level is stored.
-    return this.isMigrated === undefined
-  }
-
-  private noteStoredLevel(level: number): void {
-    if (level >= compactStateLevel && this.isMigrated !== true)
-      this.isMigrated = isIndexMigrated(this.options.store)
   }
 
   private commit(prepare = () => this.takeChanges()): Promise<void> {
@@ -297,7 +285,6 @@ export class Persister {
     this.intervalStart = clock.now()
     // The first step runs at once, and apply is paused until the last.
     const length = this.appliedLength()
-    const { level } = machine
     const encoding = await runWithApplyPaused(machine.gatherChanges(), this.options)
     const changes = await runInSlices(encoding, this.options)
     return {
@@ -307,7 +294,6 @@ export class Persister {
         changes.done()
         this.persistedLsn = changes.applied
         this.persistedLength = length
-        this.noteStoredLevel(level)
         this.resumeApplyIfCaughtUp()
       },
     }
@@ -316,9 +302,9 @@ export class Persister {
   private async migrationStep(): Promise<Changes> {
     const ops = await runInSlices(migrateIndex(this.options.store), this.options)
     const done = (): void => {
-      this.noteStoredLevel(compactStateLevel)
+      this.isMigrated = isIndexMigrated(this.options.store)
       // A new store takes one commit.
-      if (++this.migrationCommits > 1 && this.isMigrated === true) this.options.onMigrated?.()
+      if (++this.migrationCommits > 1 && this.isMigrated) this.options.onMigrated?.()
     }
     return { ops, done }
   }

@@ -28,6 +28,7 @@ import {
   entryHeaderBytes,
 } from '../state/entry/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
+import { defersRebalances } from '../state/groups/deferred-rebalance.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
 import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
@@ -47,8 +48,6 @@ export interface ProposerOptions extends AppendLimits {
   readonly appliedBytes: () => number
   /** The timestamp for a new entry, protected against clock jumps, ms. */
   readonly stamp: () => number
-  /** See `batchesRebalances`. */
-  readonly batchesRebalances: (commands: readonly Command[]) => boolean
   /** Whether entries get heads, so that other brokers can apply them without reading the records. */
   readonly hasHeads?: () => boolean
   /** Commands for the entry that opens a session. */
@@ -434,9 +433,9 @@ export class Proposer {
   }
 
   private encode(sequence: number, commands: readonly Command[]): EncodedEntry {
-    const { stamp, batchesRebalances } = this.options
+    const { stamp } = this.options
     const header = { session: this.session as number, sequence, stamp: stamp() }
-    const isTogether = batchesRebalances(commands)
+    const isTogether = defersRebalances(commands)
     const encode = this.options.hasHeads?.() === true ? encodeEntryWithHead : encodeEntry
     return encode(isTogether ? { ...header, together: true } : header, commands)
   }

@@ -2,19 +2,14 @@
 // (docs/internals/design/recovery.md).
 
 import { acceptedLossEndOf, lostEndOf } from '../../../loglets/chain.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import type { Command } from '../state/commands.ts'
-import { timelinesLevel } from '../state/feature-level.ts'
 import type { BeginTimeline, Recovery, RecoveryCause } from '../state/history/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { lostOffsets } from '../state/topics/topics.ts'
 import type { BrokerOptions, BrokerSettings } from './broker-options.ts'
-import type { LevelGate } from './level-gate.ts'
 
 type StarterOptions = Pick<
   BrokerOptions,
   | 'checkpoints'
-  | 'clock'
   | 'directoryCopyId'
   | 'firstTopicId'
   | 'isLossRecorded'
@@ -28,8 +23,6 @@ type StarterSettings = Pick<BrokerSettings, 'assumeLoss' | 'offsetJump' | 'promo
 
 /** No node has this name. */
 const bucketStore = ''
-const levelWaitMs = 30_000
-const levelCheckMs = 100
 
 export class TimelineStarter {
   private readonly options: StarterOptions
@@ -37,7 +30,6 @@ export class TimelineStarter {
   private readonly machine: StateMachine
   /** What the start has found, until the first session is open. */
   private recovery: Recovery | undefined
-  private hasBegun = false
 
   constructor(options: StarterOptions, settings: StarterSettings, machine: StateMachine) {
     this.options = options
@@ -45,15 +37,11 @@ export class TimelineStarter {
     this.machine = machine
   }
 
-  /**
-   * Call it after the replay, and before the first session opens.
-   * @throws INVALID_CONFIG if `assumeLoss` cannot make offsets jump at the level that the nodes support
-   */
-  async inspect(levels: Pick<LevelGate, 'reachable'>): Promise<void> {
+  /** Call it after the replay, and before the first session opens. */
+  async inspect(): Promise<void> {
     const position = this.machine.applied
     const cause = await this.findCause()
     const assumesLoss = cause === 'copy' && this.settings.assumeLoss
-    if (assumesLoss) await this.waitForLevel(levels)
     const lost = this.options.log.lastLostSegment()
     this.recovery = cause && {
       cause,
@@ -64,46 +52,13 @@ export class TimelineStarter {
     this.warnOfRisks()
   }
 
-  /** The commands for the entry that opens a session, after those that finalize a level. */
-  openCommands(finalize: readonly Command[]): readonly Command[] {
-    const levels = finalize.map(command => (command.type === 'finalizeLevel' ? command.level : 0))
-    return Math.max(this.machine.level, ...levels) >= timelinesLevel ? [this.begin()] : []
-  }
-
-  /** Call it once the first session is open. Below `timelinesLevel`, the result fences the transactions instead. */
-  finishStart(): readonly Command[] {
-    const { recovery } = this
+  /** Call it once the first session is open. */
+  finishStart(): void {
     this.recovery = undefined
-    if (this.hasBegun || recovery === undefined || recovery.cause === 'promotion') return []
-    return [...this.machine.transactions.registry.all()].map(({ transactionalId, timeoutMs }) => ({
-      type: 'initTransactions',
-      transactionalId,
-      timeoutMs,
-    }))
   }
 
-  /** Starts a timeline if the level was finalized after this broker's session had opened. */
-  async beginAfterUpgrade(propose: (command: Command) => Promise<unknown>): Promise<void> {
-    const isDone = this.hasBegun && this.machine.history.hasBegun
-    if (!isDone && this.machine.level >= timelinesLevel) await propose(this.begin())
-  }
-
-  /** The backup of an older release is upgraded only once all of its nodes have started. */
-  private async waitForLevel(levels: Pick<LevelGate, 'reachable'>): Promise<void> {
-    const { clock } = this.options
-    const deadline = clock.now() + levelWaitMs
-    while (levels.reachable < timelinesLevel && clock.now() < deadline)
-      await clock.sleep(levelCheckMs)
-    if (levels.reachable >= timelinesLevel) return
-    throw invalidConfig(
-      `assumeLoss needs feature level ${timelinesLevel}, but the log is at ${this.machine.level}, and not all ` +
-        'nodes are running this release',
-      'assumeLoss',
-      'start all nodes at once; or keep clients away, upgrade the log without --assume-loss, and restart with it',
-    )
-  }
-
-  private begin(): BeginTimeline {
+  /** The last command of each entry that opens a session. */
+  begin(): BeginTimeline {
     const { directoryCopyId, firstTopicId = 1, log, nodeId, random } = this.options
     const { applied: position, history, topics } = this.machine
     const loss = history.needsRecovery ? ({ cause: 'loss', position } as const) : undefined
@@ -111,7 +66,6 @@ export class TimelineStarter {
     const copies: [store: string, copyId: string][] = []
     if (directoryCopyId !== undefined) copies.push([nodeId, directoryCopyId])
     if (log.chain.copyId !== undefined) copies.push([bucketStore, log.chain.copyId])
-    this.hasBegun = true
     return {
       type: 'beginTimeline',
       seed: Number.parseInt(random.hex(6), 16),
@@ -181,7 +135,7 @@ export class TimelineStarter {
       assumesLoss || this.machine.history.hasBegun
         ? `offsets jump by only ${offsetJump}: a partition that has lost more records reuses offsets and ` +
             "fencing tokens, and Kafka's consumers can then skip records"
-        : `offsets have jumped by ${lostOffsets}: offsetJump needs a log at feature level ${timelinesLevel}`,
+        : `offsets have jumped by ${lostOffsets}: offsetJump has no effect on a log of a release before 0.16.0`,
     )
   }
 }

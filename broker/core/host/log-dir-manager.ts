@@ -43,8 +43,6 @@ export interface LogDirManagerOptions {
   readonly isReplicated: boolean
   /** The ids of the directories that hold part of the log. */
   readonly used: () => Promise<ReadonlySet<string>>
-  /** Called before a directory is initialized. @throws if the feature level does not allow it */
-  readonly beforeAdd: () => Promise<void>
   readonly logger: BrokerLogger
   /** Called if another process takes over a directory. */
   readonly onFatal: (error: Error) => void
@@ -153,7 +151,6 @@ export class LogDirManager {
       ({ id, lost }) => !lost && used.has(id) && settings.lostLogDirs.includes(id),
     )
     const unchecked = isReplicated ? await checkLostDirs(declared, findLosses, logger) : []
-    if (plan.fresh.length > 0) await this.options.beforeAdd()
 
     const found: LogDirRecord[] = []
     const missing = [...plan.missing]

@@ -15,7 +15,6 @@ import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
 import type { HistoryWindow } from '../engine/undo/history-window.ts'
 import type { BackgroundTasks } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
-import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
 import { Headroom } from './cleaner/headroom.ts'
 import { SparseSegments } from './cleaner/sparse-segments.ts'
@@ -41,8 +40,6 @@ export interface MaintenanceDependencies extends TaskContext {
   readonly window: HistoryWindow
   readonly logOperations: LogOperations
   readonly backlogBytes: () => number
-  /** Whether this broker is the maintenance leader and all brokers can read the cleaner's commands. */
-  readonly canClean: () => boolean
 }
 
 /** The cleaner appends too, so it pauses only for clients whose writes queue. This backlog is normal under load. */
@@ -59,7 +56,7 @@ export class Maintenance {
 
   constructor(options: BrokerOptions, settings: BrokerSettings, deps: MaintenanceDependencies) {
     const { clock, log, logger } = options
-    const { backlogBytes, canClean, tasks, liveBatches, logOperations, machine, trimmer } = deps
+    const { backlogBytes, tasks, liveBatches, logOperations, machine, trimmer } = deps
     const pacer = options.dataDir?.pacer ?? new DiskPacer(clock)
     const createThrottle = (): Throttle =>
       pacer.throttle(
@@ -88,7 +85,7 @@ export class Maintenance {
       throttle: createThrottle(),
       keyBytesMax: settings.logCleanerDedupeBufferSize,
       tailBytes: settings.logCleanerTailBytes,
-      isLeader: canClean,
+      isLeader: deps.isLeader,
       whileDurable: work => logOperations.whileDurable(work),
       eraseIntervalMs: settings.logEraseIntervalMs,
       trim: before => trimmer.trim(before, false),
@@ -106,7 +103,7 @@ export class Maintenance {
     this.merger = new BlockMerger({
       ...common,
       applied: () => machine.applied,
-      isLeader: () => deps.isLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
+      isLeader: () => deps.isLeader() && !headroom.isLow,
       isTiered: segment => this.tiering?.hasMoved(segment) === true,
       isRetained: async ({ start, end = Number.POSITIVE_INFINITY }, ageMs, signal) => {
         if (isExpiring(machine.topics.byId.values(), settings.logRetentionMs, ageMs)) return false
@@ -126,7 +123,7 @@ export class Maintenance {
       get afterBytes() {
         return deps.space.gate.isFull ? 0 : settings.tierAfterBytes
       },
-      isLeader: canClean,
+      isLeader: deps.isLeader,
       isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
       // What only the history window keeps is tiered too.

@@ -12,7 +12,7 @@ import {
 import type { BrokerSettings } from '../engine/broker-options.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
 import type { RetainedPartition } from '../state/commands.ts'
-import { integrityLevel, longRunLevel, safeDefaultsLevel } from '../state/feature-level.ts'
+import { safeDefaultsLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import type { TaskContext } from './task-context.ts'
@@ -134,13 +134,6 @@ export class Retention {
             unfinished,
           )
           if (from <= start) break
-          // Older brokers would count the downtime, so they get the result instead.
-          if (defaults.downtime !== undefined && machine.level < longRunLevel) {
-            const target = { topicId: topic.id, partition: partition.partition }
-            await this.options.propose({ type: 'deleteRecords', ...target, before: from })
-            hasMore = partition.start > start
-            continue
-          }
           const target = [topic.id, partition.partition] as const
           due.push(unfinished === Infinity ? target : [...target, unfinished])
           budget -= batches + Math.ceil(batchesMax * partitionCost)
@@ -172,9 +165,8 @@ export class Retention {
     partitions: readonly RetainedPartition[],
     batchesMax: number,
   ): Promise<void> {
-    const { machine, clock, propose } = this.options
-    const bound = machine.level >= integrityLevel ? { batchesMax } : {}
-    await propose({ type: 'retain', partitions, ...this.defaults, ...bound })
+    const { clock, propose } = this.options
+    await propose({ type: 'retain', partitions, ...this.defaults, batchesMax })
     await clock.sleep(0)
   }
 }

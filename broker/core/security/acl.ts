@@ -64,7 +64,7 @@ export function bindingKey(binding: AclBinding): string {
   return fields.join(' ')
 }
 
-/** Whether brokers below feature level 18 can store and enforce the binding. */
+/** Whether releases before 0.7.0 could have stored the binding. Its key and its state hash keep their form. */
 export function isLegacyBinding(binding: AclBinding): boolean {
   const { resource, name, operation, host, separate } = binding
   if (host !== undefined || separate !== undefined) return false

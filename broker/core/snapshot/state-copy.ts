@@ -65,8 +65,8 @@ export interface StateCopy {
   readonly time: number
   readonly nextProducerId: number
   /**
-   * How long the oldest open transaction has been open, ms. Nonzero only below `integrityLevel`, where partitions end
-   * at their last stable offset.
+   * How long the oldest open transaction has been open, ms. Nonzero only for a state from before release 0.3.0,
+   * whose partitions end at their last stable offset.
    */
   readonly openForMs: number
   /** Sorted by id, so that the order is the same on all brokers. */

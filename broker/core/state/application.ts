@@ -6,6 +6,7 @@
 
 import type { ByteCache } from '../../../loglets/cache/byte-cache.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
+import type { ApplyFlags } from './apply-flags.ts'
 import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
@@ -36,8 +37,8 @@ export interface StateApplication<M extends ApplicationMachine = ApplicationMach
 export interface CommandDefinition {
   /** From 128 to 255. It never changes. */
   readonly code: number
-  /** The feature level that added it. */
-  readonly level: number
+  /** The feature level that it needs, if the previous release lacks it. */
+  readonly level?: number
   /** Its changes to rows then need no undo, which makes them cheaper. */
   readonly isNeverRejected?: true
 }
@@ -60,8 +61,8 @@ export interface ApplicationHost {
   ): { readonly delivered: number; readonly from: number; readonly to: number }
   /** See `ReplayMachine.open`. */
   openReplayTopic(group: string, source: TopicState, context: ApplyContext): Outcome
-  /** The log's finalized feature level. */
-  level(): number
+  /** The rules of apply at the log's current position. */
+  flags(): ApplyFlags
   /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */
   isHeld(time: number): boolean
   /** Log time, and what waits because of a jump of the clock. */
@@ -122,7 +123,7 @@ export interface ApplicationMachine {
   limits?(): readonly LimitUsage[]
   /** The heap that brokers keep for its rows, such as timers (heap-size.ts). Apply must not read it. */
   readonly heapBytes?: number
-  /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
+  /** Log positions were lost, with any commands of this application. */
   lost?(): void
   /** The log is a copy, whose original may or may not have continued. */
   copied?(): void
@@ -200,7 +201,7 @@ export function isTopicChange(command: ParsedCommand): command is ConfigChange {
   return topicChangeTypes.has(command.type)
 }
 
-/** For an application whose state is derived from records. Hooks are called from `applicationsLevel` on. */
+/** For an application whose state is derived from records. */
 export interface TopicHooks<Opened = unknown> {
   /** Must not change during the life of a topic. */
   owns(topic: TopicState): boolean

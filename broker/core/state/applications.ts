@@ -18,6 +18,7 @@ import {
   type TopicHooks,
   type TopicRules,
 } from './application.ts'
+import type { ApplyFlags } from './apply-flags.ts'
 import type {
   ApplicationCommand,
   Command,
@@ -30,7 +31,6 @@ import type {
 import { type ApplyContext, type Outcome, type Rejection, rejected } from './decisions.ts'
 import type { SummarizedBatch } from './entry/batch-summary.ts'
 import { EntryFormatError, firstApplicationCode } from './entry/command-format.ts'
-import { applicationsLevel } from './feature-level.ts'
 import type { ReplayMachine } from './replay-machine.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { ShareMachine } from './share/share-machine.ts'
@@ -54,7 +54,7 @@ export interface ApplicationsDependencies {
   readonly store: StateStore
   readonly shares: ShareMachine
   readonly replays: ReplayMachine
-  readonly level: () => number
+  readonly flags: () => ApplyFlags
 }
 
 interface CommandSpec extends CommandDefinition {
@@ -122,7 +122,7 @@ export class Applications {
       shares: this.deps.shares.registry,
       skipRecords: (...range) => this.deps.shares.skip(...range),
       openReplayTopic: (...target) => this.deps.replays.open(...target),
-      level: this.deps.level,
+      flags: this.deps.flags,
       createCache: (name, bytes) =>
         new ByteCache({ pool: this.deps.caches, name, bytesMax: scaleToMemoryLimit(bytes) }),
       machine: other => this.machineOf(other),
@@ -281,9 +281,8 @@ export class Applications {
 
   lost(): void {
     this.hasChanges = true
-    for (const application of this.list)
-      if (Object.values(application.commands).some(({ level }) => level <= this.deps.level()))
-        this.machineOf(application).lost?.()
+    if (!this.deps.flags().reportsLosses) return
+    for (const application of this.list) this.machineOf(application).lost?.()
   }
 
   copied(): void {
@@ -327,10 +326,10 @@ export class Applications {
   }
 
   private get isEnabled(): boolean {
-    return this.deps.level() >= applicationsLevel
+    return this.deps.flags().runsTopicHooks
   }
 
-  /** Whether an application owns the topic. Never true below `applicationsLevel`. */
+  /** Whether an application owns the topic. */
   isOwned(topicId: number): boolean {
     const topic = this.deps.topics.byId.get(topicId)
     return topic !== undefined && this.ownerOf(topic) !== undefined

@@ -2,8 +2,8 @@
 // Below the trim point, the state cannot be rebuilt from the log. A trim therefore needs a verified checkpoint at or
 // after the trim point, and the previous checkpoint is kept too.
 //
-// This file verifies, restores and removes checkpoints of both formats: single files (checkpoints/full-file.ts) and
-// manifests of shared data files (checkpoints/incremental.ts).
+// This file verifies, restores and removes checkpoints of both formats: manifests of shared data files
+// (checkpoints/incremental.ts), and single files (old-formats/full-checkpoint.ts).
 
 import { keptCheckpoints } from '../../../loglets/checkpoint-record.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
@@ -18,34 +18,15 @@ import {
   readFile,
   writeVerified,
 } from './checkpoints/files.ts'
-import { encodeFullFile, readFullFile } from './checkpoints/full-file.ts'
 import { readManifest, sizeOf } from './checkpoints/manifest.ts'
 import { rowsPerPage } from './checkpoints/scan.ts'
+import { readFullFile } from './old-formats/full-checkpoint.ts'
 import { metaKey } from './store/keys.ts'
 import { encodedSizeOf } from './store/op-codec.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
 
 /** A restore commits its rows when they reach this size. */
 const restoreCommitBytes = 4 << 20
-
-/**
- * Writes and verifies a format 1 checkpoint of the store, which MUST NOT change until this resolves.
- * @returns the file size
- */
-export async function writeCheckpoint(
-  disk: Disk,
-  dir: string,
-  store: StateStore,
-  applied: number,
-): Promise<number> {
-  await disk.mkdir(dir)
-  const path = `${dir}/${checkpointName(applied)}`
-  const verify = async (path: string): Promise<boolean> =>
-    (await readFullFile(disk, path)) === applied
-  const size = await writeVerified(disk, path, encodeFullFile(store, applied), verify)
-  await disk.syncDir(dir)
-  return size
-}
 
 /** Whether the file and the data files that it names are a complete checkpoint at that position. Reads all of them. */
 export async function isCheckpoint(

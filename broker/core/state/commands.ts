@@ -110,7 +110,7 @@ export type RetainedPartition = readonly [
 ]
 
 export type Command<B extends SummarizedBatch = WholeBatch> = CommandFields<B> & {
-  /** Not for a `produce`, or a `publish` without conditions. It is dropped below `historyLevel`. */
+  /** Not for a `produce`, or a `publish` without conditions. */
   readonly event?: EventNote
 }
 
@@ -205,9 +205,8 @@ type CommandFields<B extends SummarizedBatch> =
       readonly partitions: readonly RetainedPartition[]
       readonly ms: number
       readonly bytes: number
-      /** Limit on the batches deleted across all partitions. Requires feature level 12. */
+      /** Limit on the batches deleted across all partitions. */
       readonly batchesMax?: number
-      /** Requires feature level 24. */
       readonly downtime?: Downtime
       /** The times that the proposer's settings have, for brokers that lack them. Requires `safeDefaultsLevel`. */
       readonly chosen?: RetentionTimes
@@ -277,7 +276,7 @@ export interface EntryHeader {
   readonly sequence: number
   /** The proposer's wall clock, ms. */
   readonly stamp: number
-  /** Consumer groups are rebalanced once for all commands of the entry; see `batchesRebalances`. */
+  /** Consumer groups are rebalanced once for all commands of the entry; see `defersRebalances`. */
   readonly together?: boolean
 }
 

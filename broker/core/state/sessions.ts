@@ -7,9 +7,10 @@
 
 import { joinBytes } from '../../../wire/bytes/join-bytes.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
+import { firstFeatureLevel } from '../host/release-level.ts'
+import type { ApplyFlags } from './apply-flags.ts'
 import type { Command, ParsedEntry } from './commands.ts'
 import { parseEntry } from './entry/entry.ts'
-import { firstFeatureLevel, longRunLevel } from './feature-level.ts'
 import type { Steps } from './steps.ts'
 import { prefixRange, sessionKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
@@ -144,13 +145,12 @@ export class Sessions {
   }
 
   /** Returns the session if the entry can take effect now. Holds back early entries, and drops duplicates. */
-  admit(lsn: number, entry: ParsedEntry, level: number): Session | undefined {
+  admit(lsn: number, entry: ParsedEntry, flags: ApplyFlags): Session | undefined {
     const session = this.live.get(entry.header.session)
     if (session === undefined) return undefined
     const { sequence, stamp } = entry.header
-    // A duplicate may be from before a correction of the time.
-    const counts = session.stamp !== noStamp && (sequence >= session.next || level < longRunLevel)
-    if (counts) session.stamp = Math.max(session.stamp, stamp)
+    const isIgnored = sequence < session.next && flags.ignoresDuplicateStamps
+    if (session.stamp !== noStamp && !isIgnored) session.stamp = Math.max(session.stamp, stamp)
     this.dirty.add(session.id)
     if (sequence === session.next) return session
     if (sequence > session.next && !session.held.has(sequence))

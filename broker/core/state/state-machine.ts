@@ -12,6 +12,7 @@ import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { StateApplication, TopicRules } from './application.ts'
 import { Applications } from './applications.ts'
+import { type ApplyFlags, applyFlagsAt, baseLevel } from './apply-flags.ts'
 import type { Command, Decision, LocatedCommand, ParsedEntry } from './commands.ts'
 import { coordinatorOf } from './coordinator.ts'
 import {
@@ -22,15 +23,7 @@ import {
   rejected,
   wrongGroupKind,
 } from './decisions.ts'
-import {
-  baseLevel,
-  compactStateLevel,
-  errorDetailsLevel,
-  featureLevel,
-  integrityLevel,
-  longRunLevel,
-  safeDefaultsLevel,
-} from './feature-level.ts'
+import { featureLevel } from './feature-level.ts'
 import { isShareGroupName } from './group-kind.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
 import type { Coordinated, GroupCommand } from './groups/commands.ts'
@@ -141,27 +134,29 @@ export class StateMachine {
   /** Takes effect after the current entry, so that each position has one time. */
   private pendingCorrection: CorrectTime | undefined
   private finalized: number = baseLevel
+  private flags: ApplyFlags
+  private readonly flagsAt: typeof applyFlagsAt
 
-  /** Loads the state from the store. */
+  /** Loads the state from the store. Only tests replace `flagsAt`. */
   constructor(
     store: StateStore,
     registered: readonly StateApplication[] = [],
     caches = new CachePool(),
+    flagsAt = applyFlagsAt,
   ) {
+    this.flagsAt = flagsAt
+    this.flags = flagsAt(baseLevel)
     const { hash, touched } = this
+    const flags = (): ApplyFlags => this.flags
     const statusOf = registered.find(application => application.statusOf)?.statusOf
-    const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
+    const topics = new TopicRegistry(store, statusOf)
     this.history = new History(store)
     const producers = new Producers(store, this.history)
-    const groups = new GroupMachine(
-      new GroupRegistry(store),
-      topics,
-      hash,
-      () => this.level,
-      () => this.history.findRecoveryId(topics.restores.size > 0),
+    const groups = new GroupMachine(new GroupRegistry(store), topics, hash, flags, () =>
+      this.history.findRecoveryId(topics.restores.size > 0),
     )
     const rules = (): readonly TopicRules[] => this.applications.rules
-    const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)
+    const shares = new ShareMachine(new ShareRegistry(store), topics, hash, flags, rules)
     this.replays = new ReplayMachine({ topics, groups, shares, hash })
     const applications = new Applications(registered, {
       replays: this.replays,
@@ -173,7 +168,7 @@ export class StateMachine {
       touched,
       isHeld: time => this.restores.holds.isActive(time),
       time: () => this.time,
-      level: () => this.level,
+      flags,
     })
     const common = { topics, producers, groups, shares, applications, hash, touched }
     this.applications = applications
@@ -198,7 +193,7 @@ export class StateMachine {
     const transactions = new TransactionMachine(store, {
       ...common,
       producerMachine,
-      level: () => this.level,
+      flags,
     })
     this.transactions = transactions
     this.appendMachine = new AppendMachine({ ...common, transactions })
@@ -219,7 +214,7 @@ export class StateMachine {
   private load(row: Frame): void {
     const level = row.version === unfinalizedVersion ? baseLevel : (row.version as number)
     if (!(level >= baseLevel && level <= featureLevel)) throw newerState(level)
-    this.finalized = level
+    this.setLevel(level)
     this.appliedLsn = row.applied as number
     this.time.load(row)
     // Absent in older states. It is then set when this broker opens its session.
@@ -242,7 +237,7 @@ export class StateMachine {
     if (row.logBytes === undefined) this.topics.indexAllLocations()
     this.producers.load()
     this.transactions.load(row.nextTransaction as number | undefined)
-    if (this.finalized >= integrityLevel)
+    if (this.flags.recordsTransactionEnds)
       this.transactions.history.endsFrom = (row.endsFrom as number | undefined) ?? this.appliedLsn
     this.sessions.load()
     this.groups.registry.load()
@@ -262,7 +257,7 @@ export class StateMachine {
     return this.appliedLsn
   }
 
-  /** The log's finalized feature level, which gates apply rules that changed between releases. */
+  /** The log's finalized feature level. */
   get level(): number {
     return this.finalized
   }
@@ -326,7 +321,7 @@ export class StateMachine {
     if (this.isApplying) throw new Error(`entry ${this.appliedLsn - 1} is only partly applied`)
     const ops: StoreOp[] = []
     const batches = yield* this.topics.takeChanges(ops)
-    const lanes = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
+    const lanes = yield* this.producers.takeChanges(ops)
     const pending = [batches, lanes, ...(yield* this.transactions.takeChanges(ops))]
     pending.push(...this.applications.takeChanges())
     yield* this.sessions.takeChanges(ops)
@@ -355,15 +350,13 @@ export class StateMachine {
         nextAclId: this.security.registry.nextAclId,
         logBytes: this.meter.total,
         ...(this.meter.trimPoint > 0 && { trimPoint: this.meter.trimPoint }),
-        ...(this.finalized >= safeDefaultsLevel && {
+        ...(this.flags.storesDeletionState && {
           deletedAt: this.meter.deletedAt,
           longRetention: this.topics.longRetention,
         }),
         ...(this.topics.firstOffset > 0 && { firstOffset: this.topics.firstOffset }),
         holds: this.restores.holds.rows(),
-        ...(this.finalized >= integrityLevel
-          ? { endsFrom: this.transactions.history.endsFrom }
-          : {}),
+        ...(this.flags.recordsTransactionEnds && { endsFrom: this.transactions.history.endsFrom }),
       }),
     })
     const applied = this.appliedLsn
@@ -382,7 +375,7 @@ export class StateMachine {
 
   private skipLost(loss: Loss, to: number): void {
     this.expectPosition(loss.from)
-    applyLoss(this.recoveryParts, loss, this.time.now, this.level)
+    applyLoss(this.recoveryParts, loss, this.time.now, this.flags)
     this.sessions.closeAll()
     this.sessions.term = loss.from
     this.hash.string('lost')
@@ -405,7 +398,7 @@ export class StateMachine {
       if (next.type === 'reportClock') this.time.report(session, next, stamp)
       else if (next.type === 'correctTime' && next.epoch === epoch) this.correctTime(next, lsn)
     }
-    if (this.level >= longRunLevel && this.time.now > 0) this.time.tick()
+    if (this.flags.ticksAtOpen && this.time.now > 0) this.time.tick()
     this.time.advance(session)
     // If this is the only session, no broker was running until now.
     if (this.sessions.live.size === 1) this.groups.restartTimeouts(this.time.now)
@@ -416,7 +409,7 @@ export class StateMachine {
       if (next.type === 'finalizeLevel') this.finalize(next.level)
       else if (next.type === 'beginTimeline') beginTimeline(this.recoveryParts, next, context)
     }
-    // Its broker has encoded the entry before it learned of `timelinesLevel`.
+    // Its broker has encoded the entry before it learned that the log has timelines.
     if (this.history.pendingLosses.length > 0) {
       const defaults = {
         seed: this.history.logId,
@@ -430,19 +423,24 @@ export class StateMachine {
   }
 
   private admit(lsn: number, entry: ParsedEntry): ApplyResult {
-    const session = this.sessions.admit(lsn, entry, this.level)
+    const session = this.sessions.admit(lsn, entry, this.flags)
     return session === undefined ? noEffect : { applied: this.drain(session, lsn, entry) }
   }
 
+  private setLevel(level: number): void {
+    this.finalized = level
+    this.flags = this.flagsAt(level)
+  }
+
   private finalize(level: number): void {
-    if (this.finalized < integrityLevel && level >= integrityLevel)
+    const before = this.flags
+    const isNew = this.finalized === baseLevel && this.topics.byId.size === 0
+    this.setLevel(Math.max(this.finalized, level))
+    if (this.flags.recordsTransactionEnds && !before.recordsTransactionEnds)
       this.transactions.history.endsFrom = this.appliedLsn
     // Earlier releases did not store it, so all brokers assume the worst at the same position.
-    if (this.finalized < safeDefaultsLevel && level >= safeDefaultsLevel) {
-      const isNew = this.finalized === baseLevel && this.topics.byId.size === 0
+    if (this.flags.storesDeletionState && !before.storesDeletionState)
       this.meter.deletedAt = isNew ? -1 : this.appliedLsn - 1
-    }
-    this.finalized = Math.max(this.finalized, level)
     this.hash.number(this.finalized)
   }
 
@@ -492,7 +490,7 @@ export class StateMachine {
               this.perform(located, context),
             )
       // Not for a retry: its stored decision may come from a release whose details were never compared.
-      if (!first.ok && this.finalized >= errorDetailsLevel) this.hash.fields(first.details)
+      if (!first.ok && this.flags.hashesErrorDetails) this.hash.fields(first.details)
       return first
     })
     if (decision.ok) {

@@ -7,7 +7,6 @@ import {
   describeAcls as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
 import type { AclBinding, AclFilter } from '../../core/security/acl.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import { bindingsOf, type FoldedAcl, foldBindings, type KafkaAcl, matchesFilter } from '../acls.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { securityErrorFields } from '../security-errors.ts'
@@ -45,7 +44,7 @@ export const createAcls = defineHandler({
     for (const acl of acls)
       try {
         await ctx.run('createAcls', {
-          bindings: bindingsOf(acl, ctx.context.broker.levels.has(kafka4Level)),
+          bindings: bindingsOf(acl),
         })
         results.push({ errorCode: 0 })
       } catch (error) {
@@ -67,7 +66,7 @@ export const deleteAcls = defineHandler({
         const found = (await allAcls(ctx)).filter(([acl]) => matchesFilter(filter, acl))
         for (const [, bindings] of found)
           for (const binding of bindings)
-            await ctx.run('deleteAcls', { filter: exactFilter(ctx, binding) })
+            await ctx.run('deleteAcls', { filter: exactFilter(binding) })
         results.push({ errorCode: 0, acls: found.map(([acl]) => acl) })
       } catch (error) {
         results.push(securityErrorFields(ctx, error))
@@ -78,6 +77,6 @@ export const deleteAcls = defineHandler({
 })
 
 /** Selects a binding, but not one that differs only in `separate`. */
-function exactFilter({ context }: RequestContext, binding: AclBinding): AclFilter {
-  return context.broker.levels.has(kafka4Level) ? { separate: false, ...binding } : binding
+function exactFilter(binding: AclBinding): AclFilter {
+  return { separate: false, ...binding }
 }

@@ -1,7 +1,6 @@
 // The config resource GROUP, for the handlers in configs.ts.
 
 import { configSources } from '../../../wire/kafka/messages/configs.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import {
   checkGroupConfig,
   checkHeartbeatIntervals,
@@ -65,7 +64,6 @@ export async function alterGroupConfigs(
     checkGroupConfig(config)
     const kept = Object.entries(before).filter(([name]) => !remove.includes(name))
     checkHeartbeatIntervals({ ...Object.fromEntries(kept), ...config }, settings)
-    broker.levels.require('a group config', kafka4Level)
     const event = eventBy(caller, 'alterGroup')
     if (!dryRun)
       await proposeOrThrow(context, { type: 'alterGroupConfig', group, config, remove, event })

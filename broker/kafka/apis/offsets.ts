@@ -7,7 +7,6 @@ import {
   offsetFetch as fetchApi,
 } from '../../../wire/kafka/messages/offsets.ts'
 import type { Command } from '../../core/state/commands.ts'
-import { integrityLevel } from '../../core/state/feature-level.ts'
 import { offsetMetadataLengthMax, offsetsPerCommitMax } from '../../core/state/group-limits.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed, type Group, isConsumerGroup } from '../../core/state/groups/group.ts'
@@ -20,7 +19,6 @@ import { defineHandler, type RequestContext, reportError } from '../api-handler.
 import { partitionErrors } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import { commitAtOldLevel } from './legacy-commit.ts'
 
 type Commit = RequestOf<typeof commitApi>
 type CommittedTopic = ResponseOf<typeof commitApi>['topics'][number]
@@ -34,17 +32,8 @@ export const offsetCommit = defineHandler({
   versions: [2, 9],
   category: 'group',
   async handle(ctx, request) {
-    const { broker } = ctx.context
-    const group = broker.group(request.groupId)
-    const member = group?.members.get(request.memberId)
+    const member = ctx.context.broker.group(request.groupId)?.members.get(request.memberId)
     const isConsumer = member !== undefined && member.isClassic !== true
-    if (group !== undefined && isConsumer && !broker.levels.has(integrityLevel)) {
-      ctx.caller.access?.require('group', request.groupId, 'read')
-      ctx.groups.assertCoordinator(request.groupId)
-      const rows: ClassicOffset[] = []
-      const topics = await allSliced(request.topics, topic => checkTopic(ctx, topic, rows))
-      return commitAtOldLevel(ctx, request, group, topics, rows)
-    }
     // Kafka resets offsets with a commit from outside the group. Only its default client id tells it from a consumer's.
     const isReset = request.memberId === '' && ctx.clientId.startsWith('adminclient-')
     const note = isReset && { event: eventBy(ctx.caller, 'resetGroup') }

@@ -8,7 +8,6 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import {
   kafkaIdLengthMax,
   rebalanceTimeoutMsMax,
@@ -102,8 +101,8 @@ export class ConsumerMembers {
       throw new ApiError(kafkaError.fencedMemberEpoch, `${memberId} has left: join again`)
     const isAttachedHere =
       this.sessions.get(groupId, member) !== undefined && member.session !== undefined
-    // It joined during a rolling upgrade.
-    const lacksClient = member.client === undefined && ctx.context.broker.levels.has(kafka4Level)
+    // It joined before release 0.7.0.
+    const lacksClient = member.client === undefined
     const subscriptionChanged =
       (topics !== null && topics.join() !== member.topics.join()) ||
       (subscribedTopicRegex !== null && subscribedTopicRegex !== (member.pattern ?? ''))

@@ -5,9 +5,7 @@
 // loads the group from the log without a rebalance.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { isLegacyGroupName } from '../../../wire/group-name.ts'
 import { proposeWithRetry } from '../../core/host/background-proposals.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import { type ClassicArrangement, rowOf } from '../../core/state/groups/classic.ts'
 import type { GroupCommand } from '../../core/state/groups/commands.ts'
 import type { Group } from '../../core/state/groups/group.ts'
@@ -110,11 +108,8 @@ export class GroupCoordinator {
 
   /** @throws NOT_COORDINATOR, INVALID_GROUP */
   assertCoordinator(name: string): void {
-    if (!isLegacyGroupName(name)) {
-      // Old clients without a `group.id` commit their offsets under the empty name.
-      if (name !== '') checkGroupName(name)
-      this.context.broker.levels.require('this group name', kafka4Level)
-    }
+    // Old clients without a `group.id` commit their offsets under the empty name.
+    if (name !== '') checkGroupName(name)
     this.syncTerm()
     if (this.coordinates(name)) return
     throw new LogloomError('NOT_COORDINATOR', `another broker coordinates group ${name}`, {
@@ -138,8 +133,7 @@ export class GroupCoordinator {
   unloadIfUpgraded(name: string): Group | undefined {
     const { broker } = this.context
     const group = broker.group(name)
-    if (group === undefined || group.members.size === 0 || !broker.levels.has(kafka4Level))
-      return undefined
+    if (group === undefined || group.members.size === 0) return undefined
     const classic = this.loaded.get(name)
     if (classic === undefined) return group
     // The log lists a member that has left until the next rebalance completes.

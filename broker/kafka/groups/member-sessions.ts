@@ -2,13 +2,12 @@
 // heartbeats is removed. Nothing here has to survive a failover: a member's next heartbeat attaches it again.
 
 import { proposeWithRetry } from '../../core/host/background-proposals.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import type { GroupCommand } from '../../core/state/groups/commands.ts'
 import type { Group, Member } from '../../core/state/groups/group.ts'
 import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch.ts'
 import type { MemberView } from '../../core/state/groups/member-view.ts'
 import type { ClusterContext, GroupContext } from '../../service/context.ts'
-import { clientFields } from '../../service/groups/groups.ts'
+import { memberClient } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import type { KafkaCaller } from '../caller.ts'
 import { ApiError, kafkaError } from '../errors.ts'
@@ -69,7 +68,7 @@ export class MemberSessions {
     const { result = {} } = await proposeOrThrow(this.context, {
       type: 'joinGroup',
       ...fields,
-      ...clientFields(this.context, sender.clientId, sender.caller.address),
+      client: memberClient(sender.clientId, sender.caller.address),
       readsAtOnce: true,
     }).finally(() => this.joining.delete(fields))
     this.end(group, memberId)
@@ -142,11 +141,10 @@ export class MemberSessions {
   /** A static member that leaves temporarily keeps its partitions until its session times out. */
   async leave(group: string, member: Member, isTemporary = false): Promise<void> {
     const { attachment, id: memberId } = member
-    const mark = this.context.broker.levels.has(kafka4Level) ? ({ hasLeft: true } as const) : {}
     await proposeOrThrow(
       this.context,
       isTemporary
-        ? { type: 'detachMember', group, memberId, attachment, ...mark }
+        ? { type: 'detachMember', group, memberId, attachment, hasLeft: true }
         : { type: 'leaveGroup', group, memberId },
     )
     // If the proposal fails, the session timeout still removes the member.

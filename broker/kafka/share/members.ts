@@ -5,7 +5,6 @@
 
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareGroupHeartbeat } from '../../../wire/kafka/messages/share.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import { topicsPerMemberMax } from '../../core/state/group-limits.ts'
 import type { HandlerContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
@@ -94,7 +93,6 @@ export class ShareMembers {
     checkRequest(request)
     for (const topic of subscribedTopicNames ?? [])
       caller.access?.require('topic', topic, 'describe')
-    context.broker.levels.require('a share group', kafka4Level)
     // The group or its topics may just have been created through another broker.
     if (subscribedTopicNames !== null || !this.groups.has(groupId)) await context.broker.fresh()
     if (memberEpoch !== joinEpoch) this.checkMember(context, request)

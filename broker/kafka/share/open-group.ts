@@ -4,7 +4,6 @@
 // The group keeps the delivery limit and the dead records that SDK workers have configured.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
 import type { ShareCommand } from '../../core/state/share/commands.ts'
 import type { ShareGroup } from '../../core/state/share/share-group.ts'
@@ -55,6 +54,6 @@ async function open(context: HandlerContext, name: string, start: Start): Promis
     deliveryCountLimit: group?.deliveryCountLimit ?? deliveryCountLimitDefault,
     keepsDead: group?.keepsDead ?? false,
     // An SDK worker may open the group concurrently.
-    ...(broker.levels.has(kafka4Level) && { keepsRules: true }),
+    keepsRules: true,
   })
 }

@@ -11,7 +11,6 @@ import { advise, type Candidate, listCandidates } from '../../core/load/bottlene
 import { findMeasuredGain, measurementAgeMsMax } from '../../core/load/bottleneck/measured-gain.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { clusterName } from '../../core/security/grant.ts'
-import { historyLevel } from '../../core/state/feature-level.ts'
 import type { AdminContext, ClusterChanges, ClusterContext, OpHandler } from '../context.ts'
 import { abortIfLost } from '../lost-transactions.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
@@ -163,7 +162,7 @@ export const trimLog: OpHandler<'trimLog', ClusterContext & AdminContext> = asyn
 ) => {
   const { lsn, force = false, cutHistory = false } = request
   // Without `force`, no record is deleted.
-  if (force && broker.levels.has(historyLevel)) {
+  if (force) {
     await broker.fresh()
     const event = eventBy(caller, 'trimLog', { count: lsn })
     if (lsn <= broker.applied) await broker.propose({ type: 'recordEvent', event })

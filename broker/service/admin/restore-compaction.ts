@@ -4,7 +4,6 @@
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Command } from '../../core/state/commands.ts'
-import { integrityLevel } from '../../core/state/feature-level.ts'
 import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
 import { compactedEnd, type TopicState } from '../../core/state/topics/topics.ts'
 import type { HandlerContext } from '../context.ts'
@@ -18,7 +17,6 @@ export async function restoreCompactedEnds(
   topic: TopicState,
   ends: readonly number[],
 ): Promise<void> {
-  if (!context.broker.levels.has(integrityLevel)) return
   const install = async (command: Command): Promise<boolean> =>
     (await proposeOrThrow(context, command)).result?.['installed'] === true
   await forEachConcurrent(topic.partitions, proposalsInFlightMax, async state => {

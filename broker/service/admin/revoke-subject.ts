@@ -11,7 +11,6 @@ import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { checkPrincipal } from '../../core/security/principal-name.ts'
 import { mintedTokenLifetimeMsMax } from '../../core/security/scoped-tokens.ts'
 import { checkSubject, isMinter, jwtMinter } from '../../core/security/subject.ts'
-import { subjectsLevel } from '../../core/state/feature-level.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { HandlerContext, OpHandler } from '../context.ts'
 import { rejectionError } from '../propose.ts'
@@ -23,14 +22,13 @@ const jwtLifetimeMsMax = 3650 * 86_400_000
 /** Well below the default timeout of a request. */
 const waitMsMax = 10_000
 
-/** @throws AUTHORIZATION_FAILED, INVALID_REQUEST, LIMIT_EXCEEDED, UNSUPPORTED_VERSION */
+/** @throws AUTHORIZATION_FAILED, INVALID_REQUEST, LIMIT_EXCEEDED */
 export const revokeSubject: OpHandler<'revokeSubject'> = async (context, request, caller, call) => {
   const { broker, settings } = context
   const minter = authorizeMinter(context, request, caller)
   const subject = checkSubject(request.subject)
   const isJwt = minter === jwtMinter
   const lifetimeMs = tokenLifetimeMs(isJwt, request)
-  broker.levels.require('revokeSubject', subjectsLevel)
   const { clientTime, wait } = broker.clockGuard
   const latestIat = Math.floor((clientTime + settings.jwtClockToleranceMs) / 1000)
   const time = isJwt ? (latestIat + 1) * 1000 : Math.floor(Math.max(broker.now, clientTime))

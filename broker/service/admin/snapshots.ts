@@ -5,11 +5,7 @@
 import { runEvery } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import {
-  isInternalTopicName,
-  isManagedTopicName,
-  isReplayTopicName,
-} from '../../../wire/topic-name.ts'
+import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
 import { isChosen } from '../../core/config/retention-defaults.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { chunkTypes } from '../../core/snapshot/format.ts'
@@ -28,12 +24,7 @@ import {
   parseTopics,
   RowsError,
 } from '../../core/snapshot/rows.ts'
-import {
-  consumerFailuresLevel,
-  internalTopicsLevel,
-  safeDefaultsLevel,
-  timelinesLevel,
-} from '../../core/state/feature-level.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
 import { lostProducerIds } from '../../core/state/history/recover.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/commands.ts'
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
@@ -45,7 +36,6 @@ import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import type { RestoreBatchesRequest, RestoreTopicRequest } from '../requests.ts'
 import { checkTopicChange, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
 import { checkPartitions } from '../write/produce.ts'
-import { topicBatchBytesMax } from '../write/record-limits.ts'
 import { restoreCompactedEnds } from './restore-compaction.ts'
 import { topicConfigOf } from './topic-config.ts'
 
@@ -189,10 +179,7 @@ export function checkTopicRow(
   const isInternal = isInternalTopicName(row.topic)
   const isManaged = isInternal || isManagedTopicName(row.topic)
   const config = isManaged ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
-  if (isReplayTopicName(row.topic))
-    context.broker.levels.require('a replay topic', consumerFailuresLevel)
-  if (isInternal) context.broker.levels.require('an internal topic', internalTopicsLevel)
-  else checkPartitions(context, row.ranges.length)
+  if (!isInternal) checkPartitions(context, row.ranges.length)
   const command = {
     type: 'restoreTopic',
     restore,
@@ -216,7 +203,7 @@ export async function restoreBatches(
   const known = context.broker.restoredTopics(restore).get(index)
   const hooks = known && hooksOf(context, known)
   // An application may have stored its batches decompressed, and applies its own limit.
-  const bytesMax = hooks === undefined ? topicBatchBytesMax(context) : request.items.length
+  const bytesMax = hooks === undefined ? context.settings.topicBatchBytesMax : request.items.length
   const items = parseOrReject(() => parseItems(request.items, bytesMax))
   const last = items.at(-1)
   if (last === undefined) throw invalid('items', 'is empty')
@@ -327,16 +314,12 @@ async function withTopicId(
   return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
 }
 
-/** @returns the field for a command or a response @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
-function checkOffsetJump(
-  { broker }: ClusterContext & AdminContext,
-  offsetJump: number | undefined,
-): { readonly offsetJump?: number } {
+/** @returns the field for a command or a response @throws INVALID_REQUEST */
+function checkOffsetJump(offsetJump: number | undefined): { readonly offsetJump?: number } {
   if (offsetJump === undefined) return {}
   if (offsetJump < 1 || offsetJump > lostOffsets) {
     throw invalid('offsetJump', `must be from 1 to ${lostOffsets}, not ${offsetJump}`)
   }
-  broker.levels.require('a restore with an offset jump', timelinesLevel)
   return { offsetJump }
 }
 
@@ -345,7 +328,7 @@ export const finishRestore: OpHandler<'finishRestore', ClusterContext & AdminCon
   { restore, topics, offsetJump, asOfTime, snapshotTime, isPartial },
 ) => {
   checkId(restore, 'restore')
-  const jump = checkOffsetJump(context, offsetJump)
+  const jump = checkOffsetJump(offsetJump)
   const past = asOfTime !== undefined && { asOfTime }
   const extent = offsetJump !== undefined &&
     context.broker.levels.has(safeDefaultsLevel) && {
@@ -415,7 +398,7 @@ export const describeRestore: OpHandler<'describeRestore', ClusterContext & Admi
     ...(!isChosen(context.settings, 'logRetentionMs') && { hasDefaultRetention: true }),
     more: restoredTopics.length > topics.length,
     ...(page !== undefined && { offsetsRetentionMs: context.settings.offsetsRetentionMs }),
-    ...checkOffsetJump(context, offsetJump),
+    ...checkOffsetJump(offsetJump),
   }
 }
 

@@ -16,7 +16,6 @@ import {
   keyIndexSetting,
   type TopicSetting,
 } from '../../core/config/topic-settings.ts'
-import { historyLevel, kafka4Level, keyIndexLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { HandlerContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
@@ -36,11 +35,8 @@ const topicConfigKeys = ({ applications: { topicSettings } }: HandlerContext): s
 const verbatimKeys = /^(max\.compaction\.lag\.ms|message\.timestamp\..*\.ms|segment\.(ms|bytes))$/
 const javaLong = /^-?\d{1,19}$/
 const javaIntMax = 2 ** 31 - 1
-/** Logloom's own boolean settings, with the feature level at which every broker enforces them. */
-const switchLevels: ReadonlyMap<string, number> = new Map([
-  [keyIndexSetting, keyIndexLevel],
-  [deletionProtectionKey, historyLevel],
-])
+/** Logloom's own boolean settings. */
+const switches: ReadonlySet<string> = new Set([keyIndexSetting, deletionProtectionKey])
 
 /** The origin of a config: a native client, a Kafka client, or a snapshot, which may contain all keys and the owner. */
 export type ConfigSource = 'native' | 'kafka' | 'stored'
@@ -81,9 +77,6 @@ export function topicConfigOf(
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
   checkMessageBytes(context.settings, config)
-  for (const [key, level] of switchLevels) {
-    if (key in config) context.broker.levels.require(key, level)
-  }
   return config
 }
 
@@ -140,10 +133,7 @@ export function settingsOf(context: HandlerContext, config: Config): readonly Se
       const setting = { name, value, source, effective: noEffect === undefined }
       if (noEffect !== undefined) return { ...setting, note: `has no effect: ${noEffect}` }
       if (name !== 'max.message.bytes' || Number(value) <= bytesMax) return setting
-      const cause = context.broker.levels.has(kafka4Level)
-        ? '(topicBatchBytesMax)'
-        : 'until all nodes are upgraded'
-      return { ...setting, note: `is limited to ${bytesMax} ${cause}` }
+      return { ...setting, note: `is limited to ${bytesMax} (topicBatchBytesMax)` }
     })
 }
 
@@ -172,7 +162,7 @@ function suggestKeys(context: HandlerContext, key: string): string {
 /** Rejects maps and lists, which could control their own string conversion. @throws INVALID_CONFIG */
 function textOf(key: string, value: unknown): string {
   if (typeof value === 'string') return value.trim()
-  if (typeof value === 'boolean' && switchLevels.has(key)) return String(value)
+  if (typeof value === 'boolean' && switches.has(key)) return String(value)
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   throw new LogloomError('INVALID_CONFIG', `${key}: the value must be a string or a number`, {
     key,

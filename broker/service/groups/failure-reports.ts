@@ -36,7 +36,7 @@ export const describeFailures: OpHandler<
 > = async (context, request, caller) => {
   const group = checkStoredGroupName(context, request.group)
   const replies = await callBrokers(context, verb, { group })
-  // A broker that is down, or runs an earlier release, has no counts.
+  // A broker that is down has no counts.
   const remote = replies.flatMap(reply =>
     reply.status === 'fulfilled' ? ((reply.value?.['failures'] ?? []) as readonly Failure[]) : [],
   )

@@ -5,11 +5,7 @@ import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { CommittedOffset } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
 import { packControl } from '../../core/state/entry/command-writer.ts'
-import {
-  consumerFailuresLevel,
-  kafka4Level,
-  safeDefaultsLevel,
-} from '../../core/state/feature-level.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,
   offsetMetadataLengthMax,
@@ -75,9 +71,8 @@ export async function joinGroup(
     ),
     ...(instanceId === undefined ? {} : { instanceId }),
     ...(pattern === undefined ? {} : { pattern }),
-    ...clientFields(context, caller.name, caller.address),
-    ...(request.replays === true &&
-      context.broker.levels.has(consumerFailuresLevel) && { takesReplays: true as const }),
+    client: memberClient(caller.name, caller.address),
+    ...(request.replays === true && { takesReplays: true as const }),
     ...startField(context, request),
   } as const
   // Keep only these fields, so that the closure does not retain the whole request.
@@ -141,14 +136,9 @@ function startField(
   return broker.levels.has(safeDefaultsLevel) ? { start: { reset, excluded } } : {}
 }
 
-/** The fields of a join that identify the client; none until all brokers can store them. */
-export function clientFields(
-  { broker }: GroupContext & ClusterContext,
-  clientId: string,
-  host: string,
-): { readonly client?: MemberClient } {
-  if (!broker.levels.has(kafka4Level)) return {}
-  return { client: { id: clientId.slice(0, clientIdLengthMax), host } }
+/** What a join stores about its client. */
+export function memberClient(clientId: string, host: string): MemberClient {
+  return { id: clientId.slice(0, clientIdLengthMax), host }
 }
 
 export async function leaveGroup(

@@ -98,7 +98,7 @@ export class DisconnectReporter implements WorkerListener {
     this.broadcast({ ...worker, origin })
   }
 
-  /** A broker that is down or runs an earlier release has no workers to notify, so failures do not matter. */
+  /** A broker that is down has no workers to notify, so failures do not matter. */
   private broadcast(change: ConnectionChange): void {
     void callBrokers(this.dependencies, verb, change)
   }

@@ -4,7 +4,6 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import type { GroupListing, ShareGroupDescription } from '../../../wire/responses/groups.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { actionsLevel } from '../../core/state/feature-level.ts'
 import type { ShareGroup } from '../../core/state/share/share-group.ts'
 import type { SharePartition } from '../../core/state/share/share-partition.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
@@ -74,7 +73,6 @@ export async function shareDescription(
 
 /** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
 export function expiredRecords(broker: BrokerCore, share: SharePartition): number {
-  if (!broker.levels.has(actionsLevel)) return 0
   const { start = 0, listedJumps = [] } =
     broker.topicById(share.topicId)?.partitions[share.partition] ?? {}
   const [, , unnoticed = 0] = share.expiredBelow(start, listedJumps) ?? []

@@ -4,7 +4,6 @@ import { invalidRequest } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isReplayTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
-import { actionsLevel, shareLimitsLevel } from '../../core/state/feature-level.ts'
 import { type Isolation, isolations } from '../../core/state/share/commands.ts'
 import { expiredLocksMax } from '../../core/state/share/delivery.ts'
 import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
@@ -22,6 +21,8 @@ import { type Polled, pollShareGroup } from './share-poll.ts'
 const recordLockDurationMsDefault = 30_000
 const maxRecordsDefault = 500
 const maxBytesDefault = 1 << 20
+/** The SDK of release 0.24.0 defers records only if a response has this `level`. */
+const isolationLevel = 25
 const maxWaitMsDefault = 500
 
 /** Pending share fetches, which are aborted when their member leaves. */
@@ -48,10 +49,8 @@ export const shareFetch: OpHandler<'shareFetch', ReadContext & ShareContext> = a
   )
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const format = readFormat(request, caller)
-  const isolation = isolationOf(context, request)
+  const isolation = isolationOf(request)
   const suspectLocksMin = checkRange(request, 'suspectLocksMin', 1, expiredLocksMax)
-  // Read before the acquisition, so that it holds for the records of the response.
-  const hasLevel = isolation !== undefined && broker.levels.has(shareLimitsLevel)
   const abort = registerFetch(caller, memberKey(name, memberId))
   const lease = {
     group: name,
@@ -59,8 +58,7 @@ export const shareFetch: OpHandler<'shareFetch', ReadContext & ShareContext> = a
     maxRecords,
     maxBytes,
     lockMs,
-    ...(isolation && { isolation }),
-    ...(hasLevel && { suspectLocksMin }),
+    ...(isolation && { isolation, suspectLocksMin }),
   }
   try {
     const polled = await pollShareGroup(context, caller, call, {
@@ -76,7 +74,7 @@ export const shareFetch: OpHandler<'shareFetch', ReadContext & ShareContext> = a
       waitedMs,
       ...(skipped.length > 0 && { skipped }),
       ...(isolation && polled && isolationFields(context, name, polled)),
-      ...(hasLevel && { level: shareLimitsLevel }),
+      ...(isolation && { level: isolationLevel }),
       ...(acquired.some(([topicId]) => broker.shareLimit(topicId)) && { limited: true }),
       ...(request.notify === true &&
         context.workerDisconnects.notify(lease, caller.address, acquired.length === 0)),
@@ -91,11 +89,8 @@ export const shareFetch: OpHandler<'shareFetch', ReadContext & ShareContext> = a
   }
 }
 
-/** Below `actionsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
-function isolationOf(
-  { broker }: ReadContext & ShareContext,
-  request: ShareFetchRequest,
-): Isolation | undefined {
+/** @throws INVALID_REQUEST */
+function isolationOf(request: ShareFetchRequest): Isolation | undefined {
   if (request.isolation === undefined) return undefined
   const isolation = isolations.find(each => each === request.isolation)
   if (isolation === undefined) {
@@ -103,7 +98,7 @@ function isolationOf(
       field: 'isolation',
     })
   }
-  return broker.levels.has(actionsLevel) ? isolation : undefined
+  return isolation
 }
 
 /** The response fields for a member that asked for isolation. */

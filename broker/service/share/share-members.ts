@@ -43,7 +43,7 @@ export function serveShareConsumers(context: ClusterContext, local: ShareConsume
   return stop ?? (() => {})
 }
 
-/** Fetches the consumers of one group, or of all. A coordinator that is down or an earlier release has none. */
+/** Fetches the consumers of one group, or of all. A coordinator that is down has none. */
 export async function fetchShareConsumers(
   { broker, cluster, nodes }: ClusterContext,
   group?: string,

@@ -6,7 +6,6 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { visibleEnd } from '../../core/engine/read/read-plan.ts'
-import { shareLimitsLevel } from '../../core/state/feature-level.ts'
 import type { AcquiredRun, AcquireRecordsResult } from '../../core/state/share/acquire-records.ts'
 import type {
   Isolation,
@@ -224,7 +223,7 @@ function allowedTopics({ broker }: HandlerContext, group: ShareGroup, ids: Itera
 }
 
 export function proposerTimeField({ broker }: HandlerContext): ProposerTime {
-  return broker.levels.has(shareLimitsLevel) ? { now: broker.clockGuard.expiryTime } : {}
+  return { now: broker.clockGuard.expiryTime }
 }
 
 async function acquire(
@@ -237,15 +236,12 @@ async function acquire(
   const partitions = states.map(({ topicId, partition }) => [topicId, partition] as const)
   const end = demandOf(broker).begin(group.name, lease.maxRecords)
   const skippedBy = watchLosses(context, group, partitions)
-  // The limit is omitted if an older broker in the cluster would not understand it.
-  const { unfinishedMax } = broker
-  const limit = unfinishedMax === undefined ? {} : { unfinishedMax }
   const decision = await broker
     .propose({
       type: 'acquireRecords',
       ...lease,
       partitions,
-      ...limit,
+      unfinishedMax: broker.unfinishedMax,
       ...proposerTimeField(context),
     })
     .finally(end)

@@ -2,7 +2,7 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
-import { safeDefaultsLevel, timelinesLevel } from '../../core/state/feature-level.ts'
+import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
 import { topicsPerMemberMax } from '../../core/state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../../core/state/groups/group-configs.ts'
 import {
@@ -219,8 +219,7 @@ export async function shareAckOf(
     if (name === 'renew' && row.extendMs !== undefined)
       extensions?.push([ack, checkRange(row, 'extendMs', 1, recordLockDurationMsMax)])
     const { deliveryCount } = row
-    const isChecked = deliveryCount !== undefined && context.broker.levels.has(timelinesLevel)
-    acks.push(isChecked ? [...ack, deliveryCount] : ack)
+    acks.push(deliveryCount === undefined ? ack : [...ack, deliveryCount])
   }
   checkAckCount(acks)
   return { group: checkGroupName(request.group), memberId: checkMemberId(request.memberId), acks }

@@ -5,7 +5,6 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { pastResult } from '../../core/engine/read/past-read.ts'
 import type { PastSnapshot } from '../../core/snapshot/past-snapshot.ts'
-import { historyLevel } from '../../core/state/feature-level.ts'
 import { pastHoldPrefix } from '../../core/state/restore/holds.ts'
 import { boundedHold, checkId, describeImage, releaseHold } from '../admin/snapshots.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
@@ -25,10 +24,7 @@ export const openPastSnapshot: OpHandler<'openPastSnapshot', ServiceContext> = a
   const { snapshot } = request
   const id = snapshot === undefined ? context.broker.random.hex(16) : checkId(snapshot, 'snapshot')
   const hold = snapshot === undefined ? pastHoldPrefix + id : id
-  if (snapshot === undefined) {
-    context.broker.levels.require('a snapshot of the past', historyLevel)
-    context.snapshots.checkCapacity()
-  }
+  if (snapshot === undefined) context.snapshots.checkCapacity()
   try {
     return await continueOpening(context, hold, request)
   } catch (error) {

@@ -7,9 +7,9 @@
 //
 //   __idempotency[p]   … key a │ key b │ ◄── next: the write with key c expects this offset
 //
-// A marker's value is the hash of the HTTP body, which is all that release 0.2.0 writes and compares, or else the hash
-// of the records. From `integrityLevel`, a header names the topic; a marker without it matches any topic. The marker of
-// an HTTP request then has the hash of its records in another header, so that the protocols recognize each other.
+// A marker's value is the hash of the HTTP body, or else the hash of the records. A header names the topic; a marker
+// without it, which release 0.2.0 wrote, matches any topic. The marker of an HTTP request has the hash of its records
+// in another header, so that the protocols recognize each other.
 //
 // A write with many keys would lose every race against another broker's small writes. So after a conflict it appends a
 // reservation, a record without a key, and other brokers wait for its markers. One that has waited for long replaces
@@ -22,7 +22,6 @@ import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { userKey } from '../../core/security/subject.ts'
-import { integrityLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
@@ -240,9 +239,8 @@ async function publishNew(
   partitions: readonly MarkerPartition[],
   replies: Map<string, Reply | undefined>,
 ): Promise<void> {
-  const hasHeaders = context.broker.levels.has(integrityLevel)
   const records = writes.flatMap(write => write.records)
-  for (const write of writes) records.push(markerRecord(write, hasHeaders))
+  for (const write of writes) records.push(markerRecord(write))
   const expect = partitions.map(({ partition, next }) => ({
     topic: keyTopic,
     partition,
@@ -271,10 +269,9 @@ function checkRetry(first: Fingerprint, { topic, bodyHash, recordsHash }: Hashed
   )
 }
 
-function markerRecord(write: HashedWrite, hasHeaders: boolean): PublishedRecord {
+function markerRecord(write: HashedWrite): PublishedRecord {
   const { id, markers, topic, bodyHash, recordsHash } = write
   const marker = { topic: keyTopic, partition: markers.partition, key: id, value: bodyHash }
-  if (!hasHeaders) return marker
   return { ...marker, headers: recordsHash ? { topic, records: recordsHash } : { topic } }
 }
 

@@ -1,7 +1,6 @@
 // The limits on batch size and record timestamps, from the settings of the broker and the topic.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { kafka4Level } from '../../core/state/feature-level.ts'
 import { limitOf } from '../../core/state/topics/topic-policy.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
@@ -9,16 +8,11 @@ import type { ReadFormat } from '../read/items.ts'
 
 type Configured = Pick<TopicState, 'config'>
 
-/** The largest batch of any topic. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
-export function topicBatchBytesMax({ broker, settings }: ApplicationContext): number {
-  return broker.levels.has(kafka4Level) ? settings.topicBatchBytesMax : settings.batchBytesMax
-}
-
 /** The largest batch that a topic accepts. */
 export function messageBytesMax(context: ApplicationContext, { config }: Configured): number {
   const limit = config['max.message.bytes']
   if (limit === undefined) return context.settings.batchBytesMax
-  return Math.min(Number(limit), topicBatchBytesMax(context))
+  return Math.min(Number(limit), context.settings.topicBatchBytesMax)
 }
 
 /** The error for a batch of `actual` bytes, which names the limit in effect and how to raise it. */

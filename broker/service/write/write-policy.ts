@@ -41,7 +41,6 @@ import {
   type TimestampRange,
   timestampError,
   timestampRange,
-  topicBatchBytesMax,
 } from './record-limits.ts'
 
 /** Receives each record that breaks a rule. */
@@ -104,7 +103,7 @@ export class WritePolicy {
 
   /** The size limit of a batch as a Kafka client sends it. Only the limit of all topics counts its wrapper. */
   get kafkaBytesMax(): number {
-    return Math.min(this.bytesMax, topicBatchBytesMax(this.context) - wrapperBytes)
+    return Math.min(this.bytesMax, this.context.settings.topicBatchBytesMax - wrapperBytes)
   }
 
   /** The error for a batch that exceeds {@link bytesMax}. */

@@ -1,4 +1,4 @@
-// The messages with which brokers inspect and repair replicas. Log servers before feature level 21 do not know them.
+// The messages with which brokers inspect and repair replicas.
 //
 //   verb            request, besides { store }         reply
 //   log.inventory   InventoryRequest                   InventoryPage
@@ -29,7 +29,7 @@ export type ReplicaStatus = {
   /** The untrimmed positions that are known to be intact. */
   readonly held: Ranges
   readonly tail: number
-  /** See `ReplicaState.knownTail`. This and `servers` are 0 before release 0.18.0. */
+  /** See `ReplicaState.knownTail`. */
   readonly knownTail: number
   /** The size of the replica set that it was created in. */
   readonly servers: number
@@ -55,7 +55,7 @@ export type InventoryRequest = {
   readonly version: number
   /** Clients are writing, so background work should leave more time to them. */
   readonly isBusy: boolean
-  /** The lowest segment index in that chain. It is sent once the feature level allows compacting tombstones. */
+  /** The lowest segment index in that chain. */
   readonly firstIndex?: number
 }
 

@@ -92,10 +92,7 @@ describe('an application', () => {
   it.each<[string, Application]>([
     ['prefix', { ...counter, state: { ...counterState, prefix: 32 } }],
     ['prefix', { ...counter, state: { ...counterState, prefix: 4 } }],
-    [
-      'command code',
-      { ...counter, state: { ...counterState, commands: { add: { code: 1, level: 17 } } } },
-    ],
+    ['command code', { ...counter, state: { ...counterState, commands: { add: { code: 1 } } } }],
     ['operation', { ...counter, start: () => ({ operations: { produce: operation } }) }],
   ])('cannot take a %s that is in use', async (what, added) => {
     await expect(start(undefined, added)).rejects.toThrow(what)

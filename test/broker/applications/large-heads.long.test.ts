@@ -3,7 +3,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { tableState } from '../../../broker/applications/tables/state/table-machine.ts'
 import type { Command } from '../../../broker/core/state/commands.ts'
-import { applicationsLevel } from '../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../broker/index.ts'
 import { headLength } from '../../../loglets/entry-head.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -30,7 +29,6 @@ async function onNativeLog(): Promise<Cluster> {
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => options)
   const node = (name: 'n1' | 'n2' | 'n3'): RunningBroker => nodes.running.get(name) as RunningBroker
-  await until(() => node('n1').broker.levels.has(applicationsLevel))
   await nodes.stop('n3')
   const startLate = (): Promise<RunningBroker> => nodes.start('n3', options).then(() => node('n3'))
   return { writer: node('n1'), follower: node('n2'), startLate }
@@ -41,7 +39,6 @@ async function onS3(): Promise<Cluster> {
   const clusterSecretFile = await secretFile('secret', 'a secret that the tests share')
   const startLate = (): Promise<RunningBroker> => start({ ...options, clusterSecretFile })
   const [writer, follower] = [await startLate(), await startLate()]
-  await until(() => writer.broker.levels.has(applicationsLevel))
   return { writer, follower, startLate }
 }
 

@@ -2,7 +2,6 @@
 
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { PeerNet } from '../../../broker/cluster/rpc/peer-net.ts'
-import { remoteStateLevel } from '../../../broker/core/state/feature-level.ts'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
 import type { Client } from '../../../client/index.ts'
 import { type NodeName, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
@@ -138,9 +137,6 @@ it('a backend that is down at startup is reported and awaited, never mistaken fo
 
 it('a node that missed a trim gets the state from the backend, while the others are down', async () => {
   await nodes.startAll(() => options)
-  await until(() =>
-    [...nodes.running.values()].every(({ broker }) => broker.levels.has(remoteStateLevel)),
-  )
   await nodes.withClient(client => send(client, 'old'))
   await nodes.stop('n3')
   await nodes.withClient(async client => {

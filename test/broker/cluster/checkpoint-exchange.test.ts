@@ -3,7 +3,6 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { CheckpointExchange } from '../../../broker/cluster/checkpoint-exchange.ts'
 import { checkpointsIn } from '../../../broker/core/state/checkpoints/files.ts'
-import { compactStateLevel } from '../../../broker/core/state/feature-level.ts'
 import type { Handler, Message, Net } from '../../../loglets/ports/net.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
 import {
@@ -61,11 +60,10 @@ it('does not count the checkpoint of a node that has not joined toward a trim', 
   await expect(exchange.spread(7)).rejects.toMatchObject({ details: { limit: 2, actual: 1 } })
 })
 
-it('fetches a format 1 checkpoint with the verbs of older releases', async () => {
+it('fetches a format 1 checkpoint', async () => {
   const source = new CheckpointNode()
-  source.machine.level = compactStateLevel - 1
   await source.advance(20, 0)
-  await source.checkpoint()
+  await source.writeFormat1()
   const verbs = new Set<string>()
   const { disk, exchange } = targetOf(source, async verb => verbs.add(verb))
   expect(await exchange.fetch(1)).toBe(1)

@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { uniqueNodeId } from '../../../broker/cluster/cluster-settings.ts'
 import { Discovery, evictAfterMs } from '../../../broker/cluster/discovery.ts'
+import { featureLevel, minimumLevel } from '../../../broker/core/state/feature-level.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
@@ -34,7 +35,12 @@ class Cluster {
     return new Process(this.world).sleep(ms)
   }
 
-  async start(node: string, level = 16, previous?: Node, uniqueName?: string): Promise<Node> {
+  async start(
+    node: string,
+    level = minimumLevel,
+    previous?: Node,
+    uniqueName?: string,
+  ): Promise<Node> {
     const { world, store, reachable } = this
     const process = new Process(world)
     const request = async <T>(kind: 'reads' | 'writes', work: () => Promise<T>): Promise<T> => {
@@ -105,14 +111,18 @@ describe('discovery', () => {
     simulate(async cluster => {
       const [a, b] = [uniqueNodeId('n', 'n.zone-a'), uniqueNodeId('n', 'n.zone-b')]
       const olderRelease = await cluster.start('n')
-      const first = await cluster.start('n', 16, undefined, a)
-      const second = await cluster.start('n', 16, undefined, a)
-      await expect(cluster.start('n', 16, undefined, b)).rejects.toMatchObject({ uniqueName: b })
+      const first = await cluster.start('n', minimumLevel, undefined, a)
+      const second = await cluster.start('n', minimumLevel, undefined, a)
+      await expect(cluster.start('n', minimumLevel, undefined, b)).rejects.toMatchObject({
+        uniqueName: b,
+      })
       await cluster.start(b)
       await cluster.sleep(6000)
       expect([olderRelease, first, second].map(isFenced)).toEqual([true, true, false])
       await second.discovery.close()
-      await expect(cluster.start('n', 16, undefined, b)).rejects.toMatchObject({ uniqueName: b })
+      await expect(cluster.start('n', minimumLevel, undefined, b)).rejects.toMatchObject({
+        uniqueName: b,
+      })
     }),
   )
 
@@ -189,14 +199,16 @@ describe('discovery', () => {
   it(
     'rejects an older version once all brokers have supported a newer level',
     simulate(async cluster => {
-      await cluster.start('a', 16)
-      const upgraded = await cluster.start('b', 17)
+      await cluster.start('a', minimumLevel)
+      const upgraded = await cluster.start('b', featureLevel)
       upgraded.discovery.markStarted()
       await cluster.sleep(1000)
-      const old = await cluster.start('a', 16)
+      const old = await cluster.start('a', minimumLevel)
       await old.discovery.close()
       cluster.requests.writes = 0
-      await expect(cluster.start('b', 16)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+      await expect(cluster.start('b', minimumLevel)).rejects.toMatchObject({
+        code: 'UNSUPPORTED_VERSION',
+      })
       expect(cluster.requests.writes).toBe(0)
     }),
   )
@@ -204,16 +216,16 @@ describe('discovery', () => {
   it(
     'accepts a rollback after a newer version has failed to start',
     simulate(async cluster => {
-      await cluster.start('a', 16)
-      const failing = await cluster.start('a', 17)
+      await cluster.start('a', minimumLevel)
+      const failing = await cluster.start('a', featureLevel)
       await cluster.sleep(evictAfterMs)
-      expect(failing.discovery.levels()).toEqual([{ node: 'a', level: 16 }])
+      expect(failing.discovery.levels()).toEqual([{ node: 'a', level: minimumLevel }])
       failing.process.kill()
-      await cluster.start('a', 16)
-      const { discovery } = await cluster.start('a', 17)
+      await cluster.start('a', minimumLevel)
+      const { discovery } = await cluster.start('a', featureLevel)
       discovery.markStarted()
       await cluster.sleep(1000)
-      expect([discovery.levels(), discovery.metaStore.registry?.level]).toEqual([[], 17])
+      expect([discovery.levels(), discovery.metaStore.registry?.level]).toEqual([[], featureLevel])
     }),
   )
 
@@ -221,12 +233,14 @@ describe('discovery', () => {
     'lets a broker restart within its process, unless a successor has registered meanwhile',
     simulate(async cluster => {
       // The first run fails to deregister.
-      const second = await cluster.start('a', 16, await cluster.start('a'))
+      const second = await cluster.start('a', minimumLevel, await cluster.start('a'))
       await second.discovery.close()
-      const third = await cluster.start('a', 16, second)
+      const third = await cluster.start('a', minimumLevel, second)
       await third.discovery.close()
       const successor = await cluster.start('a')
-      await expect(cluster.start('a', 16, third)).rejects.toMatchObject({ code: 'NODE_FENCED' })
+      await expect(cluster.start('a', minimumLevel, third)).rejects.toMatchObject({
+        code: 'NODE_FENCED',
+      })
       await successor.discovery.fence.check()
     }),
   )

@@ -1,65 +1,12 @@
-// When a node is permanently lost, all its replicas are restored quickly, but only once the loss has persisted.
+// The open segment gets a new placement once a problem has persisted.
 // A `striped:auto` segment follows the number of log servers.
 
 import { expect, it } from 'vitest'
 import { monitorPlacement } from '../../../broker/cluster/placement-monitor.ts'
 import type { NodeDescription } from '../../../broker/cluster/roster.ts'
 import { type BrokerLogger, silentLogger } from '../../../broker/core/host/logger.ts'
-import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { nodeConditions } from '../../../wire/responses/links.ts'
-
-const sealed = 100
-const old = 'n1@i1;n1@d1,n2@d2,n3@d3'
-const fresh = 'n1@i1;n1@d1,n2@d2,n4@d4'
-
-it('relocates a hundred sealed segments in seconds once a node is lost', async () => {
-  const segments = Array.from({ length: sealed + 1 }, (_, index) => ({
-    index,
-    id: `s${index}`,
-    start: index,
-    ...(index < sealed ? { end: index + 1 } : {}),
-    spec: 'native',
-    placement: [index < sealed ? old : fresh],
-  }))
-  const stop = new AbortController()
-  let time = 0
-  const copiedAt: number[] = []
-  const clock: Clock = {
-    now: () => time,
-    wall: () => time,
-    sleep: async ms => {
-      time += ms
-    },
-  }
-  const log = {
-    chain: { segments },
-    modify: async (index: number) => {
-      ;(segments[index] as { placement: string[] }).placement = [fresh]
-      copiedAt.push(time)
-      if (copiedAt.length === sealed) stop.abort()
-      return { installed: true }
-    },
-  }
-  const up = ['n1', 'n2', 'n4'].map(node => ({ node, store: `d${node.slice(1)}`, url: 'ws://x' }))
-  await monitorPlacement(
-    {
-      log: log as unknown as VirtualLog,
-      clock,
-      self: 'n1',
-      members: () => up as unknown as readonly NodeDescription[],
-      nodes: () => new Set(['n1', 'n2', 'n4']),
-      place: () => [fresh],
-      topologyOf: node => ({ node }),
-      isRepaired: () => false,
-      unusableOn: () => [],
-      logger: { info: () => {}, warn: () => {} } as unknown as BrokerLogger,
-    },
-    stop.signal,
-  )
-  expect(copiedAt[0]).toBe(2000)
-  expect(copiedAt.at(-1)).toBeLessThan(5000)
-})
 
 const rotation = (nodes: readonly string[]): readonly string[] =>
   nodes.map((node, i) => {
@@ -106,7 +53,6 @@ async function actionsOf(
       nodes: () => new Set(all),
       place,
       topologyOf: node => ({ node }),
-      isRepaired: () => false,
       unusableOn: () => [],
       logger: { info: () => {}, warn: () => {} } as unknown as BrokerLogger,
     },
@@ -119,8 +65,8 @@ it.each([
   ['nothing changes', 'abcdef', 'abcdef', 'abcdef', []],
   ['a node joins or returns', 'abcde', 'abcdef', 'abcdef', ['reconfigure 1']],
   ['a node is down', 'abcdef', 'abcde', 'abcdef', ['reconfigure 1']],
-  ['a node is removed', 'abcdef', 'abcde', 'abcde', ['reconfigure 1', 'copy 0']],
-  ['the third of three nodes returns', 'ab', 'abc', 'abc', ['reconfigure 1', 'copy 0']],
+  ['a node is removed', 'abcdef', 'abcde', 'abcde', ['reconfigure 1']],
+  ['the third of three nodes returns', 'ab', 'abc', 'abc', ['reconfigure 1']],
 ])('acts at most once on each striped:auto segment if %s', async (_, placed, up, all, actions) => {
   expect(await actionsOf(placed, up, all)).toEqual(actions)
 })
@@ -160,6 +106,8 @@ it.each([
     node,
     incarnation: 'i',
     version: '',
+    level: 0,
+    finalized: 0,
     store: 'd',
     url: 'ws://x',
     penalty: node === 'd' ? nodeConditions.indexOf(conditionOfD) : 0,
@@ -173,7 +121,6 @@ it.each([
       nodes: () => new Set(nodesOf('aAbcd')),
       place: () => placementOf(next),
       topologyOf: node => ({ node, rack: node.charAt(0) }),
-      isRepaired: () => true,
       unusableOn: () => [],
       logger: silentLogger,
     },

@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { remoteStateLevel } from '../../../broker/core/state/feature-level.ts'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
 import type { Client } from '../../../client/index.ts'
 import {
@@ -28,9 +27,6 @@ function onBackend({ engines }: SharedBackend): StartBrokerOptions {
 
 async function startAll(nodes: ThreeNodes, options: StartBrokerOptions): Promise<void> {
   await nodes.startAll(() => options)
-  await until(() =>
-    [...nodes.running.values()].every(({ broker }) => broker.levels.has(remoteStateLevel)),
-  )
 }
 
 async function trimAll(client: Client): Promise<void> {

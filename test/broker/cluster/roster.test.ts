@@ -9,6 +9,8 @@ const describe = (node: string): NodeDescription => ({
   node,
   incarnation: `${node}-1`,
   version: '1.0.0',
+  level: 0,
+  finalized: 0,
   peers: {},
 })
 
@@ -52,7 +54,7 @@ it('a node that announces its client URL is known by it immediately', async () =
   await roster.close()
 })
 
-it('a faulty disk counts for the placement only while all connected nodes report their disks', async () => {
+it('describes each member with the condition of its disk', async () => {
   const report = {
     condition: 'failed',
     faults: [],
@@ -63,7 +65,7 @@ it('a faulty disk counts for the placement only while all connected nodes report
   const { roster, handler } = openRoster({ disks: { report, runRound: () => {} } })
   const disks = (): readonly unknown[] => roster.members().map(({ disk }) => disk)
   await handler?.('n2', { ...describe('n2'), peers: {}, network: {} })
-  expect(disks()).toEqual([undefined, undefined])
+  expect(disks()).toEqual(['failed', undefined])
   expect(roster.view.describe('n1').disk).toBe('failed')
   await handler?.('n2', { ...describe('n2'), peers: {}, network: { disk: { condition: 'slow' } } })
   expect(disks()).toEqual(['failed', 'slow'])

@@ -1,8 +1,6 @@
-// A member of each group protocol in a cluster: before and after the feature level is finalized, and after its
-// coordinator stops.
+// A member of each group protocol in a cluster, before and after its coordinator stops.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { integrityLevel } from '../../../broker/core/state/feature-level.ts'
 import { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
 import { heartbeat } from '../../../wire/kafka/messages/groups.ts'
 import { offsetCommit, offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
@@ -12,10 +10,9 @@ import { sideOf } from '../../support/broker/kafka/side-of.ts'
 import { beatOf, groupProtocols, joinWith } from '../../support/kafka/members.ts'
 import type { Side } from '../../support/kafka/side.ts'
 import { end, makeTopic, transactional, write } from '../../support/kafka/steps.ts'
-import { until } from '../../support/until.ts'
 
 it.each(groupProtocols)(
-  'a member with group.protocol=%s commits through an upgrade and a failover',
+  'a member with group.protocol=%s commits through a failover',
   async protocol => {
     const nodes = await ThreeNodes.prepare()
     const sides: Side[] = []
@@ -24,8 +21,7 @@ it.each(groupProtocols)(
       await nodes.close()
     })
     const options = { loglet: 'native', groupInitialRebalanceDelayMs: 0 }
-    // A member of the cluster that has not started holds the level back.
-    await Promise.all([nodes.start('n1', options), nodes.start('n2', options)])
+    await nodes.startAll(() => options)
     const running = () => [...nodes.running]
     const groupId = 'test-group'
     const coordinator = () => {
@@ -54,15 +50,9 @@ it.each(groupProtocols)(
       return topics[0]?.partitions[0]
     }
 
-    expect(coordinator()[1].broker.levels.has(integrityLevel)).toBe(false)
     await side.request(offsetCommit, { ...member, topics: at(2) }, 9)
-    expect(await stored()).toMatchObject({ offset: 2, leaderEpoch: -1 })
+    expect(await stored()).toMatchObject({ offset: 2, leaderEpoch: 0 })
 
-    await nodes.start('n3', options)
-    await until(() => running().every(([, { broker }]) => broker.levels.has(integrityLevel)))
-    // The first segment has replicas on two nodes only.
-    await coordinator()[1].broker.switchLog('native')
-    side = await connect()
     const producer = await transactional(side)
     await side.request(addOffsetsToTxn, { ...producer, groupId }, 3)
     await side.request(txnOffsetCommit, { ...producer, ...member, topics: at(5) }, 3)

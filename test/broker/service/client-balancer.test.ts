@@ -174,7 +174,7 @@ it('backs off from a broker that its clients cannot reach', () =>
   }))
 
 it('offers no member that is stalled, withdrawn, impaired or of an older release', () => {
-  const base = { node: 'n', incarnation: 'bad', version: '' }
+  const base = { node: 'n', incarnation: 'bad', version: '', level: 0, finalized: 0 }
   const serving = { ...base, url: 'ws://n', clients: 0 }
   const targets = balanceTargets([
     { ...serving, incarnation: 'good' },

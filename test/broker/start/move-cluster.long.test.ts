@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { DirectoryOrigin } from '../../../broker/core/host/directory-origin.ts'
-import { remoteStateLevel } from '../../../broker/core/state/feature-level.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import { contentsOf } from '../../compatibility/upgrade/contents.ts'
 import { logDirNames } from '../../compatibility/upgrade/layouts.ts'
@@ -47,7 +46,6 @@ async function startCluster(options: StartBrokerOptions = {}) {
   }
   const moveLog = async (): Promise<void> => {
     const first = await running('n1')
-    await until(() => first.broker.levels.has(remoteStateLevel))
     await switchAndMove(first, storage)
   }
   const urls = ports.map(port => `ws://127.0.0.1:${port}`)

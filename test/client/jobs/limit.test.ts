@@ -1,7 +1,6 @@
 // Areas: broker/applications/jobs
 
 import { describe, expect, it, vi } from 'vitest'
-import { jobControlsLevel } from '../../../broker/applications/jobs/state/commands.ts'
 import { expectCounts, hourMs, listed } from '../../support/broker/applications/jobs/helpers.ts'
 import { until } from '../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
@@ -82,14 +81,10 @@ describe('retryLater', () => {
   })
 
   it.each([
-    [-1, true, /ms must be a number from 0/],
-    [1_800_000_000_000, true, /pass a duration, not a time/],
-    [1, false, /needs feature level 25/],
-  ])('fails the attempt for %i ms; with the level: %s', async (ms, hasLevel, message) => {
+    [-1, /ms must be a number from 0/],
+    [1_800_000_000_000, /pass a duration, not a time/],
+  ])('fails the attempt for %i ms', async (ms, message) => {
     const jobs = await queueWith(1)
-    vi.spyOn(broker().broker.levels, 'has').mockImplementation(
-      level => hasLevel || level < jobControlsLevel,
-    )
     void jobs.work(job => void job.retryLater(ms), { attempts: 1, onError: () => {} })
     await expect(jobs.result('0')).rejects.toThrow(message)
   })

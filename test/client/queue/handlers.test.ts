@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { jobsLevel } from '../../../broker/applications/jobs/state/commands.ts'
 import type { QueueErrorInfo, QueueOptions, QueueRecord, ReadGap } from '../../../client/index.ts'
 import { isolationTimeoutMs } from '../../../client/queue/isolation.ts'
 import { pausedConfigKey } from '../../../wire/jobs.ts'
@@ -81,27 +80,19 @@ describe('a worker', () => {
     await running
   })
 
-  it.each([true, false])(
-    'releases prefetched records when a handler hangs; level 22: %s',
-    async hasLevel => {
-      const { levels } = broker().broker
-      const has = levels.has.bind(levels)
-      vi.spyOn(levels, 'has').mockImplementation(
-        level => (hasLevel || level < jobsLevel) && has(level),
-      )
-      await produce([...repeat('fast', 200), 'hang', ...repeat('fast', 200)])
-      const { promise, resolve } = deferred()
-      const queue = (await client()).queue(options({ deliveryCountLimit: 1 }))
-      const running = queue.run(({ value }) => value === 'hang' && promise)
-      await until(() => share()?.acknowledged === 200 && share()?.held === 1)
-      expect(share()?.end).toBeGreaterThan(201)
-      resolve()
-      await until(() => share()?.acknowledged === 401)
-      expect(share()?.redelivered).toBe(0)
-      await queue.close()
-      await running
-    },
-  )
+  it('releases prefetched records when a handler hangs', async () => {
+    await produce([...repeat('fast', 200), 'hang', ...repeat('fast', 200)])
+    const { promise, resolve } = deferred()
+    const queue = (await client()).queue(options({ deliveryCountLimit: 1 }))
+    const running = queue.run(({ value }) => value === 'hang' && promise)
+    await until(() => share()?.acknowledged === 200 && share()?.held === 1)
+    expect(share()?.end).toBeGreaterThan(201)
+    resolve()
+    await until(() => share()?.acknowledged === 401)
+    expect(share()?.redelivered).toBe(0)
+    await queue.close()
+    await running
+  })
 
   it('lets a loop collect records before it acknowledges them', async () => {
     await produce(repeat('job', 100))

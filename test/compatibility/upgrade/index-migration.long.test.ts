@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { isIndexMigrated } from '../../../broker/core/state/index/index-migration.ts'
+import { isIndexMigrated } from '../../../broker/core/state/old-formats/index-migration.ts'
 import { migrationKey, prefixRange } from '../../../broker/core/state/store/keys.ts'
 import { openLmdbStore } from '../../../broker/core/state/store/lmdb-store.ts'
 import { connect } from '../../../client/index.ts'

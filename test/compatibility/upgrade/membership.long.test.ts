@@ -1,9 +1,9 @@
-// Changes of the membership in a cluster that runs 0.23.0, which gives each newcomer a vote at once.
+// Memberships that 0.23.0 has left behind. That release gives each newcomer a vote at once.
 //
 // Areas: broker/cluster
 
 import { expect, it, vi } from 'vitest'
-import { OperatedNodes } from '../../support/broker/cluster/operated-nodes.ts'
+import { OperatedNodes, type Service } from '../../support/broker/cluster/operated-nodes.ts'
 import { withRelease } from './releases.ts'
 
 vi.setConfig({ testTimeout: 240_000 })
@@ -16,24 +16,13 @@ async function add(
   nodes: OperatedNodes,
   via: string,
   peers: readonly string[],
-  cli?: string,
+  release?: Service,
 ): Promise<void> {
   const node = peers.at(-1) as string
   expect(await nodes.cli([via], 'cluster', 'add', node, nodes.peerUrl(node))).toMatchObject({
     code: 0,
   })
-  await nodes
-    .start(node, { peers, flags: ['--join'], ...(cli && { cli }) })
-    .until(ready => ready !== '')
-}
-
-async function upgrade(
-  nodes: OperatedNodes,
-  node: string,
-  peers: readonly string[],
-): Promise<void> {
-  await nodes.stop(node, 'SIGTERM')
-  nodes.start(node, { peers })
+  await nodes.start(node, { peers, flags: ['--join'], ...release }).until(ready => ready !== '')
 }
 
 it.each([
@@ -43,20 +32,21 @@ it.each([
 ])(
   'the upgrade frees a cluster that a failed join has left stuck: %o',
   ({ peers, lost, newcomer }) =>
-    withRelease('0.23.0', async ({ cli }) => {
+    withRelease('0.23.0', async release => {
       const nodes = await OperatedNodes.prepare()
       const [founders, added] = [peers.slice(0, -1), peers.at(-1) as string]
       const intact = founders.filter(node => !lost.includes(node))
       const via = intact[0] as string
-      await nodes.found(founders, { cli })
+      await nodes.found(founders, release)
       for (const node of lost) await nodes.stop(node)
       await nodes.write(via, 'before')
-      await add(nodes, via, peers, cli)
+      await add(nodes, via, peers, release)
       await nodes.write(via, 'during')
       await nodes.wipe(added)
       expect((await nodes.cli([via], 'cluster', 'remove', added, '--force')).code).not.toBe(0)
 
-      for (const node of intact) await upgrade(nodes, node, founders)
+      await Promise.all(intact.map(node => nodes.stop(node, 'SIGTERM')))
+      for (const node of intact) nodes.start(node, { peers: founders })
       const isKept = newcomer === 'is started empty'
       if (isKept) nodes.start(added, { peers, flags: ['--join'] })
       expect(await nodes.write(via, 'after')).toBe(2)
@@ -74,44 +64,10 @@ it.each([
     }),
 )
 
-it.each([
-  { via: 'n1', isNewcomerOld: false },
-  { via: 'n1', isNewcomerOld: true },
-  { via: 'n3', isNewcomerOld: false },
-])('a node joins while only n1 and n2 are upgraded: %o', ({ via, isNewcomerOld }) =>
-  withRelease('0.23.0', async ({ cli }) => {
-    const nodes = await OperatedNodes.prepare()
-    await nodes.found(three, { cli })
-    await nodes.write('n1', 'before')
-    for (const node of ['n1', 'n2']) {
-      await upgrade(nodes, node, three)
-      await nodes.expectHealthy(three)
-    }
-    await add(nodes, via, four, isNewcomerOld ? cli : undefined)
-    await nodes.expectHealthy(four)
-    expect(await nodes.cli(['n3'], 'cluster', 'remove', 'n1')).toMatchObject({ code: 0 })
-    await nodes.expectHealthy(['n2', 'n3', 'n4'])
-    expect(await nodes.write('n4', 'after')).toBe(1)
-  }),
-)
-
-it('a restored node recovers from nodes that are not upgraded', () =>
-  withRelease('0.23.0', async ({ cli }) => {
-    const nodes = await OperatedNodes.prepare()
-    await nodes.found(three, { cli })
-    const backup = await nodes.backUp('n2')
-    await nodes.write('n1', 'before')
-    await nodes.wipe('n2', backup)
-    nodes.start('n2', { peers: three })
-    await nodes.expectHealthy(three)
-    await nodes.stop('n1')
-    expect(await nodes.write('n2', 'after')).toBe(1)
-  }))
-
 it('copies on which 0.23.0 has run need no recovery', () =>
-  withRelease('0.23.0', async ({ cli }) => {
+  withRelease('0.23.0', async release => {
     const nodes = await OperatedNodes.prepare()
-    await nodes.found(three, { cli })
+    await nodes.found(three, release)
     await nodes.write('n1', 'before')
     for (const node of ['n1', 'n2']) {
       await nodes.wipe(node, await nodes.backUp(node))

@@ -4,14 +4,12 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { isSortedHeader } from '../../../loglets/file/format.ts'
 import { withClient } from '../../support/broker/cluster/storage-brokers.ts'
 import { createKeyed, fetchKeyed, writeKeyed } from '../../support/broker/start/keyed-topic.ts'
 import { untilSorted } from '../../support/broker/until-sorted.ts'
-import { cliPath, startBrokerProcess } from '../../support/broker-process.ts'
-import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { startBrokerProcess } from '../../support/broker-process.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import { until } from '../../support/until.ts'
 import { withRelease } from './releases.ts'
@@ -39,42 +37,6 @@ async function expectRecords(url: string, count: number): Promise<void> {
 
 const verify = (url: string): Promise<unknown> =>
   withClient({ url }, client => client.admin().verifyLog())
-
-it('a cluster sorts no file until its last node is upgraded, and then those of 0.23.0 too', () =>
-  withRelease('0.23.0', ({ cli }) =>
-    withDirectory(async directory => {
-      // Two of the brokers have no replica.
-      const args = ['--loglet', 'native,replicas=1,segment.bytes=100000', '--tail-cache-bytes', '0']
-      const cluster = await ClusterOfProcesses.start(directory, 3, { cli, args })
-      const sortedCounts = (): number[] =>
-        cluster.names.map(name => countSorted(join(directory, name, 'data')))
-      const restart = async (node: number): Promise<void> => {
-        await cluster.kill(node, 'SIGTERM')
-        await cluster.startNode(node, cliPath)
-        await until(() => cluster.isHealthy())
-      }
-      const [first = ''] = cluster.urls
-      try {
-        await until(() => cluster.isHealthy())
-        await createKeyed(first, oldLevel)
-        await writeKeyed(first, load)
-        for (const node of [0, 1]) await restart(node)
-        await writeKeyed(first, load)
-        for (const url of cluster.urls) await expectRecords(url, 2 * records)
-        // Several rounds of the sorter.
-        await sleep(3000)
-        expect(sortedCounts()).toEqual([0, 0, 0])
-
-        await restart(2)
-        await until(() => sortedCounts().some(count => count >= 4))
-        for (const url of cluster.urls) await expectRecords(url, 2 * records)
-        await restart(0)
-        expect(await verify(first)).toMatchObject({ ok: true })
-      } finally {
-        await cluster.close()
-      }
-    }),
-  ))
 
 it('a broker that is killed again and again while it sorts the files of 0.23.0 loses nothing', () =>
   withRelease('0.23.0', ({ cli }) =>

@@ -12,11 +12,11 @@ import { describe, expect, it } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'
 import { freePort } from '../../harness/free-port.ts'
 import { storageBrokers, withClient } from '../../support/broker/cluster/storage-brokers.ts'
+import { readStoredChain } from '../../support/broker/cluster/stored-chain.ts'
 import { read, write } from '../../support/broker/start/bucket.ts'
 import { withDirectory } from '../../support/temp-directory.ts'
 import { type BackendDump, entriesOf } from './backend-dump.ts'
 import { contentsOf } from './contents.ts'
-import { readStoredChain } from './operations-gates.ts'
 
 const fixtures = fileURLToPath(new URL('../../fixtures/', import.meta.url))
 const formats = readdirSync(fixtures).filter(name =>

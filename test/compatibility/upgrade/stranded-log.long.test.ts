@@ -24,7 +24,9 @@ async function replicaCounts(node: Node): Promise<readonly number[]> {
 }
 
 async function waitForHealth({ url }: Node, text: string): Promise<void> {
-  await until(async () => (await runCli(['health', '--url', url])).stdout.includes(text))
+  await until(async () =>
+    (await (await fetch(`${url.replace('ws', 'http')}/health`)).text()).includes(text),
+  )
 }
 
 /** Runs `work` with nodes of the release, and with the first of them. */
@@ -79,23 +81,3 @@ it.each([
       expect(await read({ url: cluster.urls[away] as string })).toEqual(['a', 'b', 'c', 'd'])
     }),
 )
-
-it('lets nodes of 0.17.0 catch up and continue a segment that was opened without one of them', () =>
-  withOldCluster('0.17.0', 3, async (cluster, first) => {
-    const upgraded = { url: cluster.urls[1] as string }
-    await cluster.kill(1, 'SIGTERM')
-    await cluster.startNode(1, cliPath)
-    await until(() => cluster.isHealthy())
-    await cluster.kill(2, 'SIGTERM')
-    await write(first, 'a')
-    await switchLog(upgraded, 'native,replicas=3')
-    await write(first, 'b')
-    const before = await replicaCounts(upgraded)
-    expect(before.at(-1)).toBe(3)
-    await cluster.startNode(2)
-    await until(() => cluster.isHealthy())
-    expect(await replicaCounts(upgraded)).toHaveLength(before.length)
-    await cluster.kill(1)
-    await write(first, 'c')
-    expect(await read({ url: cluster.urls[2] as string })).toEqual(['a', 'b', 'c'])
-  }))

@@ -30,8 +30,8 @@ const providerOf = (store: SimBlockStore, split?: SplitEntry, cacheBytesMax = 1 
     clock: nodeClock,
     random: nodeRandom,
     cacheBytesMax,
-    writesHeads: () => true,
-    splitter: () => split,
+    writesHeads: true,
+    split,
   })
 
 /** The entries of a group are appended together, so they share blocks. */
@@ -226,7 +226,7 @@ describe('a damaged grouped block', () => {
     const page = new IndexPage({ block: 0, first: 0, nonce: '0'.repeat(16) })
     page.add(3, 1000, 70)
     page.add(2, 500)
-    const encoded = page.encode(true)
+    const encoded = page.encode()
     expect([0, 1].map(i => IndexPage.decode(encoded)?.at(i))).toEqual([page.at(0), page.at(1)])
     const flipped = (bytes: Uint8Array): Uint8Array[] =>
       Array.from({ length: 8 * bytes.length }, (_, bit) =>
@@ -268,9 +268,11 @@ describe('the requests for blocks with 50 keys', () => {
   ) {
     let result = { get: 0, readBytes: 0, ms: 0 }
     await MeteredCluster.run(async cluster => {
-      let block = 0
-      const splitter = () => (isGrouped(block++) ? split : undefined)
-      const writer = await cluster.addNode('n1', { splitter }).provider.create(id, params)
+      let entries = 0
+      // A block without keys is not grouped.
+      const splitSome: SplitEntry = entry =>
+        isGrouped(Math.floor(entries++ / perBlock)) ? split(entry) : []
+      const writer = await cluster.addNode('n1', { split: splitSome }).provider.create(id, params)
       const entry = [new Uint8Array(keys * pieceBytes)]
       await write(
         writer,

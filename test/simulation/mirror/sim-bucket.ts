@@ -143,6 +143,6 @@ export function bucketProvider(
     clock: process,
     random: world.rng,
     graceMs: 200,
-    splitter: () => splitByPartition,
+    split: splitByPartition,
   })
 }

@@ -24,8 +24,8 @@ export const limitBugs: readonly PlantedBug[] = [
   {
     name: 'limits: a copy lists its fillers in the chain',
     file: 'loglets/virtual-log/copy-segment.ts',
-    find: `item.gap === 'filler' && markerError === undefined`,
-    replace: `false`,
+    find: `} else if (item.gap === 'filler') {`,
+    replace: `} else if (false) {`,
     scenario: 'moves',
   },
   {

@@ -6,8 +6,8 @@ export const operatorBugs: readonly PlantedBug[] = [
   {
     name: 'operator: a removal ignores what it loses',
     file: 'broker/cluster/decommission/decommission.ts',
-    find: `replication.isTracking }, node)`,
-    replace: `replication.isTracking }, '')`,
+    find: `findLosses({ ...view, leaves }, node)`,
+    replace: `findLosses({ ...view, leaves }, '')`,
     scenario: 'operator',
   },
   {

@@ -128,8 +128,8 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'jobs: a rewind runs the cancelled jobs',
     file: 'broker/applications/jobs/state/cancellations.ts',
-    find: `if (this.host.level() < skippedRangesLevel) return`,
-    replace: `if (this.host.level() >= skippedRangesLevel) return`,
+    find: `if (!this.host.flags().storesSkippedJobs) return`,
+    replace: `if (this.host.flags().storesSkippedJobs) return`,
     scenario: 'job-controls',
   },
   {

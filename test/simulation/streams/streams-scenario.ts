@@ -4,7 +4,6 @@
 //   faults ── clocks are synchronized ── short TTLs expire ── read and remove the rest ── restore ── remove ── no rows
 
 import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
-import { attachedWritersLevel } from '../../../broker/applications/streams/state/commands.ts'
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
 import type { ApplicationHost } from '../../../broker/core/state/application.ts'
 import { isStreamTopic, streamTopic } from '../../../wire/streams.ts'
@@ -74,11 +73,7 @@ class Streams implements Workload {
     const { cluster, client } = this
     // `restoreSnapshot` probes the archive's first topic, which must be an ordinary one.
     await client.write('createTopic', { topic: 'plain', partitions: 1, ifNotExists: true })
-    // Each broker must have seen the feature level.
-    const isFinalized = (): boolean =>
-      cluster.nodes.length === cluster.machines.nodes.length &&
-      cluster.nodes.every(({ broker }) => broker.levels.finalized >= attachedWritersLevel)
-    while (!isFinalized()) await cluster.clock.sleep(20)
+    while (cluster.nodes.length < cluster.machines.nodes.length) await cluster.clock.sleep(20)
   }
 
   async faults(): Promise<void> {

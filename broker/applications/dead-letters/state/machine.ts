@@ -22,7 +22,6 @@ import {
   rejected,
   unknownTopic,
 } from '../../../core/state/decisions.ts'
-import { consumerFailuresLevel } from '../../../core/state/feature-level.ts'
 import type { PartitionState, TopicState } from '../../../core/state/topics/topics.ts'
 import { type OffsetRange, ReplayedRanges, topicKeyBytes, u64Bytes } from './replayed-ranges.ts'
 
@@ -71,7 +70,7 @@ export class DeadLetterMachine implements ApplicationMachine {
         : undefined,
     deleted: ({ id }) => {
       const keys = rangeOfPrefix(u64Bytes(id))
-      // A write would change the state hash, also below this application's feature level.
+      // A write would change the state hash, also of entries that are older than this application.
       if (this.host.rows.range({ ...keys, limit: 1 }).length > 0) this.host.rows.deleteRange(keys)
     },
   }
@@ -143,9 +142,9 @@ export const deadLetterState: StateApplication<DeadLetterMachine> = {
   name: 'replays',
   prefix: 38,
   commands: {
-    openReplayTopic: { code: 176, level: consumerFailuresLevel },
-    markReplayed: { code: 177, level: consumerFailuresLevel },
-    restoreReplayed: { code: 178, level: consumerFailuresLevel },
+    openReplayTopic: { code: 176 },
+    markReplayed: { code: 177 },
+    restoreReplayed: { code: 178 },
   },
   open: host => new DeadLetterMachine(host),
 }

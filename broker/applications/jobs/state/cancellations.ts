@@ -4,7 +4,6 @@
 // It then becomes a skipped range (skipped-records.ts), in case the group is reset.
 
 import type { ApplicationHost } from '../../../core/state/application.ts'
-import { maxDelayLevel, skippedRangesLevel } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { JobView } from './job-view.ts'
 import {
@@ -55,14 +54,14 @@ export class Cancellations {
 
   /** Like {@link skipRecord}, for consecutive records. */
   skipRange(topicId: number, range: SkippedRange): void {
-    if (this.host.level() < skippedRangesLevel) return
+    if (!this.host.flags().storesSkippedJobs) return
     const start = this.host.topics.byId.get(topicId)?.partitions[range.partition]?.start ?? Infinity
     if (range.to > Math.max(start, range.from)) addSkipped(this.store, topicId, range)
   }
 
   /** Cancels the previous record of a successor, if `maxDelayMs` has kept that in the queue. */
   cancelKept(topicId: number, { previous, repeats }: JobRow, time: number): void {
-    if (previous === undefined || repeats || this.host.level() < maxDelayLevel) return
+    if (previous === undefined || repeats || !this.host.flags().cancelsKeptJobs) return
     if (!this.view.isCancelled(topicId, previous)) this.cancelRecord(topicId, previous, time)
   }
 
@@ -75,7 +74,7 @@ export class Cancellations {
 
   /** Like {@link takeCancellation}, for a replaced record that `maxDelayMs` has kept in the queue. */
   takeKept(topicId: number, id: string, position: Position): boolean {
-    if (this.host.level() < maxDelayLevel) return false
+    if (!this.host.flags().cancelsKeptJobs) return false
     const row = this.view.row(topicId, id)
     if (row?.repeats || !isAt(row?.previous, position)) return false
     this.skipRecord(topicId, position)

@@ -3,17 +3,6 @@
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { Position, Schedule, Slot } from './rows.ts'
 
-/** The feature level that added this application. */
-export const jobsLevel = 22
-/** Jobs can be replaced, limited and cleared, and workers need not report their start. */
-export const jobControlsLevel = 25
-/** A schedule can be run now. */
-export const runNowLevel = 31
-/** A replacement can have a longest delay. */
-export const maxDelayLevel = 31
-/** The records of cancelled, replaced and cleared jobs are skipped after a reset of the workers' group too. */
-export const skippedRangesLevel = 31
-
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
 type ByRecord = ById & { readonly position: Position }
@@ -27,7 +16,7 @@ export type JobAction =
       readonly id?: string
       readonly keepMs: number
       /**
-       * From `jobControlsLevel` on. The job is the first record of its batch, or the next one of the topic's last
+       * The job is the first record of its batch, or the next one of the topic's last
        * batch. The command is rejected if its id exists (request-batches.ts).
        */
       readonly shared?: 'first' | 'next'
@@ -49,7 +38,7 @@ export type JobAction =
       readonly topicId: number
       readonly dueAt: number
       readonly isDue: boolean
-      /** From `maxDelayLevel` on: see burst.ts. `now` is the proposer's time. */
+      /** See burst.ts. `now` is the proposer's time. */
       readonly burst?: { readonly now: number; readonly maxDelayMs: number }
       readonly keepMs: number
       readonly schedule: Schedule & { readonly id: string }
@@ -101,13 +90,13 @@ export type DueJob = Slot & {
 export type ResolvedJob = {
   readonly offset: number
   readonly id?: string
-  /** From `jobControlsLevel` on: the retry is a run of this repeating job without overlap. Unique in its command. */
+  /** The retry is a run of this repeating job without overlap. Unique in its command. */
   readonly runOf?: string
 }
 
 /** These are actions of a publish. */
 export type JobPublishCommand =
-  /** From `jobControlsLevel` on, it is rejected if the rows would grow beyond `bytesMax`. */
+  /** It is rejected if the rows would grow beyond `bytesMax`. */
   | {
       readonly type: 'changeJobs'
       readonly actions: readonly StoredAction[]

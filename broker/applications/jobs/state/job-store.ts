@@ -8,7 +8,6 @@ import { type Frame, packFrame, packFrameView } from '../../../../wire/frames/fr
 import { latin1Bytes, latin1Of } from '../../../core/batches/latin1.ts'
 import type { ApplicationHost, Rows } from '../../../core/state/application.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
-import { jobControlsLevel } from './commands.ts'
 import {
   type Counters,
   expiryKey,
@@ -184,7 +183,7 @@ export class JobStore {
 
   /** A key that is given as text is cheaper, but has another state hash. */
   private put(key: string, value: Uint8Array): void {
-    this.rows.put(this.host.level() >= jobControlsLevel ? key : latin1Bytes(key), value)
+    this.rows.put(this.host.flags().hashesJobKeysAsText ? key : latin1Bytes(key), value)
   }
 
   private account(

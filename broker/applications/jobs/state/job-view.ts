@@ -6,7 +6,6 @@ import type { ApplicationHost } from '../../../core/state/application.ts'
 import type { PartitionOffset } from '../../../core/state/commands.ts'
 import { topicPartitionKey } from '../../../core/state/share/share-group.ts'
 import type { SharePartition } from '../../../core/state/share/share-partition.ts'
-import { jobControlsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 import {
@@ -43,12 +42,12 @@ export class JobView {
     return range !== undefined && range.from <= offset
   }
 
-  /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers with isolation need not say so. */
+  /** Whether a locked job may be in a handler. Workers with isolation need not say so. */
   mayHaveStarted(topicId: number, { isStarted, position }: JobRow): boolean {
     if (isStarted === true) return true
     const delivery =
       position && this.sharePartition(topicId, position.partition)?.records.get(position.offset)
-    return delivery?.stage !== undefined && this.host.level() >= jobControlsLevel
+    return delivery?.stage !== undefined && this.host.flags().infersJobStart
   }
 
   sharePartition(topicId: number, partition: number): SharePartition | undefined {

@@ -11,7 +11,6 @@
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { ActionPublish, ApplicationHost } from '../../../core/state/application.ts'
 import type { PartitionOffset } from '../../../core/state/commands.ts'
-import { clockJumpsLevel } from '../../../core/state/feature-level.ts'
 import type { ClockWait } from '../../../core/state/time/clock-wait.ts'
 import { planReplacement } from './burst.ts'
 import { Cancellations } from './cancellations.ts'
@@ -20,9 +19,7 @@ import {
   hasBatch,
   type JobAction,
   type JobResult,
-  jobControlsLevel,
   type ResolvedJob,
-  skippedRangesLevel,
 } from './commands.ts'
 import { resolve } from './failed-jobs.ts'
 import type { JobStore, StoredRow } from './job-store.ts'
@@ -119,13 +116,13 @@ export class Lifecycle {
       const position = { partition: first.partition, offset: job.isSkipped ? offset : offset++ }
       const { id, repeat } = schedule
       const row = id === undefined ? undefined : this.view.row(topicId, id)
-      // From feature level 24, a correction of log time moves delayed jobs too.
+      // A correction of log time moves delayed jobs too.
       if (repeat === undefined && job.nextAt !== undefined) {
         this.put(topicId, job.nextAt, schedule, row?.keepMs ?? 0, row?.previous)
         continue
       }
       if (id === undefined || row === undefined) continue
-      const isTracked = !job.isSkipped && this.host.level() >= jobControlsLevel
+      const isTracked = !job.isSkipped && this.host.flags().tracksLastRun
       const previous = isTracked ? position : row.previous
       if (repeat === undefined)
         this.enqueue(topicId, id, row.keepMs, position, time, schedule.burstStartedAt)
@@ -263,7 +260,8 @@ export class Lifecycle {
     const { byId, timeCorrections } = this.host.topics
     // In a topic that was deleted and created again, the offset is another job's.
     const createdAt = byId.get(letter.topicId)?.createdAt ?? 0
-    const wasClockAhead = createdAt > this.host.time().now && this.host.level() >= clockJumpsLevel
+    const wasClockAhead =
+      createdAt > this.host.time().now && this.host.flags().resolvesFailureAfterClockJump
     if (createdAt > timeCorrections.latest(row.finishedAt ?? 0) && !wasClockAhead) return
     resolve(this.store, letter.topicId, letter.offset)
   }
@@ -394,7 +392,7 @@ export class Lifecycle {
           ...finished(row, 'failed', time),
           error: action.error,
           failedOffset: offset,
-          ...(this.host.level() >= skippedRangesLevel && { failedRecord: position }),
+          ...(this.host.flags().storesFailedRecord && { failedRecord: position }),
         }
       }
       const { result } = action
@@ -447,10 +445,9 @@ export class Lifecycle {
     burstStartedAt?: number,
   ): void {
     const expiresAt = time + Math.max(keepMs, recheckMs)
-    const row: JobRow =
-      this.host.level() >= jobControlsLevel
-        ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
-        : { state: 'queued', keepMs, position, expiresAt }
+    const row: JobRow = this.host.flags().keepsQueuedJobs
+      ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
+      : { state: 'queued', keepMs, position, expiresAt }
     this.store.set(
       topicId,
       idText(id),

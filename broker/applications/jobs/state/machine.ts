@@ -31,14 +31,7 @@ import { isStep, type TimeCorrection } from '../../../core/state/time/correction
 import { isHidden, type TopicState } from '../../../core/state/topics/topics.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { checkByteLimit } from './byte-limit.ts'
-import {
-  type DueJob,
-  expandActions,
-  type JobCommand,
-  type JobPublishCommand,
-  jobControlsLevel,
-  jobsLevel,
-} from './commands.ts'
+import { type DueJob, expandActions, type JobCommand, type JobPublishCommand } from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
 import type { JobView } from './job-view.ts'
@@ -62,13 +55,13 @@ export const jobState: StateApplication<JobMachine> = {
   contents: 'scheduled jobs',
   prefix: 36,
   commands: {
-    changeJobs: { code: 160, level: jobsLevel },
-    deliverJobs: { code: 161, level: jobsLevel },
-    resolveJobs: { code: 162, level: jobsLevel },
-    expireJobs: { code: 163, level: jobsLevel, isNeverRejected: true },
-    restoreJobs: { code: 164, level: jobsLevel, isNeverRejected: true },
-    skipJobs: { code: 165, level: jobControlsLevel, isNeverRejected: true },
-    removeJobs: { code: 166, level: jobControlsLevel, isNeverRejected: true },
+    changeJobs: { code: 160 },
+    deliverJobs: { code: 161 },
+    resolveJobs: { code: 162 },
+    expireJobs: { code: 163, isNeverRejected: true },
+    restoreJobs: { code: 164, isNeverRejected: true },
+    skipJobs: { code: 165, isNeverRejected: true },
+    removeJobs: { code: 166, isNeverRejected: true },
   },
   open: host => new JobMachine(host),
 }
@@ -85,18 +78,19 @@ export class JobMachine implements ApplicationMachine {
   onTopicDeleted: ((topic: TopicState, scheduled: number) => void) | undefined
   readonly topicRules: TopicRules = {
     checkChange: (command, topic) =>
-      this.host.level() < jobsLevel
-        ? undefined
-        : checkJobTopicChange(command, topic, (each, partition) =>
+      this.host.flags().enforcesJobTopics
+        ? checkJobTopicChange(command, topic, (each, partition) =>
             this.topicRules.trimLimit(each, partition),
-          ),
-    isPaused: ({ config }) => config[pausedConfigKey] === 'true' && this.host.level() >= jobsLevel,
+          )
+        : undefined,
+    isPaused: ({ config }) =>
+      config[pausedConfigKey] === 'true' && this.host.flags().enforcesJobTopics,
     deliveryLimit: topic =>
-      this.host.level() < jobControlsLevel ? undefined : deliveryLimit(topic),
+      this.host.flags().limitsJobDeliveries ? deliveryLimit(topic) : undefined,
     recordSkipper: ({ id, name }, partition, group) => {
       const { cancelled, skipped = 0 } = this.store.counters(id)
       const maySkip = cancelled + skipped > 0 && group === workersGroupName(name)
-      if (!maySkip || this.host.level() < jobControlsLevel) return undefined
+      if (!maySkip || !this.host.flags().skipsCancelledJobs) return undefined
       const start = this.view.sharePartition(id, partition)?.start ?? 0
       const isSkipped = skippedCursor(this.store, id, partition, start)
       if (cancelled === 0) return isSkipped
@@ -108,13 +102,13 @@ export class JobMachine implements ApplicationMachine {
     },
     // Finished jobs would run again if the group of their workers expired.
     keepsGroup: ({ name, config }, group) =>
-      this.host.level() >= jobsLevel &&
+      this.host.flags().enforcesJobTopics &&
       group === workersGroupName(name) &&
       (this.host.topics.byName.get(failedTopicName(name))?.config[jobsConfigKey] === 'failed' ||
-        (config[jobsConfigKey] === 'true' && this.host.level() >= jobControlsLevel)),
+        (config[jobsConfigKey] === 'true' && this.host.flags().keepsWorkersGroup)),
     reservesGroup: group => {
       const suffix = workersGroupName('')
-      if (!group.endsWith(suffix) || this.host.level() < jobsLevel) return undefined
+      if (!group.endsWith(suffix) || !this.host.flags().enforcesJobTopics) return undefined
       const topic = this.host.topics.byName.get(group.slice(0, -suffix.length))
       return topic?.config[jobsConfigKey] === 'true' && !isHidden(topic) ? topic : undefined
     },

@@ -8,7 +8,7 @@ import { latin1Of } from '../../../core/batches/latin1.ts'
 import type { ApplicationHost } from '../../../core/state/application.ts'
 import { unverifiedMs } from '../../../core/state/time/clock-wait.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
-import { type RemovalFilter, skippedRangesLevel } from './commands.ts'
+import { type RemovalFilter } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import {
@@ -23,7 +23,7 @@ import {
 import { skippedAfter } from './skipped-records.ts'
 
 export type SkipResult = ReturnType<ApplicationHost['skipRecords']> & {
-  /** From `skippedRangesLevel` on: the command has reached a limit, so there may be more records. */
+  /** The command has reached a limit, so there may be more records. */
   readonly more?: boolean
 }
 
@@ -36,7 +36,7 @@ export type RemovalResult = {
 
 /** Per command. Records that were never delivered do not count. */
 export const skippedRecordsMax = 5000
-/** Per command. From `skippedRangesLevel` on, it also limits the skipped records, each of which may need a row. */
+/** Per command. It also limits the skipped records, each of which may need a row. */
 export const removedRowsMax = 256
 const pageBytes = 1 << 20
 /** Keeps a scan of the largest rows at a few MiB. */
@@ -59,7 +59,7 @@ export class Removal {
     const state = topic?.partitions[partition]
     const group = topic && this.host.shares.byName.get(workersGroupName(topic.name))
     if (state === undefined || group?.topics.has(topicId) !== true) return undefined
-    if (this.host.level() < skippedRangesLevel)
+    if (!this.host.flags().storesSkippedJobs)
       return this.host.skipRecords(group, state, before, skippedRecordsMax, time)
     // After a reset of the group, the new range is merged with all that it overlaps.
     const end = this.lifecycle.view.sharePartition(topicId, partition)?.end ?? state.start

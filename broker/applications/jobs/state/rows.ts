@@ -70,12 +70,12 @@ export type JobRow = {
   readonly isStarted?: true
   /** While it is failed: the offset of its dead letter. */
   readonly failedOffset?: number
-  /** While it is failed, from `skippedRangesLevel` on: its record in the queue. */
+  /** While it is failed, with `storesFailedRecord`: its record in the queue. */
   readonly failedRecord?: Position
   readonly finishedAt?: number
   /** When the row is deleted, unless the job is still unfinished. Absent while it is scheduled. */
   readonly expiresAt?: number
-  /** Replaces `expiresAt` while it is queued, from `jobControlsLevel` on. It is not indexed: see `sweepDropped`. */
+  /** Replaces `expiresAt` while it is queued, with `keepsQueuedJobs`. It is not indexed: see `sweepDropped`. */
   readonly keptUntil?: number
   readonly progress?: string
   readonly result?: string

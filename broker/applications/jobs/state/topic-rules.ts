@@ -10,7 +10,6 @@ import type { ApplicationHost, TopicChange } from '../../../core/state/applicati
 import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import { topicPartitionKey } from '../../../core/state/share/share-group.ts'
 import { mergeConfig, type TopicState } from '../../../core/state/topics/topics.ts'
-import { jobsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 
@@ -22,7 +21,7 @@ export function oldestUnfinished(
   partition: number,
 ): number {
   const role = topic.config[jobsConfigKey]
-  if (role === undefined || host.level() < jobsLevel) return Infinity
+  if (role === undefined || !host.flags().enforcesJobTopics) return Infinity
   if (role === 'failed')
     return nextUnresolved(store, topic.id, topic.partitions[partition]?.start ?? 0)
   // The first worker starts at the first job.

@@ -14,7 +14,6 @@ import {
   type Rejection,
   rejected,
 } from '../../../core/state/decisions.ts'
-import { applicationsLevel } from '../../../core/state/feature-level.ts'
 import { heapWeights } from '../../../core/state/heap-size.ts'
 import { minterOwnerIn } from '../../../core/state/producers/subject-owner.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
@@ -44,10 +43,10 @@ export const leaseState: StateApplication<LeaseMachine> = {
   name: 'leases',
   prefix: 32,
   commands: {
-    grantLease: { code: 128, level: applicationsLevel },
-    renewLeases: { code: 129, level: applicationsLevel },
-    endLease: { code: 130, level: applicationsLevel },
-    expireLeases: { code: 131, level: applicationsLevel },
+    grantLease: { code: 128 },
+    renewLeases: { code: 129 },
+    endLease: { code: 130 },
+    expireLeases: { code: 131 },
   },
   open: ({ rows }) => new LeaseMachine(rows),
 }

@@ -5,11 +5,6 @@
 
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 
-/** The feature level that added this application. */
-export const streamsLevel = 23
-/** The feature level from which a stream fails when its writer dies. */
-export const attachedWritersLevel = 26
-
 /** An idempotent writer of one stream, as in the Durable Streams protocol. */
 export type Writer = {
   /** A hash of the writer's own id and its user, so that nobody can fence another user's writer. */

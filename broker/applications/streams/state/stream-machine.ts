@@ -33,10 +33,8 @@ import {
   type AppendResult,
   type AppendStream,
   type AttachStreamWriter,
-  attachedWritersLevel,
   type CreateStream,
   type StreamCommand,
-  streamsLevel,
   streamsPerCommandMax,
   type Writer,
 } from './commands.ts'
@@ -57,13 +55,13 @@ export const streamState: StateApplication<StreamMachine> = {
   contents: 'streams',
   prefix: 37,
   commands: {
-    createStream: { code: 168, level: streamsLevel },
-    appendStream: { code: 169, level: streamsLevel },
-    deleteStream: { code: 170, level: streamsLevel, isNeverRejected: true },
-    touchStreams: { code: 171, level: streamsLevel, isNeverRejected: true },
-    expireStreams: { code: 172, level: streamsLevel, isNeverRejected: true },
-    attachStreamWriter: { code: 173, level: attachedWritersLevel },
-    failAbandonedStreams: { code: 174, level: attachedWritersLevel, isNeverRejected: true },
+    createStream: { code: 168 },
+    appendStream: { code: 169 },
+    deleteStream: { code: 170, isNeverRejected: true },
+    touchStreams: { code: 171, isNeverRejected: true },
+    expireStreams: { code: 172, isNeverRejected: true },
+    attachStreamWriter: { code: 173 },
+    failAbandonedStreams: { code: 174, isNeverRejected: true },
   },
   statusOf: streamStatusOf,
   open: host => new StreamMachine(host),
@@ -102,7 +100,7 @@ export class StreamMachine implements ApplicationMachine {
       this.rows.update(topic.id, { deadline: atOnce, isRestored: true })
       // Its pipe cannot continue, because the topic id has changed.
       const isAbandoned = streamStateOf(topic) === 'open' && streamKeys.piped in topic.config
-      if (isAbandoned && this.host.level() >= attachedWritersLevel) {
+      if (isAbandoned && this.host.flags().failsRestoredPipes) {
         this.host.managedTopics.configure(topic, {
           [streamKeys.state]: abandoned.close,
           [streamKeys.reason]: abandoned.reason,

@@ -20,7 +20,6 @@ import {
   rejected,
   unknownTopic,
 } from '../../../core/state/decisions.ts'
-import { applicationsLevel } from '../../../core/state/feature-level.ts'
 import { type LeaseMachine, leaseExpired, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type Check,
@@ -94,7 +93,7 @@ export const tableState: StateApplication<TableMachine> = {
   name: 'tables',
   contents: 'tables, rows',
   prefix: 33,
-  commands: { rowsRewritten: { code: 136, level: applicationsLevel } },
+  commands: { rowsRewritten: { code: 136 } },
   open: host => new TableMachine(host),
 }
 

@@ -7,9 +7,6 @@ import type { TopicChange } from '../../../core/state/application.ts'
 import { type Rejection, rejected } from '../../../core/state/decisions.ts'
 import { mergeConfig, type TopicState } from '../../../core/state/topics/topics.ts'
 
-/** The feature level that added this application. */
-export const verifiableLevel = 20
-
 export function isVerifiable({ config }: Pick<TopicState, 'config'>): boolean {
   return config[verifiableConfigKey] === 'true'
 }

@@ -24,10 +24,9 @@ import {
   rejected,
   unknownTopic,
 } from '../../../core/state/decisions.ts'
-import { consumerFailuresLevel } from '../../../core/state/feature-level.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
 import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
-import { checkConfigChange, isVerifiable, verifiableLevel } from './topic-rules.ts'
+import { checkConfigChange, isVerifiable } from './topic-rules.ts'
 import { hashedTo, type Tree, treeLevels } from './tree.ts'
 
 export type Signer = {
@@ -58,9 +57,9 @@ export const verifiableState: StateApplication<VerifiableMachine> = {
   name: 'verifiable',
   prefix: 35,
   commands: {
-    openTree: { code: 152, level: verifiableLevel },
-    resetOrigin: { code: 153, level: verifiableLevel },
-    registerCopy: { code: 154, level: verifiableLevel },
+    openTree: { code: 152 },
+    resetOrigin: { code: 153 },
+    registerCopy: { code: 154 },
   },
   open: host => new VerifiableMachine(host),
 }
@@ -159,7 +158,7 @@ export class VerifiableMachine implements ApplicationMachine {
 
   private check(command: TopicChange, topic: TopicState | undefined): Rejection | undefined {
     if (command.type === 'restoreTopic' && isInternalTopicName(command.topic)) {
-      if (isReplayTopicName(command.topic) && this.host.level() >= consumerFailuresLevel)
+      if (isReplayTopicName(command.topic) && this.host.flags().restoresReplayTopics)
         return undefined
       const isTree = command.epochs.at(-1)?.[0] === treeLevels
       if (isTree && /^\d{1,15}$/.test(command.config['first'] ?? '')) return undefined

@@ -2,9 +2,6 @@
 
 import type { Failure } from './protocol.ts'
 
-/** The feature level that added this application. */
-export const zookeeperLevel = 20
-
 /** Apply decides by the first group, so changing one of those needs a feature level. */
 export const limits = {
   pathBytesMax: 1024,

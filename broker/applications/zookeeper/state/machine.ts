@@ -17,7 +17,6 @@ import { unpackTrusted } from '../../../core/state/trusted-frame.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import { type Identities, openAcl } from './acl.ts'
 import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'
-import { zookeeperLevel } from './limits.ts'
 import { type Node, newNode } from './node.ts'
 import { NodeCache } from './node-cache.ts'
 import { NodeStore, pageRows, type Totals } from './node-store.ts'
@@ -94,11 +93,11 @@ export const zookeeperState: StateApplication<ZooKeeperMachine> = {
   contents: 'znodes',
   prefix: 34,
   commands: {
-    zkAttach: { code: 144, level: zookeeperLevel },
-    zkWrite: { code: 145, level: zookeeperLevel, isNeverRejected: true },
-    zkSweep: { code: 146, level: zookeeperLevel },
-    zkBeginRestore: { code: 147, level: zookeeperLevel },
-    zkRestore: { code: 148, level: zookeeperLevel },
+    zkAttach: { code: 144 },
+    zkWrite: { code: 145, isNeverRejected: true },
+    zkSweep: { code: 146 },
+    zkBeginRestore: { code: 147 },
+    zkRestore: { code: 148 },
   },
   open: host => new ZooKeeperMachine(host.rows, host.machine(leaseState), new NodeCache(host)),
 }

@@ -13,7 +13,6 @@ import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { BackgroundTasks } from '../../host/background-tasks.ts'
 import { defaultCheckpointSizes, uploadBytesMin } from '../../state/checkpoints/incremental.ts'
-import { remoteStateLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings } from '../broker-options.ts'
 import { operatorError } from '../log-operations.ts'
@@ -63,8 +62,7 @@ export class CheckpointUploader {
 
   /** Where checkpoints belong now; undefined if the brokers keep them. */
   get spec(): string | undefined {
-    const { log, machine, settings } = this.options
-    if (machine.level < remoteStateLevel) return undefined
+    const { log, settings } = this.options
     const open = lastSegment(log.chain).spec
     const isSmall = (spec: string): boolean => log.registry.properties(spec).lowCapacity === true
     const spec = isSmall(open) ? settings.storage || settings.tierTo : open
@@ -81,7 +79,7 @@ export class CheckpointUploader {
   start(tasks: BackgroundTasks): Promise<void>[] {
     const retryMs = this.options.settings.retentionCheckIntervalMs
     const checkMs = Math.min(checkIntervalMsMax, retryMs)
-    if (this.options.machine.level >= remoteStateLevel) this.enableChainNotes()
+    this.enableChainNotes()
     return [
       tasks.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
       tasks.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
@@ -109,7 +107,7 @@ export class CheckpointUploader {
     if (this.spec === undefined)
       throw new LogloomError(
         'INVALID_REQUEST',
-        `a log on ${lastSegment(log.chain).spec} at feature level ${machine.level} has no backend for checkpoints`,
+        `a log on ${lastSegment(log.chain).spec} has no backend for checkpoints`,
       )
     await this.cover(machine.applied)
   }
@@ -209,9 +207,7 @@ export class CheckpointUploader {
 
   /** Makes no request unless something is due. */
   private async check(): Promise<void> {
-    const { log, machine } = this.options
-    if (machine.level < remoteStateLevel) return
-    this.enableChainNotes()
+    const { log } = this.options
     const { spec, isLeader } = this
     const { checkpoints } = log
     if (spec === undefined || log.ownershipProblem !== undefined) this.isRetrying = false

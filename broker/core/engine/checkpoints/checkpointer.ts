@@ -11,7 +11,6 @@ import {
   loadCheckpoint,
   measureCheckpoints,
   removeObsoleteFiles,
-  writeCheckpoint,
 } from '../../state/checkpoint.ts'
 import { readContent } from '../../state/checkpoints/data-file.ts'
 import { checkpointName, checkpointsIn, readFile } from '../../state/checkpoints/files.ts'
@@ -22,8 +21,6 @@ import {
   writeIncremental,
 } from '../../state/checkpoints/incremental.ts'
 import { type Manifest, readManifest } from '../../state/checkpoints/manifest.ts'
-import { compactStateLevel } from '../../state/feature-level.ts'
-import type { StateMachine } from '../../state/state-machine.ts'
 import type { StateStore } from '../../state/store/store.ts'
 import type { EngineOptions } from '../broker-options.ts'
 import { isDiskFull, type Persister } from '../persister.ts'
@@ -37,7 +34,6 @@ export interface CheckpointerOptions
     EngineOptions,
     'defer' | 'disk' | 'store' | 'checkpointsDir' | 'checkpointSizes' | 'logger' | 'dataDir'
   > {
-  readonly machine: Pick<StateMachine, 'level'>
   readonly persister: Pick<Persister, 'whilePaused'> & Partial<Pick<Persister, 'persisted'>>
 }
 
@@ -163,7 +159,7 @@ export class Checkpointer {
     })
   }
 
-  /** Writes a checkpoint for `use`, which does not block later ones. Needs `compactStateLevel`. */
+  /** Writes a checkpoint for `use`, which does not block later ones. */
   async writeAndUse<T>(
     use: (checkpoint: PinnedCheckpoint) => Promise<T>,
     isFull = false,
@@ -252,12 +248,7 @@ export class Checkpointer {
   }
 
   private writeFiles(limits?: CheckpointLimits): Promise<WrittenCheckpoint> {
-    const { disk, checkpointsDir: dir, store, defer, machine, persister } = this.options
-    if (machine.level < compactStateLevel)
-      return persister.whilePaused(async applied => ({
-        applied,
-        bytes: await writeCheckpoint(disk, dir, store, applied),
-      }))
+    const { disk, checkpointsDir: dir, store, defer, persister } = this.options
     return writeIncremental({
       ...limits,
       disk,

@@ -8,7 +8,6 @@ import type { MetaStore } from '../../../../loglets/metastore/metastore.ts'
 import type { MirrorLogOptions } from '../../../../loglets/mirror/mirror-log.ts'
 import type { MirrorConfig } from '../../../../loglets/mirror-record.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings, Buckets, MirrorOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
@@ -122,18 +121,6 @@ export function mirrorLogOptions(
 export function canLoseEntries({ log }: Pick<MirrorContext, 'log'>, spec: string): boolean {
   const { volatile, unsyncedMs } = log.registry.properties(spec)
   return volatile || (unsyncedMs > 0 && unsyncedMs < Infinity)
-}
-
-/** An older shipper would ignore the record of a loss. A record proves the level to a broker during its replay. */
-export function canRepair({ log, machine }: MirrorContext): boolean {
-  return machine.level >= mirrorRepairLevel || log.chain.mirror?.damage !== undefined
-}
-
-/** The mirror's configuration, with a loss that the chain cannot record yet. */
-export function observedConfig(context: MirrorContext): MirrorConfig | undefined {
-  const { mirror } = context.log.chain
-  const damage = context.progress.unrecordedDamage
-  return mirror && damage && !canRepair(context) ? { ...mirror, damage } : mirror
 }
 
 export function isSameLocation({ log }: Pick<MirrorContext, 'log'>, a: string, b: string): boolean {

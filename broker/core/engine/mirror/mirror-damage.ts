@@ -8,9 +8,9 @@ import { isDamaged, type MirrorConfig } from '../../../../loglets/mirror-record.
 import { isPermanent } from '../../../../loglets/virtual-log/chain-view.ts'
 import { isTransient } from '../unavailable.ts'
 import type { VerifyResult } from '../verify-log.ts'
-import { canRepair, type MirrorContext } from './mirror-context.ts'
+import { type MirrorContext } from './mirror-context.ts'
 import { isForeignMirror } from './mirror-ownership.ts'
-import { explainFailure, repairUpgradeHint } from './mirror-status.ts'
+import { explainFailure } from './mirror-status.ts'
 
 /** The position below which the mirror is known to have had all entries. */
 export function knownMirrorTail({ progress }: MirrorContext, config: MirrorConfig): number {
@@ -34,8 +34,7 @@ export async function checkMirror(
   const all = await findDamage({ readChain, registry: log.registry, clock, written, signal })
   progress.lostHistoryEnd = all.findLast(({ isHistory }) => isHistory)?.to ?? 0
   const found = all.filter(({ isHistory }) => !isHistory)
-  if (found[0] === undefined) progress.unrecordedDamage = undefined
-  else await recordDamage(context, config, found[0])
+  if (found[0] !== undefined) await recordDamage(context, config, found[0])
   return found
 }
 
@@ -46,7 +45,7 @@ export async function recordDamage(
   { detail }: Damage,
 ): Promise<void> {
   if (isDamaged(config)) return
-  const { clock, log, logger, progress } = context
+  const { clock, log, logger } = context
   const { id, spec, damage: earlier } = config
   const tail = knownMirrorTail(context, config)
   const damage = {
@@ -54,10 +53,6 @@ export async function recordDamage(
     foundAt: Math.round(clock.wall()),
     count: (earlier?.count ?? 0) + 1,
     tail,
-  }
-  if (!canRepair(context)) {
-    progress.unrecordedDamage ??= damage
-    return
   }
   logger?.warn(
     { spec, detail },
@@ -82,15 +77,13 @@ export async function verifyMirror(
   const [kind, name] = ['mirror', `the mirror ${mirror.spec}`]
   try {
     const found = await checkMirror(context, mirror, signal)
-    const state = canRepair(context) ? 'is being repaired' : `lacks objects (${repairUpgradeHint})`
     // The shipper has no record to learn it from.
-    if ((found.length > 0 && !canRepair(context)) || progress.lostHistoryEnd > 0)
-      schedule.requestCheck()
+    if (progress.lostHistoryEnd > 0) schedule.requestCheck()
     return found.map(({ from, to, detail }) => ({
       from,
       to,
       kind,
-      detail: `${name} ${state}: ${detail}`,
+      detail: `${name} is being repaired: ${detail}`,
     }))
   } catch (error) {
     // An idle shipper would not notice that the metastore is gone until its next check.

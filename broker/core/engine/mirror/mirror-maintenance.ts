@@ -13,7 +13,6 @@ import { isPermanent } from '../../../../loglets/virtual-log/chain-view.ts'
 import { backoffMs } from '../../../../wire/async/backoff.ts'
 import { hasCode } from '../../../../wire/errors.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
-import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import type { MirrorQuota } from './mirror-quota.ts'
@@ -74,7 +73,7 @@ export class MirrorMaintenance {
   private get canCheckpoint(): boolean {
     const { machine, mirror } = this.options
     const oldest = Math.max(mirror.chain.mirrorOf.seedingFrom ?? 0, mirror.checkpointed)
-    return machine.applied >= oldest && machine.level >= disasterRecoveryLevel
+    return machine.applied >= oldest
   }
 
   private async repeat(
@@ -216,8 +215,8 @@ export class MirrorMaintenance {
 
   /** A trim stops at a missing block. The error delays the next attempt. */
   private failTrim(): never {
-    const { mirror, progress, schedule } = this.options
-    if (progress.unrecordedDamage === undefined) schedule.requestCheck()
+    const { mirror, schedule } = this.options
+    schedule.requestCheck()
     throw new LogletUnavailableError(
       `the mirror cannot be trimmed past position ${mirror.trimPoint} until it is repaired`,
     )

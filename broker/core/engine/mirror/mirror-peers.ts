@@ -79,7 +79,7 @@ export class MirrorPeers {
       } catch (cause) {
         if (!(cause instanceof NetError || cause instanceof RemoteError)) throw cause
         const message = `broker ${node} does not report its storage (${cause.message}); nothing was changed`
-        const hint = 'retry once all brokers are running release 0.17.0 or later'
+        const hint = 'retry once all brokers have started'
         throw new LogloomError('LOG_UNAVAILABLE', message, {}, { cause, hint })
       }
     }

@@ -4,7 +4,6 @@
 //   |--complete--|--seeding--|---the lag-----|--heartbeats--|
 
 import type { MirrorExtent } from '../../../../loglets/mirror/mirror-extent.ts'
-import type { MirrorDamage } from '../../../../loglets/mirror-record.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { abortable, sleepUnless } from '../../../../wire/async/abortable.ts'
 
@@ -20,7 +19,7 @@ export type ShipperReport = {
   readonly isSynchronous: boolean
   /** The time of the entry before `copied`, ms since the epoch; 0 if unknown. */
   readonly stamp: number
-  /** Absent until the shipper has read it, and from releases up to 0.23.0. */
+  /** Absent until the shipper has read it. */
   readonly extent?: MirrorExtent
 }
 
@@ -36,8 +35,6 @@ export class MirrorProgress {
   behindSince = 0
   /** The last error of this broker or of the shipper, until the shipper makes progress. */
   problem: string | undefined
-  /** The loss that this broker's last check has found below `mirrorRepairLevel`. */
-  unrecordedDamage: MirrorDamage | undefined
   /** The end of the last missing object that this broker has found in the mirror's history. */
   lostHistoryEnd = 0
   /** Whether the bucket has rejected a write of this broker for lack of space, until history was given up. */
@@ -76,7 +73,6 @@ export class MirrorProgress {
   reset(needed: number): void {
     this.report = undefined
     this.problem = undefined
-    this.unrecordedDamage = undefined
     this.lostHistoryEnd = 0
     this.isBucketFull = false
     this.seedingSince = undefined

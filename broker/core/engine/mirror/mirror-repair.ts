@@ -13,7 +13,7 @@ import type { MirrorLog } from '../../../../loglets/mirror/mirror-log.ts'
 import { type RecopySource, SourceGapError } from '../../../../loglets/mirror/recopy.ts'
 import { isDamaged, type MirrorConfig } from '../../../../loglets/mirror-record.ts'
 import { readWithRefresh } from '../read/read-with-refresh.ts'
-import { canRepair, type MirrorContext } from './mirror-context.ts'
+import { type MirrorContext } from './mirror-context.ts'
 import { checkMirror } from './mirror-damage.ts'
 
 export interface MirrorRepairOptions extends MirrorContext {
@@ -35,10 +35,9 @@ const readBytes = 4 << 20
 
 /** Makes no request unless a check is due, or the mirror is damaged. */
 export async function checkAndRepair(options: MirrorRepairOptions): Promise<void> {
-  const { clock, config, mirror, progress, schedule, signal } = options
+  const { clock, config, mirror, schedule, signal } = options
   if (isDamaged(config)) return repair(options)
-  const isRecordDue = progress.unrecordedDamage !== undefined && canRepair(options)
-  if (!isRecordDue && !schedule.isDue(mirror.chain, mirror.tail)) return
+  if (!schedule.isDue(mirror.chain, mirror.tail)) return
   const startedAt = clock.now()
   await checkMirror(options, config, signal)
   schedule.onChecked(mirror.tail, clock.now() - startedAt)

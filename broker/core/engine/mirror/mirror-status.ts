@@ -17,9 +17,8 @@ import type { Unbranded } from '../../../../wire/responses/responses.ts'
 import { formatMirrorDamage, unnotifiedWarning } from '../../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
-import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import { notOwner } from '../not-owner.ts'
-import { canRepair, type MirrorContext, observedConfig } from './mirror-context.ts'
+import { type MirrorContext } from './mirror-context.ts'
 import type { ShipperReport } from './mirror-progress.ts'
 
 export type MirrorDescription = Unbranded<MirrorStatus>
@@ -30,8 +29,6 @@ const lagMsMax = 10_000
 export const blockedMs = new Knob('mirror.blockedMs', 3000)
 /** How long a repeated loss degrades the log. It spans two runs of a daily lifecycle rule. */
 const repeatedLossMs = 48 * 3_600_000
-
-export const repairUpgradeHint = `upgrade all nodes, because a repair needs feature level ${mirrorRepairLevel}`
 
 export const lostFenceHint =
   'if the mirror was ever promoted, stop this broker, because its writes are lost; ' +
@@ -62,7 +59,7 @@ export function hasAllAcked(chain: Chain, report: ShipperReport | undefined): bo
 
 export function describeMirror(context: MirrorContext): MirrorDescription | undefined {
   const { log, machine, progress } = context
-  const mirror = observedConfig(context)
+  const { mirror } = log.chain
   if (mirror === undefined) return undefined
   const { report, problem, promotionLagMs: lagMs, isBehind } = progress
   const { meter } = machine
@@ -140,10 +137,10 @@ export function mirrorFindings(
 
 /** One repaired loss is a note. Another one suggests a lifecycle rule, which the repairs would otherwise hide. */
 export function damageFindings(context: MirrorContext): readonly Finding[] {
-  const mirror = observedConfig(context)
+  const { mirror } = context.log.chain
   if (mirror?.damage === undefined) return []
   const damage = describeDamage(mirror.damage)
-  const remedy = canRepair(context) ? "check the bucket's lifecycle rules" : repairUpgradeHint
+  const remedy = "check the bucket's lifecycle rules"
   const text = `the mirror ${mirror.spec} ${formatMirrorDamage(damage)}`
   if (!damage.isRepaired) return [finding('MIRROR_DAMAGED', `${remedy}: ${text}`)]
   const isRecurring = damage.count > 1 && context.clock.wall() - damage.foundAt < repeatedLossMs

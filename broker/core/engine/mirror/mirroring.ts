@@ -17,7 +17,7 @@ import type { Finding } from '../../host/health.ts'
 import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import type { MirrorOptions } from '../broker-options.ts'
-import { type MirrorContext, observedConfig } from './mirror-context.ts'
+import { type MirrorContext } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
 import { MirrorNotifier, warnIfUnnotified } from './mirror-notifier.ts'
 import { type BrokerStorage, MirrorPeers, type PeerStatus } from './mirror-peers.ts'
@@ -326,9 +326,7 @@ export class Mirroring {
     // A seal may be a promotion, which the next attempt finds.
     const attempt = error instanceof LogletSealedError ? 0 : this.failures
     this.failures++
-    const backoff = isDamaged(observedConfig(this.context) ?? config)
-      ? damagedRetryBackoff
-      : retryBackoff
+    const backoff = isDamaged(log.chain.mirror ?? config) ? damagedRetryBackoff : retryBackoff
     await sleepUnless(clock, backoffMs(backoff, attempt), signal)
     // The operator may have paused or removed the mirror through another broker.
     if (this.options.cluster !== undefined && !signal.aborted)

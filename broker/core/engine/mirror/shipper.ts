@@ -20,17 +20,14 @@ import { tailTimeoutMs } from '../read-barrier.ts'
 import { segmentFlushesMax } from './check-schedule.ts'
 import {
   canLoseEntries,
-  canRepair,
   flushMsOf,
   type MirrorContext,
   mirrorLogOptions,
-  observedConfig,
 } from './mirror-context.ts'
 import { knownMirrorTail, recordDamage } from './mirror-damage.ts'
 import { MirrorMaintenance } from './mirror-maintenance.ts'
 import { requireMirrorOwnership } from './mirror-ownership.ts'
 import { MirrorQuota } from './mirror-quota.ts'
-import { repairUpgradeHint } from './mirror-status.ts'
 
 /** The mirror has entries that the log does not have. */
 export class MirrorDivergedError extends Error {
@@ -102,7 +99,7 @@ export class Shipper {
         signal: this.signal,
       })
       // Otherwise the maintenance reads it, so that shipping does not wait.
-      if (this.config.isPaused && !isDamaged(observedConfig(this.context) ?? this.config))
+      if (this.config.isPaused && !isDamaged(this.context.log.chain.mirror ?? this.config))
         await abortable(this.mirror.readTrimPoint(), this.signal)
       const work = this.config.isPaused
         ? [watchForPromotion(this.context, () => this.mirror.refresh(), this.signal)]
@@ -160,8 +157,6 @@ export class Shipper {
     // A new record has started another shipper.
     this.signal.throwIfAborted()
     if (config.isPaused) return
-    if (!canRepair(context))
-      throw new LogletLostError(`${damage.detail}: ${repairUpgradeHint}`, 'refused')
     await mirror.endDamagedSegment(lsn(Math.max(reached, Math.min(tail, damage.from + 1))))
   }
 

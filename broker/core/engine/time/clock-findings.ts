@@ -14,7 +14,7 @@ export function clockFindings(
 ): readonly Finding[] {
   const { isLogAhead, now, status } = guard
   const [system, used] = [formatIsoSeconds(clock.wall()), formatIsoSeconds(now)]
-  const where = canConfirm ? '' : ' on a writable broker, once all nodes are upgraded'
+  const where = canConfirm ? '' : ' on a writable broker'
   const confirm = `run \`logloom log confirm-time\`${where}`
   const remedy = `correct this machine's clock or, if ${system} is right, ${confirm}`
   if (status.kind === 'overruled') {
@@ -22,8 +22,7 @@ export function clockFindings(
     return [finding('CLOCK_OVERRULED', text)]
   }
   if (status.kind === 'undecided') {
-    const cause =
-      'until all nodes are upgraded, and a majority of them is up with clocks that agree'
+    const cause = 'until a majority of the nodes is up with clocks that agree'
     return [finding('CLOCK_UNDECIDED', `${remedy}: the broker uses ${used} ${cause}`)]
   }
   if (isLogAhead && status.kind === 'following' && now - clock.wall() > guard.toleranceMs) {

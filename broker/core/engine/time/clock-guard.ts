@@ -17,7 +17,6 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import type { ClockState, ClockStore } from '../../host/boot-clock.ts'
 import type { Command, Decision } from '../../state/commands.ts'
-import { clockJumpsLevel, longRunLevel } from '../../state/feature-level.ts'
 import { noStamp } from '../../state/sessions.ts'
 import {
   type ClockWait,
@@ -44,8 +43,6 @@ export interface ClockGuardOptions extends OtherClocksOptions {
   readonly jumpMaxMs: number
   /** The time of the past moment that a read-only broker serves. */
   readonly frozenAt?: number | undefined
-  /** The feature level that the log has, or that the next `open` finalizes. */
-  readonly reachableLevel: () => number
   readonly propose: (command: Command) => Promise<Decision>
 }
 
@@ -55,8 +52,6 @@ export const clockCheckMs = 1000
 export const skewMsMax = 60_000
 /** An idle log gets an entry this often, so that a broker without a directory takes little idle time for downtime. */
 export const idleStampMs = 6 * 3_600_000
-/** Before `clockJumpsLevel`, a broker accepts a limited downtime, which retention ignores for a while. */
-const legacy = { downtimeMsMax: 4 * 86_400_000, waitMs: 3_600_000 }
 
 export class ClockGuard {
   /** A larger difference between two times is a jump. */
@@ -71,7 +66,6 @@ export class ClockGuard {
   private isRebooted = false
   /** When the previous process was last running, until this one has reported it. */
   private stoppedAt: number | undefined
-  private legacyDowntime: UnverifiedDowntime | undefined
   private checking: Promise<void> | undefined
 
   constructor(options: ClockGuardOptions) {
@@ -83,7 +77,7 @@ export class ClockGuard {
 
   /** Continues from the latest time that is known to have passed. `saved` is from an earlier process. */
   start(saved: ClockState | undefined): void {
-    const { clock, machine, reachableLevel, source } = this.options
+    const { clock, machine } = this.options
     const { logTime } = machine
     const system = Math.floor(clock.wall())
     this.epoch = this.corrections.epoch
@@ -94,18 +88,12 @@ export class ClockGuard {
     this.isRebooted = logTime > 0 && running === undefined && (own?.isRebooted ?? own === undefined)
     const wasWaiting = running === undefined && machine.time.wait.kind !== 'none'
     this.stoppedAt = wasWaiting ? own?.savedAt : undefined
-    const ms = system - known
-    const isLegacy = this.isRebooted && reachableLevel() < clockJumpsLevel
-    const isPlausible = ms > this.toleranceMs && ms <= legacy.downtimeMsMax
-    if (isLegacy && isPlausible && (!source || this.others.isMajority(system, known))) {
-      this.legacyDowntime = { after: logTime, ms: Math.ceil(ms), until: system + legacy.waitMs }
-    }
-    this.setTime(this.legacyDowntime === undefined ? known : system)
+    this.setTime(known)
     this.lastStatus = { kind: 'undecided', after: machine.time.doubtedAfter ?? this.writtenUntil }
   }
 
   get status(): ClockStatus {
-    const { clock, machine } = this.options
+    const { clock } = this.options
     const disagrees = this.epoch !== undefined && this.wall.distrusted
     return nextClockStatus(
       this.lastStatus,
@@ -113,7 +101,6 @@ export class ClockGuard {
         logTime: this.writtenUntil,
         hasMajority: this.others.isMajority(clock.wall(), this.time),
         hasTrustedPeer: this.hasTrustedPeer,
-        isSupported: machine.level >= clockJumpsLevel,
       },
     )
   }
@@ -190,7 +177,8 @@ export class ClockGuard {
       return { after: Number.MAX_SAFE_INTEGER, ms, until: now + clockCheckMs }
     }
     if (jump) return { after: jump.resumedAt - 1, ms: jump.ms, until: jump.since + deletionWaitMs }
-    const old = this.legacyDowntime ?? this.options.machine.time.unverified
+    // Only releases before 0.17.0 have reported it.
+    const old = this.options.machine.time.unverified
     return old !== undefined && now < old.until && old.ms > this.toleranceMs ? old : undefined
   }
 
@@ -218,12 +206,9 @@ export class ClockGuard {
 
   /** Returns the commands that follow `open`. */
   openCommands(): readonly Command[] {
-    const level = this.options.reachableLevel()
-    if (level < longRunLevel) return []
-    const report = this.report(level)
-    if (this.isRebooted && level >= clockJumpsLevel) return [{ ...report, isBoot: true }]
+    const report = this.report()
+    if (this.isRebooted) return [{ ...report, isBoot: true }]
     if (this.stoppedAt !== undefined) return [{ ...report, stoppedAt: this.stoppedAt }]
-    if (this.legacyDowntime !== undefined) return [{ ...report, unverified: this.legacyDowntime }]
     return this.status !== following || report.epoch > 0 ? [report] : []
   }
 
@@ -235,7 +220,6 @@ export class ClockGuard {
     this.setTime(Math.max(this.options.machine.logTime, all.at(-1)?.to ?? 0))
     this.others.ignoreStamps()
     this.lastStatus = following
-    this.legacyDowntime = undefined
   }
 
   /** Makes log time follow a jump, and reports the clock to the other brokers. Concurrent calls share the work. */
@@ -279,7 +263,7 @@ export class ClockGuard {
   }
 
   private async runCheck(): Promise<void> {
-    const { machine, propose, session } = this.options
+    const { propose, session } = this.options
     this.limitSteps()
     this.wall.advance()
     this.others.trackOverruling(this.wall.distrusted ? this.time : undefined)
@@ -292,14 +276,14 @@ export class ClockGuard {
     // It is rejected only if another broker has corrected the time first.
     if (hasJumped && this.status.kind === 'jumped') await propose(this.correction({}))
     if (this.status === following) this.isRebooted = false
-    const [own, report] = [session(), this.report(machine.level)]
+    const [own, report] = [session(), this.report()]
     if (own === undefined) return
     const hasChanged =
       hasAdopted ||
       own.stamp === noStamp ||
       own.isDoubted !== (report.doubtedAfter !== undefined) ||
       Math.abs((own.clockOffsetMs ?? 0) - (report.offsetMs ?? 0)) > this.toleranceMs / 2
-    if (hasChanged && machine.level >= longRunLevel) await propose(report)
+    if (hasChanged) await propose(report)
     else if (this.time - own.stamp > idleStampMs) await propose({ type: 'stamp' })
   }
 
@@ -336,7 +320,7 @@ export class ClockGuard {
     return true
   }
 
-  private report(level: number): ReportClock {
+  private report(): ReportClock {
     const { clock, source } = this.options
     const { status } = this
     const { epoch } = this.corrections
@@ -344,17 +328,16 @@ export class ClockGuard {
     const adopted = this.epoch ?? epoch
     assert(epoch === adopted, 'a broker adopts a correction before it reports its clock', epoch)
     if (status.kind === 'following') return { type: 'reportClock', epoch }
-    const hasOffset = source === undefined && level >= clockJumpsLevel
     return {
       type: 'reportClock',
       epoch,
       ...(status.kind !== 'overruled' && { doubtedAfter: status.after }),
-      ...(hasOffset && { offsetMs: Math.floor(clock.wall()) - this.time }),
+      ...(source === undefined && { offsetMs: Math.floor(clock.wall()) - this.time }),
     }
   }
 
   private correction(flags: Pick<Jump, 'isConfirmed'>): CorrectTime {
-    const { clock, machine, store } = this.options
+    const { clock, store } = this.options
     const { status, toleranceMs } = this
     const time = Math.floor(clock.wall())
     // Unlike the monotonic clock, the uptime counts the time for which the machine was suspended.
@@ -365,7 +348,7 @@ export class ClockGuard {
       epoch: this.corrections.epoch,
       time,
       ...(status.kind !== 'following' && { doubtedAfter: status.after }),
-      ...(machine.level >= clockJumpsLevel && { jump }),
+      jump,
     }
   }
 }

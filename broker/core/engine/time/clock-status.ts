@@ -24,8 +24,6 @@ export interface Disagreement {
   readonly hasMajority: boolean
   /** Whether the system clock of another broker, or those of a majority, agree with log time. */
   readonly hasTrustedPeer: boolean
-  /** Whether the log's feature level allows a jump. */
-  readonly isSupported: boolean
 }
 
 export const following: ClockStatus = { kind: 'following' }
@@ -34,7 +32,7 @@ export const following: ClockStatus = { kind: 'following' }
 export function nextClockStatus(status: ClockStatus, seen: Disagreement | false): ClockStatus {
   if (!seen) return following
   const after = status.kind === 'following' ? seen.logTime : status.after
-  if (seen.hasMajority && seen.isSupported) return { kind: 'jumped', after }
+  if (seen.hasMajority) return { kind: 'jumped', after }
   if (!seen.hasTrustedPeer) return { kind: 'undecided', after }
   // The peer shows that log time was right until it was last heard from.
   return { kind: 'overruled', after: Math.max(after, seen.logTime - clockLeadMsMax) }

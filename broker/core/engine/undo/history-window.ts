@@ -11,7 +11,6 @@ import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import { formatDuration } from '../../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import type { Command, Decision } from '../../state/commands.ts'
-import { historyLevel } from '../../state/feature-level.ts'
 import { pastHoldPrefix } from '../../state/restore/holds.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { unverifiedMs } from '../../state/time/clock-wait.ts'
@@ -160,7 +159,7 @@ export class HistoryWindow {
   /** The periodic task. */
   async check(): Promise<void> {
     const { machine, settings, isLeader, propose } = this.options
-    if (!isLeader() || machine.level < historyLevel) return
+    if (!isLeader()) return
     const { isSet, windowMs } = machine.undo.points.settings
     if (this.wantedMs('log') > windowMs) {
       const event = { kind: 'setWindow' } as const

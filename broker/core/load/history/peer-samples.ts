@@ -26,7 +26,7 @@ export function serveSamples(net: Net, report: (count: number) => SampleReport):
 /** Why a node has not reported. */
 export function describePollError(error: unknown): string {
   return error instanceof RemoteError && error.code === 'UNKNOWN_OP'
-    ? 'it is starting, or runs an older release'
+    ? 'it is starting'
     : (error as Error).message
 }
 

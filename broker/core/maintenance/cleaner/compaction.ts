@@ -20,7 +20,6 @@ import { isAborted } from '../../engine/read/aborted.ts'
 import { isMissing, type MissingBatch, readBatches } from '../../engine/read/batch-reads.ts'
 import { isRemoteAt } from '../../engine/remote-gaps.ts'
 import type { Move } from '../../state/commands.ts'
-import { integrityLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { pausedMs } from '../../state/topics/retained-batches.ts'
 import {
@@ -229,8 +228,7 @@ export class Compaction {
 
   /** Logs the start of a pass, so that past reads can report missing records. @returns whether it may proceed */
   private async announce({ partition, topicId }: PartitionState, to: number): Promise<boolean> {
-    const { machine, propose } = this.options
-    if (machine.level < integrityLevel) return true
+    const { propose } = this.options
     const decision = await propose({ type: 'compacting', topicId, partition, to })
     return decision.ok && decision.result?.installed === true
   }

@@ -9,7 +9,7 @@ import type { DataDirectory } from '../../host/data-directory.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { budgetBytes, type MemoryBudget } from '../../load/memory-budget.ts'
 import { splitByPartition } from '../../state/entry/entry-pieces.ts'
-import { sortedFilesLevel } from '../../state/feature-level.ts'
+import { minimumLevel } from '../../state/feature-level.ts'
 import { SortThread } from './sort-thread.ts'
 
 export interface SorterOptions {
@@ -39,8 +39,8 @@ export function createSorter(options: SorterOptions): FileSorter {
     clock: nodeClock,
     split: splitByPartition,
     windowBytes: Math.min(windowBytesMax, budgetBytes(settings.memoryBudgetBytes) * windowShare),
-    isEnabled: () =>
-      settings.sortFiles && !settings.readOnly && directory.level() >= sortedFilesLevel,
+    // An older release's files stay as they are until the upgrade is certain.
+    isEnabled: () => settings.sortFiles && !settings.readOnly && directory.level() >= minimumLevel,
     isBusy: () => isMainThreadBusy() || options.budget?.()?.isOverSoftLimit === true,
     sortFile: async (source, target, request, signal) => {
       const [budget, bytes] = [options.budget?.(), memoryPerWindowByte * request.windowBytes]

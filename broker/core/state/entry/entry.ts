@@ -62,7 +62,7 @@ export function encodeEntry(header: EntryHeader, commands: readonly Command[]): 
   return { buffers, bytes, parsed: { header, bytes, commands: located, head: buffers } }
 }
 
-/** Encodes one entry in version 3, unless it would have no body or be too large. Requires `scaleOutLevel`. */
+/** Encodes one entry in version 3, unless it would have no body or be too large. */
 export function encodeEntryWithHead(
   header: EntryHeader,
   commands: readonly Command[],

@@ -2,7 +2,7 @@
 // as much as the partitions that it moves, with no scan of all members and partitions. After a change that cannot be
 // handled incrementally, the state is rebuilt, with the same result.
 
-import { kafka4Level } from '../feature-level.ts'
+import type { ApplyFlags } from '../apply-flags.ts'
 import type { Weighed } from '../heap-size.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
@@ -138,8 +138,8 @@ export class Balance implements Assignment {
     return true
   }
 
-  /** Computes the new assignment. `level` is the log's feature level. */
-  settle(level: number): AssignmentChanges {
+  /** Computes the new assignment. */
+  settle({ keepsLowestPartitions }: ApplyFlags): AssignmentChanges {
     this.addJoined()
     const { assignor } = this.group
     const known = this.slots.length
@@ -149,7 +149,7 @@ export class Balance implements Assignment {
     this.newTopics = []
     if (assignor === 'range') range(this)
     else if (assignor === 'roundrobin') roundRobin(this)
-    else sticky(this, this.free.sort(byTopicPartition), level >= kafka4Level)
+    else sticky(this, this.free.sort(byTopicPartition), keepsLowestPartitions)
     for (const slot of this.free) this.touch(slot)
     const moved = this.touched.filter(({ claim, assignee }) => claim.target !== assignee?.id)
     for (const slot of this.touched) slot.isTouched = false

@@ -3,6 +3,7 @@
 // A generation never decreases. Commits are accepted only from members of the current generation, or from any client
 // while the group is empty. state-machine.ts has already checked that the sender is the group's coordinator.
 
+import type { ApplyFlags } from '../apply-flags.ts'
 import { type ApplyContext, done, type Outcome, type Rejection, rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
@@ -34,10 +35,7 @@ export interface ClassicDependencies {
     time: number,
     write: () => void,
   ) => void
-  /** Whether the log is at `integrityLevel`, where these commands also work in broker-assigned groups. */
-  readonly servesBothProtocols: () => boolean
-  /** Whether the log is at `kafka4Level`, where a running group can change its protocol. */
-  readonly migrates: () => boolean
+  readonly flags: () => ApplyFlags
 }
 
 export class ClassicMachine {
@@ -74,7 +72,8 @@ export class ClassicMachine {
     const known = registry.byName.get(name)
     const rejection = registry.byName.checkCapacity(name)
     if (rejection !== undefined) return rejection
-    const isDowngrade = this.deps.migrates() && leader === '' && command.members.length > 0
+    const isDowngrade =
+      this.deps.flags().migratesGroups && leader === '' && command.members.length > 0
     if (known !== undefined && isDowngrade) {
       if (!canDowngrade(known, generation, command.members)) return nativeProtocolConflict(known)
       downgrade(known, registry)
@@ -110,10 +109,10 @@ export class ClassicMachine {
 
   /** Returns the rejection for an invalid commit, or undefined. Has no side effects. */
   checkCommit(commit: Commit): Rejection | undefined {
-    const { registry, servesBothProtocols } = this.deps
+    const { registry, flags } = this.deps
     const { group: name, memberId, generation: epoch, offsets } = commit
     const known = registry.byName.get(name)
-    const member = servesBothProtocols() ? known?.members.get(memberId) : undefined
+    const member = flags().servesBothProtocols ? known?.members.get(memberId) : undefined
     if (known !== undefined && member !== undefined)
       return mayCommitWith(known, member, epoch, offsets)
         ? undefined
@@ -127,10 +126,11 @@ export class ClassicMachine {
 
   /** Like {@link checkCommit}, for a transaction's offsets. Older clients send no member id. */
   checkTransactionalCommit(commit: Commit): Rejection | undefined {
-    const { registry, servesBothProtocols } = this.deps
+    const { registry, flags } = this.deps
     const known = registry.byName.get(commit.group)
     const isAnonymous = commit.memberId === '' && commit.generation < 0
-    const isAllowed = known !== undefined && (known.members.size === 0 || servesBothProtocols())
+    const isAllowed =
+      known !== undefined && (known.members.size === 0 || flags().servesBothProtocols)
     return isAnonymous && isAllowed ? undefined : this.checkCommit(commit)
   }
 
@@ -139,7 +139,7 @@ export class ClassicMachine {
     { group: name, memberId, generation, offsets }: Commit,
     { time }: ApplyContext,
   ): void {
-    const { advance, registry, hash, topics, changed, servesBothProtocols } = this.deps
+    const { advance, registry, hash, topics, changed, flags } = this.deps
     const group = registry.byName.get(name) ?? registry.create(name, 'sticky', time)
     if (memberId === '') {
       group.emptySince = time
@@ -164,16 +164,16 @@ export class ClassicMachine {
         if (leaderEpoch !== undefined) hash.number(leaderEpoch)
       }
     }
-    if (servesBothProtocols()) advance(group, offsets, time, write)
+    if (flags().servesBothProtocols) advance(group, offsets, time, write)
     else write()
   }
 
   deleteOffsets(name: string, partitions: Of<'deleteOffsets'>['partitions']): Outcome {
-    const { registry, hash, changed, servesBothProtocols, topics } = this.deps
+    const { registry, hash, changed, flags, topics } = this.deps
     const group = registry.byName.get(name)
     if (group === undefined)
       return rejected('UNKNOWN_GROUP', `group ${name} does not exist`, { group: name })
-    if (group.members.size > 0 && !servesBothProtocols()) return nativeProtocolConflict(group)
+    if (group.members.size > 0 && !flags().servesBothProtocols) return nativeProtocolConflict(group)
     hash.string(name)
     for (const [topicId, partition] of partitions) {
       if (committed(group, topicId, partition) === undefined) continue

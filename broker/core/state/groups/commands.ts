@@ -33,7 +33,6 @@ export type ClassicOffset = readonly [
   partition: number,
   offset: number,
   metadata: string,
-  /** Requires `integrityLevel`. */
   leaderEpoch?: number,
 ]
 
@@ -58,10 +57,8 @@ export type GroupCommand =
       readonly rebalanceTimeoutMs: number
       /** Set for clients of Kafka's protocol; see `Member.readsAtOnce`. */
       readonly readsAtOnce?: true
-      /** These two require `kafka4Level`. */
       readonly client?: MemberClient
       readonly isClassic?: true
-      /** Requires `consumerFailuresLevel`. */
       readonly takesReplays?: true
       /** Requires `safeDefaultsLevel`. */
       readonly start?: StartRule
@@ -76,7 +73,7 @@ export type GroupCommand =
       readonly group: string
       readonly memberId: string
       readonly attachment: number
-      /** See `Member.hasLeft`. Requires `kafka4Level`. */
+      /** See `Member.hasLeft`. */
       readonly hasLeft?: true
     }
   | {
@@ -95,7 +92,7 @@ export type GroupCommand =
       readonly producer?: ProducerIdentity
       readonly group: string
       readonly offsets: readonly (readonly [topicId: number, partition: number, offset: number])[]
-      /** The offsets that a consumer group loses. Requires `historyLevel`. */
+      /** The offsets that a consumer group loses. */
       readonly unset?: readonly (readonly [topicId: number, partition: number])[]
     }
   | { readonly type: 'deleteGroup'; readonly producer?: ProducerIdentity; readonly group: string }
@@ -119,7 +116,7 @@ export type GroupCommand =
     } & Coordinated)
   /**
    * A commit from a member of that generation, or, with generation -1, from a standalone consumer of an empty group. At
-   * `integrityLevel`, members with `group.protocol=consumer` also use it, with their epoch.
+   * `servesBothProtocols`, members with `group.protocol=consumer` also use it, with their epoch.
    */
   | ({
       readonly type: 'commitClassicOffsets'

@@ -5,6 +5,7 @@
 // A member keeps its partitions while it is disconnected for less than its session timeout.
 
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
+import type { ApplyFlags } from '../apply-flags.ts'
 import {
   type ApplyContext,
   done,
@@ -13,7 +14,6 @@ import {
   type Rejection,
   rejected,
 } from '../decisions.ts'
-import { historyLevel, integrityLevel, kafka4Level } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
@@ -49,7 +49,7 @@ export class GroupMachine {
   readonly touched = new Map<string, Set<string>>()
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
-  private readonly level: () => number
+  private readonly flags: () => ApplyFlags
   /** See `History.findRecoveryId`. */
   private readonly recoveryId: () => number | undefined
   /** Groups to rebalance at the end of the entry; undefined if each command rebalances immediately. */
@@ -61,14 +61,14 @@ export class GroupMachine {
     registry: GroupRegistry,
     topics: TopicRegistry,
     hash: StateHash,
-    level: () => number,
+    flags: () => ApplyFlags,
     recoveryId: () => number | undefined,
   ) {
     this.recoveryId = recoveryId
     this.registry = registry
     this.topics = topics
     this.hash = hash
-    this.level = level
+    this.flags = flags
     this.starts = new StartOffsets(registry, topics, hash)
     this.classic = new ClassicMachine({
       registry,
@@ -76,8 +76,7 @@ export class GroupMachine {
       hash,
       changed: group => this.changed(group),
       advance: (...commit) => this.advance(...commit),
-      servesBothProtocols: () => level() >= integrityLevel,
-      migrates: () => level() >= kafka4Level,
+      flags,
     })
   }
 
@@ -126,7 +125,7 @@ export class GroupMachine {
     this.deferred = undefined
     for (const group of deferred) {
       if (this.registry.byName.get(group.name) !== group) continue
-      const moved = rebalance(group, this.topics, this.registry.patterns, time, this.level())
+      const moved = rebalance(group, this.topics, this.registry.patterns, time, this.flags())
       this.hash.number(group.id)
       this.hash.number(group.generation)
       let before: string | undefined
@@ -247,7 +246,7 @@ export class GroupMachine {
    * the same names, beyond the restored ends, and would skip new records. All other members know topics by their ids.
    */
   topicsRestored(names: ReadonlySet<string>, context: ApplyContext): void {
-    if (this.level() < historyLevel || names.size === 0) return
+    if (!this.flags().fencesGroupsAtRestore || names.size === 0) return
     const isSubscriber = ({ subscription }: ClassicMember): boolean =>
       readSubscription(subscription).some(name => names.has(name))
     for (const group of this.registry.inOrder()) {
@@ -511,7 +510,7 @@ export class GroupMachine {
       return this.unknownMember(known, name, memberId)
     const { classic } = known
     if (classic === undefined || classic.members.size === 0) return undefined
-    const migrates = this.level() >= kafka4Level
+    const migrates = this.flags().migratesGroups
     if (migrates && canUpgrade(classic)) return undefined
     const reason = migrates ? 'depend on their own assignor' : "use Kafka's protocol"
     return rejected(
@@ -593,7 +592,7 @@ export class GroupMachine {
 
   /** Whether the rules of member-epoch.ts apply to the member. */
   private isKafkaMember({ readsAtOnce }: Member): boolean {
-    return readsAtOnce === true && this.level() >= integrityLevel
+    return readsAtOnce === true && this.flags().tracksMemberEpochs
   }
 
   /** Handles a partition that its owner has released. */
@@ -690,7 +689,7 @@ export class GroupMachine {
       this.changed(group)
       return
     }
-    rebalance(group, this.topics, this.registry.patterns, time, this.level())
+    rebalance(group, this.topics, this.registry.patterns, time, this.flags())
     this.hash.number(group.generation)
     for (const { topicId, partition, target = '' } of sortedClaims(group.claims.values())) {
       this.hash.number(topicId)
@@ -754,7 +753,7 @@ export class GroupMachine {
   }
 }
 
-/** Whether it uses `group.protocol=consumer` at `kafka4Level`, where a static member must leave to be replaced. */
+/** Whether it uses `group.protocol=consumer` and has named its client. If static, it must leave to be replaced. */
 function releasesInstanceId(member: Member | JoinCommand): boolean {
   return member.readsAtOnce === true && member.client !== undefined && member.isClassic !== true
 }

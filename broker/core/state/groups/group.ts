@@ -42,15 +42,15 @@ export interface Member {
    * clients never commit to partitions without new records, and would otherwise wait forever.
    */
   readonly readsAtOnce?: true
-  /** For a Kafka client at `integrityLevel`: its first epoch since it joined or last released partitions. */
+  /** For a Kafka client: its first epoch since it joined or last released partitions. */
   epochFloor?: number
   /** The member ids that it replaced, oldest first. They stay fenced. */
   readonly former: readonly string[]
-  /** Absent if it joined below `kafka4Level`. */
+  /** Absent if it joined before release 0.7.0. */
   readonly client?: MemberClient
   /** It uses Kafka's classic protocol (migration.ts). */
   readonly isClassic?: true
-  /** Its client reads replay topics. Absent if it joined below `consumerFailuresLevel`. */
+  /** Its client reads replay topics. */
   readonly takesReplays?: true
   /** A static Kafka client that has left temporarily, so another one may use its instance id. */
   hasLeft?: true
@@ -82,7 +82,7 @@ export interface Group {
   /** Set for a classic Kafka group, whose `members` and `claims` are empty. */
   classic: ClassicArrangement | undefined
   /**
-   * Whether a Kafka client with `group.protocol=consumer` has been a member, at `integrityLevel`. Such a group outlives
+   * Whether a Kafka client with `group.protocol=consumer` has been a member. Such a group outlives
    * its last member, so that tools can list and delete it and its epochs are not reused.
    */
   hadKafkaMember: boolean

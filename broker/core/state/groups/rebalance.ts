@@ -1,5 +1,6 @@
 // Computes a group's target assignment after members, subscriptions or topics change, and reconciles claims with it.
 
+import type { ApplyFlags } from '../apply-flags.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { Balance, type BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
@@ -7,7 +8,7 @@ import type { SubscribedPatterns } from './subscribed-patterns.ts'
 
 /**
  * Updates the targets and reassigns the partitions that are free. Starts a new generation if a target has changed.
- * `time` is log time, and `level` the log's feature level.
+ * `time` is log time.
  * @returns the claims with a new target, if the group has members
  */
 export function rebalance(
@@ -15,12 +16,12 @@ export function rebalance(
   topics: TopicRegistry,
   patterns: SubscribedPatterns,
   time: number,
-  level: number,
+  flags: ApplyFlags,
 ): readonly Claim[] {
   if (group.members.size === 0) return clearClaims(group)
   const { holdings, claims } = group
   const balance = group.balance ?? new Balance(group, topics, patterns)
-  const { moved, vacant } = balance.settle(level)
+  const { moved, vacant } = balance.settle(flags)
   for (const { claim, assignee } of moved) holdings.setTarget(claim, assignee?.id)
   if (moved.length > 0) group.generation++
   const changed = moved.map(({ claim }) => claim)

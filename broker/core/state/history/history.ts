@@ -54,7 +54,7 @@ export class History {
         : (unpackTrusted(stored) as HistoryRow)
   }
 
-  /** False until the first timeline, which follows the finalization of `timelinesLevel`. */
+  /** False until the first timeline, which the first session of release 0.16.0 or later begins. */
   get hasBegun(): boolean {
     return this.row.timelines.length > 0
   }

@@ -4,8 +4,8 @@
 // transactions. The state therefore continues past each value that they may have used. That happens when the next
 // timeline begins, so that the broker which recovers the log chooses the size of the jump.
 
+import type { ApplyFlags } from '../apply-flags.ts'
 import type { ApplyContext } from '../decisions.ts'
-import { integrityLevel } from '../feature-level.ts'
 import { isImport, markLoss } from '../restore/hidden-topics.ts'
 import type { SecurityMachine } from '../security/security-machine.ts'
 import type { StateParts } from '../state-parts.ts'
@@ -31,7 +31,7 @@ const fewLostIds = 2 ** 16
 const scarceIdsFrom = 2 ** 30
 
 /** Applies a lost range. The caller then ends all sessions. */
-export function applyLoss(parts: RecoveryParts, loss: Loss, time: number, level: number): void {
+export function applyLoss(parts: RecoveryParts, loss: Loss, time: number, flags: ApplyFlags): void {
   const { applications, history, producers, security, topics, transactions } = parts
   const { from, kind } = loss
   transactions.abortAll({ time, effectLsn: from, entryLsn: from, session: -1 })
@@ -41,7 +41,7 @@ export function applyLoss(parts: RecoveryParts, loss: Loss, time: number, level:
     return
   }
   // Logs of releases up to 0.15.0 must replay to the same state.
-  jumpOffsets(parts, from, lostOffsets, isExpected(loss) || level < integrityLevel, time)
+  jumpOffsets(parts, from, lostOffsets, isExpected(loss) || !flags.marksUnexpectedLosses, time)
   applications.lost()
   if (kind === 'discarded' || kind === 'promotion') {
     topics.firstOffset += lostOffsets

@@ -6,7 +6,7 @@
 // They are not part of the state hash, and apply does not depend on them.
 
 import { Knob } from '../../../../loglets/knob.ts'
-import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
+import { type PendingCommit, type Steps } from '../steps.ts'
 import { locationKey, locationOfKey, prefixRange } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import type { IndexEntry, PartitionState } from '../topics/topics.ts'
@@ -16,7 +16,6 @@ import {
   isWindow,
   LocationWindow,
   type LogLocation,
-  singleLocationRow,
 } from './location-window.ts'
 
 /** The cleaner holds the live batches of one window in memory. */
@@ -30,22 +29,20 @@ const allLocations = prefixRange(10)
 
 export class BatchLocations {
   private readonly store: StateStore
-  private readonly isCompact: () => boolean
   /** Not in the store yet, in log order. */
   private windows: LocationWindow[] = []
   /** The last of `windows`, while it accepts batches. */
   private open: LocationWindow | undefined
   private openBatches = 0
-  /** Batches that are in no window yet: they were held back, or applied below `compactStateLevel`. */
+  /** Batches that are in no window yet, because they were held back. */
   private singles: BatchLocation[] = []
   /** The highest location so far. */
   private readonly end = { lsn: -1, start: 0 }
   /** The next commit deletes the rows below this position. */
   private prunedTo = 0
 
-  constructor(store: StateStore, isCompact: () => boolean) {
+  constructor(store: StateStore) {
     this.store = store
-    this.isCompact = isCompact
   }
 
   load(): void {
@@ -57,7 +54,7 @@ export class BatchLocations {
     const { lsn, start, base, span } = entry
     const isNewest = compareLocations(entry, this.end) > 0
     if (isNewest) moveTo(this.end, entry)
-    if (!isNewest || !this.isCompact()) {
+    if (!isNewest) {
       this.singles.push({ lsn, start, topicId, partition, base })
       return
     }
@@ -94,21 +91,16 @@ export class BatchLocations {
   takeChanges(): PendingCommit {
     const { prunedTo } = this
     const [windows, singles] = [new Set(this.windows), new Set(this.singles)]
-    const isCompact = this.isCompact()
     this.open = undefined
     this.prunedTo = 0
     const merge = (): Steps<Iterable<LocationWindow>> => this.merge([...windows], singles)
     return {
       *encode(ops) {
         if (prunedTo > 0) ops.push(deleteBelow(prunedTo))
-        if (isCompact)
-          for (const window of yield* merge()) {
-            ops.push(window.toRow())
-            yield
-          }
-        else
-          for (const single of singles)
-            if (ops.push(singleLocationRow(single)) % rowsPerStep === 0) yield
+        for (const window of yield* merge()) {
+          ops.push(window.toRow())
+          yield
+        }
       },
       done: () => {
         this.windows = this.windows.filter(window => !windows.has(window))

@@ -1,16 +1,16 @@
 // The stored form of the batch index. A row holds consecutive entries of one partition, and its key has the first one's
-// base offset. From `compactStateLevel` on, a row is a block of about a hundred entries, in which each field is a
-// varint relative to the previous entry:
+// base offset. A row is a block of about a hundred entries, in which each field is a varint
+// relative to the previous entry:
 //
 //   0xff, then per entry:
 //   count and flags  [hole before it]  [span − count]  Δ lsn  [Δ effect LSN]  start  Δ length  Δ time  Δ max time
 //
-// Below that level, a row is a single entry of fixed size. A store can have both kinds.
+// A store can also have rows with a single entry (old-formats/single-rows.ts).
 
 import { Knob } from '../../../../loglets/knob.ts'
-import { getU32, putU32, putU64, readU64 } from '../../../../wire/bytes/u64.ts'
 import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer.ts'
-import { rowBytes, rowCopy } from '../store/row-bytes.ts'
+import { readSingleEntry, singleEntryBytes } from '../old-formats/single-rows.ts'
+import { rowCopy } from '../store/row-bytes.ts'
 import { endOf, type IndexEntry } from '../topics/topics.ts'
 import { emptyEntry, type ReusedEntry } from './index-entries.ts'
 
@@ -21,7 +21,6 @@ export type IndexRow = readonly [base: number, value: Uint8Array]
 const blockMarker = Uint8Array.of(0xff)
 /** Four blocks with their keys fill an LMDB page of 4 KiB. */
 const blockBytesMax = new Knob('index.blockBytes', 984)
-const singleEntryBytes = 52
 
 const flags = { hasHole: 1, isSparse: 2, isMoved: 4 } as const
 const flagValues = 8
@@ -51,27 +50,6 @@ export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow
   if (previous !== undefined) yield [base, rowCopy(writer.bytes)]
 }
 
-/**
- * One row per entry:
- *
- *   0 u64 lsn  8 u32 start  12 u32 length  16 u32 count  20 u64 span
- *   28 u64 effect LSN  36 u64 timestamp  44 u64 max timestamp
- */
-export function* encodeSingles(entries: Iterable<IndexEntry>): Generator<IndexRow> {
-  for (const entry of entries) {
-    const bytes = rowBytes(singleEntryBytes)
-    putU64(bytes, 0, entry.lsn)
-    putU32(bytes, 8, entry.start)
-    putU32(bytes, 12, entry.length)
-    putU32(bytes, 16, entry.count)
-    putU64(bytes, 20, entry.span)
-    putU64(bytes, 28, entry.effectLsn)
-    putU64(bytes, 36, entry.timestamp)
-    putU64(bytes, 44, entry.maxTimestamp)
-    yield [entry.base, bytes]
-  }
-}
-
 /** Decodes a row of either kind without allocating: after each `next`, the reader's own fields are an entry. */
 export class IndexRowReader implements IndexEntry {
   base: number
@@ -97,7 +75,7 @@ export class IndexRowReader implements IndexEntry {
     const { reader } = this
     if (reader.isDone) return false
     if (!isBlock(this.value)) {
-      this.readSingle(reader.raw(singleEntryBytes))
+      readSingleEntry(reader.raw(singleEntryBytes), this)
       return true
     }
     const head = reader.unsigned()
@@ -111,17 +89,6 @@ export class IndexRowReader implements IndexEntry {
     this.timestamp += reader.signed()
     this.maxTimestamp += reader.signed()
     return true
-  }
-
-  private readSingle(value: Uint8Array): void {
-    this.lsn = readU64(value, 0)
-    this.start = getU32(value, 8)
-    this.length = getU32(value, 12)
-    this.count = getU32(value, 16)
-    this.span = readU64(value, 20)
-    this.effectLsn = readU64(value, 28)
-    this.timestamp = readU64(value, 36)
-    this.maxTimestamp = readU64(value, 44)
   }
 }
 

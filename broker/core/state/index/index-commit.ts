@@ -7,7 +7,7 @@ import { baseOfKey, batchKey } from '../store/keys.ts'
 import type { StateStore, StoreOp, StorePair } from '../store/store.ts'
 import { endOf, type IndexEntry, type PartitionState, unchanged } from '../topics/topics.ts'
 import { current, dropRecent, entriesOf, rowsUpTo } from './batch-index.ts'
-import { encodeBlocks, encodeSingles, type IndexRow, IndexRowReader } from './index-block.ts'
+import { encodeBlocks, type IndexRow, IndexRowReader } from './index-block.ts'
 import { emptyEntry, type IndexEntries } from './index-entries.ts'
 
 /** A snapshot of one partition's changes. Apply can continue while it is encoded and stored. */
@@ -30,17 +30,16 @@ export class IndexCommit {
     this.changed = partition.changed.size === 0 ? unchanged : new Map(partition.changed)
   }
 
-  /** The store must not change between the steps. Without `isCompact`, each entry gets its own row. */
-  *encode(store: StateStore, isCompact: boolean, ops: StoreOp[]): Steps {
+  /** The store must not change between the steps. */
+  *encode(store: StateStore, ops: StoreOp[]): Steps {
     const { changed, partition, recent, recentCount } = this
     if (this.isTrimmed) this.deleteTrimmed(store, ops)
     const recentFrom = recentCount > 0 ? recent.first : undefined
     const offsets = [...changed.keys()].filter(base => base < (recentFrom ?? Infinity))
-    if (isCompact && recentFrom !== undefined) offsets.push(recentFrom)
-    const encode = isCompact ? encodeBlocks : encodeSingles
+    if (recentFrom !== undefined) offsets.push(recentFrom)
     const rewrite = (rows: readonly StorePair[], added: number): Steps => {
       const bases = rows.map(([key]) => baseOfKey(key))
-      return replaceRows(partition, bases, encode(this.entries(rows, added)), ops)
+      return replaceRows(partition, bases, encodeBlocks(this.entries(rows, added)), ops)
     }
     let adjacent: StorePair[] = []
     let coveredTo = 0

@@ -1,14 +1,14 @@
 // A window is a range of the log, and the offset ranges of the batches that were written in it. It ends at the location
-// in its key, and starts after the previous row's. From `compactStateLevel` on, it has thousands of batches:
+// in its key, and starts after the previous row's. It has thousands of batches:
 //
 //   0xff, then varints per offset range, sorted:   Δ partition id   first offset   offset count
 //
-// Below that level, each batch has its own row. A store can have both kinds.
+// A store can also have rows for single batches (old-formats/single-rows.ts).
 
-import { getU32, putU32, putU64, readU64 } from '../../../../wire/bytes/u64.ts'
 import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer.ts'
+import { readSingleLocation } from '../old-formats/single-rows.ts'
 import { locationKey, locationOfKey } from '../store/keys.ts'
-import { rowBytes, rowCopy } from '../store/row-bytes.ts'
+import { rowCopy } from '../store/row-bytes.ts'
 import type { StoreOp, StorePair } from '../store/store.ts'
 import type { TopicIdPartition } from '../topics/topics.ts'
 
@@ -53,7 +53,7 @@ export class LocationWindow {
     for (const [key, value] of rows) {
       Object.assign(window.last, locationOfKey(key))
       if (isWindow(value)) window.addEncoded(value)
-      else window.addBatch(getU32(value, 0), getU32(value, 4), readU64(value, 8), 1)
+      else window.addBatch(...readSingleLocation(value), 1)
     }
     return window
   }
@@ -124,21 +124,6 @@ export class LocationWindow {
 
 export function isWindow(value: Uint8Array): boolean {
   return value[0] === windowMarker[0]
-}
-
-/** The row of a single batch: 0 u32 topic  4 u32 partition  8 u64 base offset */
-export function singleLocationRow({
-  lsn,
-  start,
-  topicId,
-  partition,
-  base,
-}: BatchLocation): StoreOp {
-  const value = rowBytes(16)
-  putU32(value, 0, topicId)
-  putU32(value, 4, partition)
-  putU64(value, 8, base)
-  return { type: 'put', key: locationKey(lsn, start), value }
 }
 
 /** Orders locations as in the log. */

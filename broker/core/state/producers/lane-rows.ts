@@ -1,4 +1,4 @@
-// The stored forms of a lane. From `compactStateLevel` on, it is a sequence of varints, oldest decision first:
+// The stored form of a lane is a sequence of varints, oldest decision first:
 //
 //   lane      1 · epoch − 1 · next · decision …
 //   decision  Δsequence · count · length, then
@@ -6,13 +6,12 @@
 //             otherwise:                          the decision as JSON, in `length` bytes of UTF-8
 //
 // The epoch and the deltas are signed. The sequence and the offset are relative to where the previous request ended.
-// Below that level, a lane is a msgpack map, which never starts with the byte 1:
-//
-//   { e: epoch, n: next, d: [[sequence, count, the decision as JSON] …] }
+// The old form (old-formats/lane-map.ts) never starts with the byte 1.
 
 import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { Decision } from '../commands.ts'
+import { loadLaneMap } from '../old-formats/lane-map.ts'
 import { rowBytes } from '../store/row-bytes.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { Lane } from './lane.ts'
@@ -23,7 +22,7 @@ const writer = new VarintWriter()
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/** The compact form, allocated with {@link rowBytes}. */
+/** The result is allocated with {@link rowBytes}. */
 export function packLane(lane: Lane): Uint8Array {
   writer.truncate()
   writer.unsigned(compactFormat)
@@ -56,21 +55,11 @@ export function packLane(lane: Lane): Uint8Array {
   return row
 }
 
-/** The form for levels below `compactStateLevel`. */
-export function legacyLane(lane: Lane): Frame {
-  const d = Array.from({ length: lane.size }, (_, i) => [
-    lane.sequenceAt(i),
-    lane.countAt(i),
-    JSON.stringify(lane.decisionAt(i)),
-  ])
-  return { e: lane.epoch, n: lane.next, d }
-}
-
-/** Fills an empty lane from either form. A legacy map may be packed or already unpacked. */
+/** Fills an empty lane from either form. The old one may be packed or already unpacked. */
 export function loadLane(lane: Lane, stored: Uint8Array | Frame): void {
-  if (!(stored instanceof Uint8Array)) loadLegacy(lane, stored)
+  if (!(stored instanceof Uint8Array)) loadLaneMap(lane, stored)
   else if (stored[0] === compactFormat) loadCompact(lane, new VarintReader(stored, 1))
-  else loadLegacy(lane, unpackTrusted(stored))
+  else loadLaneMap(lane, unpackTrusted(stored))
 }
 
 function loadCompact(lane: Lane, reader: VarintReader): void {
@@ -95,11 +84,4 @@ function loadCompact(lane: Lane, reader: VarintReader): void {
     }
     sequence += count
   }
-}
-
-function loadLegacy(lane: Lane, row: Frame): void {
-  lane.epoch = row.e as number
-  lane.next = row.n as number
-  for (const [sequence, count, json] of row.d as [number, number, string][])
-    lane.record(sequence, count, JSON.parse(json) as Decision)
 }

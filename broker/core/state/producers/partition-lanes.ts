@@ -6,12 +6,11 @@
 import { Knob } from '../../../../loglets/knob.ts'
 import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
-import { packFrame } from '../../../../wire/frames/frame.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { laneKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { Lane } from './lane.ts'
-import { legacyLane, loadLane, packLane } from './lane-rows.ts'
+import { loadLane, packLane } from './lane-rows.ts'
 
 /** A cached lane takes about 450 bytes. */
 const unscaledLanesMax = 100_000
@@ -22,7 +21,6 @@ const evictionChecks = 4
 /** A commit whose lanes are still being encoded. Those that may change first are encoded early, into `rows`. */
 interface Snapshot {
   readonly commit: number
-  readonly encode: (lane: Lane) => Uint8Array
   readonly rows: Map<Lane, Uint8Array>
 }
 
@@ -126,18 +124,14 @@ export class PartitionLanes {
   }
 
   /** Adds the deletions to `ops`, and takes a copy-on-write snapshot of the changed lanes. */
-  takeChanges(ops: StoreOp[], isCompact: boolean): PendingCommit {
+  takeChanges(ops: StoreOp[]): PendingCommit {
     const commit = this.nextCommit++
     for (const [id, deletedIn] of this.deleted)
       if (deletedIn === commit) {
         const high = laneKey(id, 0xffff_ffff, 0xffff_ffff)
         ops.push({ type: 'deleteRange', low: laneKey(id, 0, 0), high })
       }
-    const snapshot: Snapshot = {
-      commit,
-      encode: isCompact ? packLane : packLegacy,
-      rows: new Map(),
-    }
+    const snapshot: Snapshot = { commit, rows: new Map() }
     const lanes = this.dirty
     this.snapshot = snapshot
     this.dirty = []
@@ -150,13 +144,9 @@ export class PartitionLanes {
     }
   }
 
-  private *encode(
-    { commit, encode, rows }: Snapshot,
-    lanes: readonly Lane[],
-    ops: StoreOp[],
-  ): Steps {
+  private *encode({ commit, rows }: Snapshot, lanes: readonly Lane[], ops: StoreOp[]): Steps {
     for (const lane of lanes) {
-      const value = rows.get(lane) ?? (lane.commit === commit ? encode(lane) : undefined)
+      const value = rows.get(lane) ?? (lane.commit === commit ? packLane(lane) : undefined)
       if (value !== undefined) ops.push({ type: 'put', key: keyOf(lane), value })
       yield
     }
@@ -167,7 +157,7 @@ export class PartitionLanes {
   private preserve(lane: Lane): void {
     const { snapshot } = this
     if (snapshot?.commit === lane.commit && !snapshot.rows.has(lane))
-      snapshot.rows.set(lane, snapshot.encode(lane))
+      snapshot.rows.set(lane, packLane(lane))
   }
 
   private get isFull(): boolean {
@@ -193,10 +183,6 @@ export class PartitionLanes {
     if (partitions.size === 0) topics.delete(lane.topicId)
     if (topics.size === 0) this.index.delete(lane.producerId)
   }
-}
-
-function packLegacy(lane: Lane): Uint8Array {
-  return packFrame(legacyLane(lane))
 }
 
 function keyOf({ producerId, topicId, partition }: Lane): Uint8Array {

@@ -15,7 +15,7 @@ import type { StateStore, StoreOp } from '../store/store.ts'
 import type { TopicIdPartition } from '../topics/topics.ts'
 import { unpackRow } from '../trusted-frame.ts'
 import { isSequenceAfter, Lane } from './lane.ts'
-import { legacyLane, loadLane, packLane } from './lane-rows.ts'
+import { loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
 import {
   abortedByRecovery,
@@ -393,17 +393,17 @@ export class Producers {
     return decision
   }
 
-  /** `isCompact` selects the form of lanes: true from `compactStateLevel` on. The result encodes the produce lanes. */
-  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<PendingCommit> {
+  /** The result encodes the produce lanes. */
+  *takeChanges(ops: StoreOp[]): Steps<PendingCommit> {
     for (const deletion of this.deletions) ops.push(deletion)
     this.deletions = []
     for (const producer of this.dirtyProducers) {
-      const value = encodeProducer(producer, isCompact)
+      const value = encodeProducer(producer)
       ops.push({ type: 'put', key: producerKey(producer.id), value })
       yield
     }
     this.dirtyProducers.clear()
-    return this.lanes.takeChanges(ops, isCompact)
+    return this.lanes.takeChanges(ops)
   }
 
   /** Whether the lane remembers this batch, but the log has lost it and all later ones. It is then appended again. */
@@ -477,13 +477,13 @@ export function holdersOf(owner: string | undefined): readonly string[] {
   return minter === undefined ? [owner] : [owner, minter]
 }
 
-function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {
+function encodeProducer(producer: Producer): Uint8Array {
   const { id, epoch, lastSeen, commands, transactionalId: x, owner: o, recovery: r } = producer
   return packFrame({
     id,
     e: epoch,
     s: lastSeen,
-    l: isCompact ? packLane(commands) : legacyLane(commands),
+    l: packLane(commands),
     ...(x === undefined ? {} : { x }),
     ...(o === undefined ? {} : { o }),
     ...(r === undefined ? {} : { r }),

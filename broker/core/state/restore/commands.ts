@@ -27,7 +27,7 @@ export interface RestoredBatch<B extends SummarizedBatch = WholeBatch> {
   readonly batch: B['batch']
   /** The records were removed on purpose, by compaction or because their transaction was aborted. */
   readonly removed?: true
-  /** For a short jump: its mark (lost-ranges.ts), which is encoded as the length. Requires `timelinesLevel`. */
+  /** For a short jump: its mark (lost-ranges.ts), which is encoded as the length. */
   readonly jumpMark?: number
   /** Absent when the batch is empty. */
   readonly header?: B['header']
@@ -44,7 +44,6 @@ export interface RestoredGroup {
     offset: number,
     metadata: string,
     committedAt: number,
-    /** Requires `integrityLevel`. */
     leaderEpoch?: number,
   ])[]
 }
@@ -67,7 +66,7 @@ export type RestoredSharePartition = readonly [
   counters: ShareCounters,
   /** Unfinished records. Their locks are not restored. */
   records: readonly (readonly [offset: number, count: number])[],
-  /** The suspects among them, if there are any. Requires `actionsLevel`. */
+  /** The suspects among them, if there are any. */
   suspects?: readonly (readonly [offset: number, expiredLocks: number])[],
 ]
 
@@ -109,7 +108,7 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly partition: number
       readonly after: number
       readonly items: readonly RestoredBatch<B>[]
-      /** For an import: of the Kafka leader that the batches were read from. Requires `importLevel`. */
+      /** For an import: of the Kafka leader that the batches were read from. */
       readonly leaderEpoch?: number
       /** As in a produce. */
       readonly inline?: true
@@ -119,7 +118,6 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly restore: string
       readonly groups?: readonly RestoredGroup[]
       readonly shares?: readonly RestoredShareGroup[]
-      /** Requires `kafka4Level`. */
       readonly groupConfigs?: readonly RestoredGroupConfig[]
       readonly producers?: readonly RestoredProducer[]
       readonly rights?: readonly RestoredSecurityEntry[]
@@ -131,13 +129,13 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly type: 'finishRestore'
       readonly restore: string
       readonly topics: number
-      /** Ends each open partition with a jump of this size. Requires `timelinesLevel`. */
+      /** Ends each open partition with a jump of this size. */
       readonly offsetJump?: number
       /** How often the jump is made. Default: once. Requires `safeDefaultsLevel`. */
       readonly jumps?: number
       /** The jump does not affect the topics that are created later. Requires `safeDefaultsLevel`. */
       readonly isPartial?: true
-      /** Restarts retention, and postpones the expiry of rows by the time since then. Requires `historyLevel`. */
+      /** Restarts retention, and postpones the expiry of rows by the time since then. */
       readonly asOfTime?: number
     }
   | { readonly type: 'dropRestore'; readonly restore: string }

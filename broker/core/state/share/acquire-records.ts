@@ -32,7 +32,7 @@ export interface AcquireContext {
   readonly now: number
   readonly limitOf: (topicId: number) => DeliveryLimit | undefined
   readonly skipperOf: (topicId: number, partition: number) => RecordSkipper | undefined
-  /** True from `actionsLevel` on. */
+  /** See apply-flags.ts. */
   readonly countsExpired: boolean
 }
 

@@ -13,12 +13,12 @@ export type AckType = keyof typeof ackTypes
 export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
 
 /**
- * Types from `actionsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes
+ * `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes
  * a record whose dead letter is in the same publish.
  */
 export const isolationAckTypes = { start: 7, startAlone: 8, deadLettered: 9 } as const
 
-/** From `shareLimitsLevel` on: like `release`, but the delivery does not count. */
+/** Like `release`, but the delivery does not count. */
 export const deferAckType = 10
 
 /** A member that asks for isolation reports stages, and gets either one suspect or only other records. */
@@ -50,7 +50,7 @@ export type OffsetRun = readonly [topicId: number, partition: number, first: num
 
 /**
  * `ms` is the redelivery delay for a release, and the new lock duration for a renew. A release with `deliveryCount`
- * does not end a later delivery. That requires `timelinesLevel`.
+ * does not end a later delivery.
  */
 export type AckRun = readonly [...OffsetRun, type: number, ms: number, deliveryCount?: number]
 
@@ -62,7 +62,7 @@ export interface ShareAck {
 }
 
 /**
- * From `shareLimitsLevel` on. A cluster's log time lags by a heartbeat, which would shorten locks and delays, and let
+ * A cluster's log time lags by a heartbeat, which would shorten locks and delays, and let
  * a rate limit advance only in steps.
  */
 export interface ProposerTime {
@@ -107,9 +107,8 @@ export type ShareCommand =
        */
       readonly unfinishedMax?: number
       readonly kafka?: KafkaAcquireOptions
-      /** Requires `actionsLevel`. */
       readonly isolation?: Isolation
-      /** The expired locks that make a record a suspect. Default: 1. Requires `shareLimitsLevel`. */
+      /** The expired locks that make a record a suspect. Default: 1. */
       readonly suspectLocksMin?: number
     })
   | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck &
@@ -120,7 +119,6 @@ export type ShareCommand =
       readonly group: string
       readonly memberId: string
       readonly except: readonly OffsetRun[]
-      /** Requires `shareLimitsLevel`. */
       readonly producer?: ProducerIdentity
     }
   /** Removes topics from the group. Rejected while any record is locked. */

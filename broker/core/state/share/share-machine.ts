@@ -4,8 +4,8 @@
 // There is no member list. A lock ends by acknowledgment or timeout, so members need no heartbeats.
 
 import type { TopicRules } from '../application.ts'
+import type { ApplyFlags } from '../apply-flags.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
-import { actionsLevel, safeDefaultsLevel, shareLimitsLevel } from '../feature-level.ts'
 import { rememberedTopicsMax, withLatest } from '../groups/subscription-history.ts'
 import type { StateHash } from '../state-hash.ts'
 import { clockLeadMsMax } from '../time/corrections.ts'
@@ -36,20 +36,20 @@ export class ShareMachine {
   readonly touched = new Set<string>()
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
-  private readonly level: () => number
+  private readonly flags: () => ApplyFlags
   private readonly rules: () => readonly TopicRules[]
 
   constructor(
     registry: ShareRegistry,
     topics: TopicRegistry,
     hash: StateHash,
-    level: () => number,
+    flags: () => ApplyFlags,
     rules: () => readonly TopicRules[],
   ) {
     this.registry = registry
     this.topics = topics
     this.hash = hash
-    this.level = level
+    this.flags = flags
     this.rules = rules
   }
 
@@ -82,7 +82,7 @@ export class ShareMachine {
 
   /** Whether apply rejects a new consumer group with this name. */
   isReserved(name: string): boolean {
-    return this.level() >= shareLimitsLevel && this.reservedFor(name) !== undefined
+    return this.flags().reservesGroups && this.reservedFor(name) !== undefined
   }
 
   /** `time` is log time, ms. */
@@ -272,7 +272,7 @@ export class ShareMachine {
     time: number,
   ): Outcome {
     const { registry, topics, hash, limitOf } = this
-    if (this.level() >= safeDefaultsLevel) group.isKafka = command.kafka !== undefined
+    if (this.flags().marksKafkaShareGroups) group.isKafka = command.kafka !== undefined
     const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
     const context: AcquireContext = {
       registry,
@@ -285,7 +285,7 @@ export class ShareMachine {
         this.findRule(topicId, (rules, topic) =>
           rules.recordSkipper?.(topic, partition, group.name),
         ),
-      countsExpired: this.level() >= actionsLevel,
+      countsExpired: this.flags().countsExpired,
     }
     return { ok: true, result: acquireRecords(context, group, { ...command, partitions }) }
   }

@@ -77,7 +77,7 @@ export class SharePartition {
   redelivered = 0
   acknowledged = 0
   archived = 0
-  /** Counters from `actionsLevel` on: dead letters, and records that were trimmed before they were finished. */
+  /** Dead letters, and records that were trimmed before they were finished. */
   deadLettered = 0
   expired = 0
 
@@ -203,7 +203,7 @@ export class SharePartition {
     return limit > 2 && (this.records.get(offset) as Delivery).count >= limit - 1
   }
 
-  /** The counters in their stored order. Logs below `actionsLevel` have only the first four. */
+  /** The counters in their stored order. The last ones are left out while they are zero. */
   get counters(): ShareCounters {
     const { delivered, redelivered, acknowledged, archived, deadLettered, expired } = this
     return deadLettered + expired === 0
@@ -280,7 +280,7 @@ export class SharePartition {
     this.makeReady(offset, delivery)
   }
 
-  /** Drops the records below the partition's new start offset, as logs below `actionsLevel` do. */
+  /** Drops the records below the partition's new start offset, for a log without `countsExpired`. */
   trim(start: number): void {
     for (const offset of this.records.keys()) {
       if (offset >= start) break

@@ -317,7 +317,7 @@ type RecordRow = readonly [
   count: number,
   holder: number | null,
   until: number | null,
-  /** From `actionsLevel` on, and only if one of them is set. */
+  /** Only if one of them is set. */
   stage?: Stage | null,
   expiredLocks?: number,
 ]

@@ -21,7 +21,6 @@ export type CorrectTime = {
   readonly time: number
   readonly doubtedAfter?: number
   readonly unverified?: UnverifiedDowntime
-  /** It is set from `clockJumpsLevel` on. */
   readonly jump?: Jump
 }
 

@@ -4,7 +4,7 @@
 //   forward   ── after ▒▒▒▒ from ─────────► ▒▒▒▒ to     times of the doubted period move with log time
 //   back      ───────────── to ◄── ▒▒▒▒▒▒▒▒▒▒▒ from     times that are now in the future become `to`
 //
-// From `clockJumpsLevel` on, a correction can undo an earlier one (clock-wait.ts). It then moves the times that were
+// A correction with a `jump` can undo an earlier one (clock-wait.ts). It then moves the times that were
 // taken since, and with them the earlier correction's `to`, so that the times before it are as they were.
 
 export interface TimeCorrection {
@@ -15,7 +15,6 @@ export interface TimeCorrection {
   readonly to: number
   /** Times up to this one were right. */
   readonly after: number
-  /** It is set from `clockJumpsLevel` on. */
   readonly moves?: readonly TimeMove[]
   /** With `moves`: `to` after the later moves. No earlier time is later. */
   readonly ceiling?: number

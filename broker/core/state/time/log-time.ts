@@ -30,7 +30,7 @@ export class LogTime {
   /** Set while only brokers with a doubted clock have written since this time. */
   doubtedAfter: number | undefined
   history = noHistory
-  /** Before `clockJumpsLevel`, this takes the place of `history`. */
+  /** Before release 0.17.0, this takes the place of `history`. */
   unverified: UnverifiedDowntime | undefined
   readonly corrections: TimeCorrections
   private readonly sessions: Sessions
@@ -131,7 +131,7 @@ export class LogTime {
     return { ...step, after: Math.min(after, ...movedAfter), moves, ceiling: to }
   }
 
-  /** Before `clockJumpsLevel`, only a confirmation or a reboot corrects log time. */
+  /** Before release 0.17.0, only a confirmation or a reboot corrects log time. */
   private stepWithoutWait(step: TimeCorrection): TimeCorrection {
     const { from, to } = step
     const last = this.corrections.all.findLast(isStep)

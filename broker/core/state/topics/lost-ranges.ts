@@ -4,8 +4,8 @@
 // Both are empty index entries that span `lostOffsets`, or fewer offsets in a short jump. They differ as follows:
 //
 //   applied with timelines       `start` is `expectedLossMark` or `otherLossMark`
-//   applied at integrityLevel    other losses have `start` = `otherLossMark`
-//   applied before that level    the chain records a power cut as a segment's lost end, until it is trimmed
+//   with marksUnexpectedLosses   other losses have `start` = `otherLossMark`
+//   without that flag            the chain records a power cut as a segment's lost end, until it is trimmed
 //   archived or restored         other losses are two ranges, [1][lostOffsets - 1], which all releases can read;
 //                                a short jump has its mark in place of a length
 //

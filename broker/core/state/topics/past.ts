@@ -82,7 +82,7 @@ export function pastLimits(
   return { ...(open.length > 0 ? { open } : {}), ...(compacted ? { compacted } : {}) }
 }
 
-/** Before `integrityLevel`, compaction passes were not announced, so this uses the last complete pass. */
+/** Before release 0.3.0, compaction passes were not announced, so this uses the last complete pass. */
 function isCompactedBeyond(topics: TopicRegistry, state: PartitionState, end: number): boolean {
   const { to } = state.compaction
   if (to <= state.start || end >= lastStableOffset(state)) return false

@@ -8,7 +8,7 @@ import { configBytes, heapWeights, sizeOf } from '../heap-size.ts'
 import { BatchIndex, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
-import { isIndexMigrated } from '../index/index-migration.ts'
+import { isIndexMigrated } from '../old-formats/index-migration.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
@@ -89,20 +89,13 @@ export class TopicRegistry {
   private deletedIds: number[] = []
   private topicsBytes = 0
   private readonly store: StateStore
-  private readonly isCompact: () => boolean
   private readonly statusOf: (topic: TopicState) => TopicStatus
 
-  /** `isCompact` says whether `compactStateLevel` is finalized. */
-  constructor(
-    store: StateStore,
-    isCompact: () => boolean = () => true,
-    statusOf: (topic: TopicState) => TopicStatus = () => 'open',
-  ) {
+  constructor(store: StateStore, statusOf: (topic: TopicState) => TopicStatus = () => 'open') {
     this.statusOf = statusOf
     this.store = store
-    this.isCompact = isCompact
     this.index = new BatchIndex(store)
-    this.locations = new BatchLocations(store, isCompact)
+    this.locations = new BatchLocations(store)
   }
 
   load(): void {
@@ -329,7 +322,7 @@ export class TopicRegistry {
     return jumps
   }
 
-  /** Call it before a trim to `offset`, which removes jumps from the index. Requires `timelinesLevel`. */
+  /** Call it before a trim to `offset`, which removes jumps from the index. */
   listJumps(partition: PartitionState, offset: number): void {
     const jumps = this.jumpsOf(partition)
     if (jumps.length === 0) return
@@ -474,11 +467,10 @@ export class TopicRegistry {
     this.dirtyPartitions.clear()
     this.trimmedPartitions.clear()
     const { index, store } = this
-    const isCompact = this.isCompact()
     const locations = this.locations.takeChanges()
     return {
       *encode(indexOps) {
-        for (const commit of commits) yield* commit.encode(store, isCompact, indexOps)
+        for (const commit of commits) yield* commit.encode(store, indexOps)
         yield* locations.encode(indexOps)
       },
       done() {

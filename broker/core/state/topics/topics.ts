@@ -43,7 +43,7 @@ export interface HiddenTopic {
   readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
   /** Start and end of each partition, u64 each. */
   readonly ranges: Uint8Array
-  /** Present for an import. Requires `importLevel`. */
+  /** Present for an import. */
   readonly source?: ImportSource
   /** For each partition, a u64: its leader epoch is raised only if it has no batch past this offset. */
   readonly verified?: Uint8Array
@@ -82,7 +82,7 @@ export interface PartitionState extends TopicIdPartition {
   /** No batch from this offset on was relocated, so their locations increase with offsets, unless held back. */
   movedTo: number
   compaction: CompactionState
-  /** Undefined if compaction has removed nothing since `integrityLevel`. */
+  /** Undefined if compaction has removed nothing since release 0.3.0. */
   compacting: CompactingState | undefined
   /** Before this log position it is no longer known which transactions were open. */
   historyFrom: number

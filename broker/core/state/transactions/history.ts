@@ -1,5 +1,5 @@
 // Per-partition history of ended transactions. An abort leaves a row that makes readers skip the producer's batches.
-// For reads as of a log position, each commit or abort also leaves a row (transaction-ends.ts); below `integrityLevel`,
+// For reads as of a log position, each commit or abort also leaves a row (transaction-ends.ts); before release 0.3.0,
 // each advance of the last stable offset does instead.
 //
 //   offsets     |--A--|--B--|--A--|--C--|
@@ -36,7 +36,7 @@ const none: readonly AbortedRange[] = []
 
 export class TransactionHistory {
   readonly ends: TransactionEnds
-  /** The first log position at `integrityLevel`, from which `ends` is complete. Infinite below that level. */
+  /** The first log position with `recordsTransactionEnds`, from which `ends` is complete. Infinite until then. */
   endsFrom = Number.POSITIVE_INFINITY
   private readonly topics: TopicRegistry
   private readonly aborted: PartitionRows<AbortedRow>

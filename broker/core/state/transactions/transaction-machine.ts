@@ -4,6 +4,7 @@
 // request to end one transaction never ends another.
 
 import { Knob } from '../../../../loglets/knob.ts'
+import type { ApplyFlags } from '../apply-flags.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
@@ -15,7 +16,6 @@ import {
   wrongGroupKind,
 } from '../decisions.ts'
 import type { BatchSummary } from '../entry/batch-summary.ts'
-import { longRunLevel, timelinesLevel } from '../feature-level.ts'
 import { isShareGroupName } from '../group-kind.ts'
 import type { ProducerMachine } from '../producers/producer-machine.ts'
 import type { Producer } from '../producers/producers.ts'
@@ -46,7 +46,7 @@ const unknownIdRemedy =
 
 export interface TransactionDependencies extends StateParts {
   readonly producerMachine: ProducerMachine
-  readonly level: () => number
+  readonly flags: () => ApplyFlags
 }
 
 export class TransactionMachine {
@@ -129,7 +129,7 @@ export class TransactionMachine {
     if (producers.get(before)?.recovery === 'replaced') this.remove(before, context)
     const transaction = this.registry.get(before)
     // A retry by the fenced client would otherwise get the new identity.
-    if (transaction?.former !== undefined && this.deps.level() >= timelinesLevel) {
+    if (transaction?.former !== undefined && this.deps.flags().forgetsFormerProducer) {
       transaction.former = undefined
       this.registry.changed(transaction)
     }
@@ -256,7 +256,7 @@ export class TransactionMachine {
     const former = before?.former
     const isExhausted =
       producer.recovery !== undefined ||
-      (lastEpoch.isExceededBy(producer.epoch) && this.deps.level() >= longRunLevel)
+      (lastEpoch.isExceededBy(producer.epoch) && this.deps.flags().replacesExhaustedProducers)
     if (!isExhausted || isOpen(before)) return this.identity(producer, context)
     const successor = this.bumpEpoch(producer, context.time)
     const transaction = this.registry.get(successor.id) as Transaction

@@ -1,4 +1,4 @@
-// The commands of the history window (docs/internals/design/history.md). They require `historyLevel`.
+// The commands of the history window (docs/internals/design/history.md).
 
 import type { HistoryEventKind } from '../../../../wire/responses/history.ts'
 

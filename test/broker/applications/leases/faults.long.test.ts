@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { expect, it, onTestFinished } from 'vitest'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { JumpingClock } from '../../../client/table/jumping-clock.ts'
 import { freePort } from '../../../harness/free-port.ts'
@@ -106,7 +105,6 @@ it('after the loss of the maintenance leader, a renewed lease keeps its lock and
   const jobLeader = (): [NodeName, RunningBroker] | undefined =>
     [...nodes.running].find(([, { broker }]) => broker.isLeader)
   for (const { broker, url } of nodes.running.values()) {
-    await until(() => broker.levels.has(applicationsLevel))
     // The client learns the other brokers from the one that it connects to.
     const client = await connectForTest(url)
     await until(async () => (await client.admin().describeCluster()).nodes.every(n => n.url))

@@ -1,18 +1,15 @@
 // Tables on other brokers than the one that wrote them.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
-import { until } from '../../../support/until.ts'
 
 it('every broker sees the tables, rows and deletions that another has acknowledged', async () => {
   const nodes = await ThreeNodes.prepare()
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => ({ drainMs: 100 }))
   const running = [...nodes.running.values()]
-  await until(() => running.every(({ broker }) => broker.levels.has(applicationsLevel)))
   const clients = await Promise.all(running.map(({ url }) => RawClient.connect(url)))
   let turn = 0
   const next = (): RawClient => clients[turn++ % clients.length] as RawClient
@@ -35,7 +32,6 @@ it('every broker sees the tables, rows and deletions that another has acknowledg
 it('a read-only broker answers lookups and checks, and rejects changes', async () => {
   const { start } = await storageBrokers()
   const { broker, url } = await start({ drainMs: 100 })
-  await until(() => broker.levels.has(applicationsLevel))
   const writer = await RawClient.connect(url)
   const put = { tables: [{ table: 't', writes: [{ key: 'k', value: 'v' }] }] }
   await writer.call('createTable', { table: 't' })

@@ -1,6 +1,5 @@
 import { expect, it, vi } from 'vitest'
 import { tableState } from '../../../../broker/applications/tables/state/table-machine.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
 import { keysOf, range } from '../../../support/client/table/setup.ts'
 import { until } from '../../../support/until.ts'
@@ -24,7 +23,6 @@ it('a range over 100,000 rows of an ended lease answers, and each gets one tombs
 it('a read-only broker hides expired rows from reads and checks, and grants no leases', async () => {
   const { start } = await storageBrokers()
   const { broker, url } = await start({ drainMs: 100 })
-  await until(() => broker.levels.has(applicationsLevel))
   // A suspect clock keeps the writing broker from deleting the rows.
   vi.spyOn(broker, 'doubtMs', 'get').mockReturnValue(1)
   const writer = await openClient(url)
@@ -51,7 +49,6 @@ it('a read-only broker hides expired rows from reads and checks, and grants no l
 it('a watch on a read-only broker loses the rows that expire', async () => {
   const { start } = await storageBrokers()
   const { broker, url } = await start({ drainMs: 100 })
-  await until(() => broker.levels.has(applicationsLevel))
   const writer = await openClient(url)
   await writer.admin().createTable('t')
   await writer.table('t').put('kept', '')

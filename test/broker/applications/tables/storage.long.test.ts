@@ -4,7 +4,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { tableConfig } from '../../../../broker/applications/tables/state/topic-rules.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { createTopics } from '../../../../wire/kafka/messages/topics.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
@@ -46,7 +45,6 @@ describe('a cluster', () => {
     expect(created.topics).toMatchObject([{ errorMessage: expect.stringContaining('upgrade n3') }])
 
     await nodes.start('n3')
-    await until(() => n1.broker.levels.has(applicationsLevel))
     await restore()
     const partitions = [{ index: 0, records: batchOf({ codec: codecs.gzip, count: 2000 }) }]
     await side.request(

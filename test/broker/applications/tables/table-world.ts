@@ -12,10 +12,10 @@ import {
   conditionsOf,
   type StateApplication,
 } from '../../../../broker/core/state/application.ts'
-import { restoreCheckpoint, writeCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
+import { restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
 import type { Command, Decision, PartitionBatch } from '../../../../broker/core/state/commands.ts'
 import { encodeEntry, parseEntry } from '../../../../broker/core/state/entry/entry.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { ProducerIdentity } from '../../../../broker/core/state/producers/producer-identity.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
@@ -23,6 +23,7 @@ import { readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../../wire/tables.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { writeFullCheckpoint } from '../../../support/broker/core/old-formats.ts'
 
 export interface TestWrite {
   readonly key: Uint8Array
@@ -41,7 +42,7 @@ export class TableWorld {
 
   constructor(
     applications: readonly StateApplication[] = [leaseState, tableState],
-    level = applicationsLevel,
+    level = applyFlagLevels.runsTopicHooks,
   ) {
     this.applications = applications
     this.machine = new StateMachine(this.store, applications)
@@ -91,7 +92,7 @@ export class TableWorld {
     await this.persist()
     if (fromCheckpoint) {
       const disk = new SimDisk()
-      await writeCheckpoint(disk, 'c', this.store, this.machine.applied)
+      await writeFullCheckpoint(disk, 'c', this.store, this.machine.applied)
       this.store = new MemoryStore()
       await restoreCheckpoint(disk, 'c', this.store)
     }

@@ -5,7 +5,6 @@ import { expect, it } from 'vitest'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
 import { openAcl } from '../../../../broker/applications/zookeeper/state/acl.ts'
 import { childrenPrefix } from '../../../../broker/applications/zookeeper/state/keys.ts'
-import { zookeeperLevel } from '../../../../broker/applications/zookeeper/state/limits.ts'
 import {
   type ZooKeeperCommand,
   type ZooKeeperMachine,
@@ -20,6 +19,7 @@ import {
 import type { NodeRow } from '../../../../broker/applications/zookeeper/state/snapshot.ts'
 import { latin1Bytes, latin1Of } from '../../../../broker/core/batches/latin1.ts'
 import { type ApplicationSnapshot, commandOf } from '../../../../broker/core/state/application.ts'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { Decision } from '../../../../broker/core/state/commands.ts'
 import { requestFrame } from '../../../support/broker/applications/zookeeper/client.ts'
 import {
@@ -30,7 +30,7 @@ import {
 import { TableWorld } from '../tables/table-world.ts'
 
 class World {
-  readonly state = new TableWorld([leaseState, zookeeperState], zookeeperLevel)
+  readonly state = new TableWorld([leaseState, zookeeperState], applyFlagLevels.reportsLosses)
 
   get zk(): ZooKeeperMachine {
     return this.state.machine.applications.machineOf(zookeeperState)

@@ -1,8 +1,6 @@
 // The ZooKeeper port when the log is in a bucket, applies backpressure, or refuses writes.
 
 import { expect, it, vi } from 'vitest'
-import { zookeeperLevel } from '../../../../broker/applications/zookeeper/state/limits.ts'
-import { notFinalized } from '../../../../broker/core/state/feature-level.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { ZooKeeperClient } from '../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../support/broker/applications/zookeeper/requests.ts'
@@ -24,16 +22,6 @@ it('keeps nodes and sessions when a broker without a volume is replaced', async 
   await expect(start({ zookeeperPort: 0, readOnly: true })).rejects.toMatchObject({
     details: { key: 'zookeeperPort' },
   })
-})
-
-it('waits for a feature level that is being finalized', async () => {
-  const { broker, connect } = await startZooKeeperBroker()
-  const require = vi.spyOn(broker.broker.levels, 'require').mockImplementationOnce(feature => {
-    throw notFinalized(feature, zookeeperLevel, zookeeperLevel - 1, [])
-  })
-  const zk = await connect()
-  expect(require.mock.results[0]?.type).toBe('throw')
-  expect(await zk.call(op.getChildren('/'))).toEqual(['zookeeper'])
 })
 
 it('retries throttled writes in their order, and closes no connection', async () => {

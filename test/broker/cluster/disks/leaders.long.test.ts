@@ -3,7 +3,6 @@
 // Areas: broker/core/engine
 
 import { expect, it, onTestFinished } from 'vitest'
-import { disasterRecoveryLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
@@ -24,7 +23,6 @@ it.each(Object.entries(roles))(
     await nodes.startAll()
     const all = [...nodes.running.values()]
     const [{ broker: first }] = all as [RunningBroker]
-    await until(() => first.levels.has(disasterRecoveryLevel))
     await first.changeMirror({ action: 'start', spec: spec(), acks: 'both' })
     for (const node of all) await untilMirrored(node)
     const hung = await until(() => all.find(hasRole))

@@ -13,6 +13,8 @@ function upWith(disk: DiskCondition): NodeDescription[] {
     node,
     incarnation: node,
     version: '1',
+    level: 0,
+    finalized: 0,
     ...(node === 'n2' && { disk }),
   }))
 }

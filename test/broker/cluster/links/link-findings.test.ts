@@ -13,7 +13,7 @@ it.each([
 ])('a slow link with %i ms at best and %i ms now is %s', (bestRoundTripMs, latencyMs, code) => {
   const nodes = ['a', 'b']
   const links = [{ to: 'b', state: 'slow', bestRoundTripMs, latencyMs }]
-  const reports = new Map([['a', parseLinkReport({ network: { links } }, nodes)]])
+  const reports = new Map([['a', parseLinkReport({ network: { links } })]])
   const view = new LinkView('a')
   view.update({ nodes, servers: nodes, reports, now: 0 })
   const urls = new Map(nodes.map(node => [node, `ws://${node}`]))

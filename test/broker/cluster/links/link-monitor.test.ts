@@ -17,7 +17,7 @@ it.each([
     ['b', 'c'],
     ['c', 'b'],
   ] as const) {
-    const report = parseLinkReport({ network: { links: [{ to, state: 'up', latencyMs: bc }] } }, [])
+    const report = parseLinkReport({ network: { links: [{ to, state: 'up', latencyMs: bc }] } })
     const found = findDelayed(links, reference, new Map([[from, report]]))
     expect(found.map(({ node }) => node)).toEqual(delayed)
   }

@@ -27,10 +27,7 @@ class Cluster {
     for (const end = this.now + 1000 * seconds; this.now < end; this.now += 250) {
       const all = [...this.views].map(([from, view]) => {
         const links = nodes.filter(to => to !== from).map(to => ({ to, state: stateOf(from, to) }))
-        const report = parseLinkReport(
-          { network: { links, ...view.describeProbations(this.now) } },
-          nodes,
-        )
+        const report = parseLinkReport({ network: { links, ...view.describeProbations(this.now) } })
         return [from, { ...report, ...this.extras.get(from) }] as const
       })
       for (const [self, view] of this.views) {
@@ -43,7 +40,7 @@ class Cluster {
 
   /** `c` has reconnected to `b` alone, and has no report from it yet. */
   reconnectFirstLink(): void {
-    const report = parseLinkReport({ network: { links: [{ to: 'b', state: 'up' }] } }, nodes)
+    const report = parseLinkReport({ network: { links: [{ to: 'b', state: 'up' }] } })
     const reports = new Map([['c', report]])
     this.views.get('c')?.update({ nodes, servers: nodes, reports, now: this.now })
   }
@@ -115,12 +112,9 @@ it('a node that has restarted learns of its probation, and blames no other', () 
   expect(cluster.run(1, [], 'c')).toBe('healthy healthy suspect')
 })
 
-it.each([
-  ['a shutdown', 'c', { isStopping: true }],
-  ['a cluster with an older release', 'a', { isLegacy: true }],
-])('%s has no probation', (_, node, extra) => {
+it('a shutdown has no probation', () => {
   const cluster = new Cluster()
-  cluster.extras.set(node, extra)
+  cluster.extras.set('c', { isStopping: true })
   cluster.run(1)
   expect([cluster.flap(), cluster.flap(), cluster.flap()]).toEqual([0, 0, 0])
 })

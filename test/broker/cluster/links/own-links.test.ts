@@ -17,7 +17,7 @@ function judgeInRing(self: string, sequencers: readonly string[]): string {
       const links = nodes
         .filter(to => to !== from)
         .map(to => ({ to, state: areNeighbors(from, to) ? 'up' : 'down' }))
-      return [from, parseLinkReport({ network: { links } }, nodes)] as const
+      return [from, parseLinkReport({ network: { links } })] as const
     })
   const view = new LinkView(self)
   view.update({ nodes, servers: nodes, reports: new Map(reports), now: 0 })

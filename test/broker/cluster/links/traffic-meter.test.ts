@@ -18,7 +18,7 @@ function estimateAfter(seconds: number): number {
     for (const meter of [b, c]) meter.onRound([{ node: 'a', sentBytes: 0, receivedBytes }], 0, at)
   }
   const reports = Object.entries({ a, c }).map(
-    ([node, { traffic }]) => [node, parseLinkReport({ network: traffic }, [])] as const,
+    ([node, { traffic }]) => [node, parseLinkReport({ network: traffic })] as const,
   )
   return b.estimate('a', new Map(reports))
 }

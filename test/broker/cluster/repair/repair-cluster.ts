@@ -6,7 +6,7 @@ import { Replication } from '../../../../broker/cluster/repair/replication.ts'
 import type { NodeDescription } from '../../../../broker/cluster/roster.ts'
 import { Healer, isUnavailable } from '../../../../broker/core/engine/healer.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
-import { longRunLevel } from '../../../../broker/core/state/feature-level.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import { type Chain, decodeChain, encodeChain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import { dataDirId, LogDir, logletsRoot } from '../../../../loglets/file/log-dir.ts'
@@ -35,7 +35,6 @@ export interface RepairClusterOptions {
   readonly diskBytes?: number
   /** The ids of each node's log directories besides the data directory. */
   readonly dirs?: readonly string[]
-  readonly level?: number
   /** The nodes run the metastore. Their disks must not be wiped then. */
   readonly isPaxos?: boolean
 }
@@ -82,7 +81,6 @@ export class RepairCluster {
   readonly acked = new Map<number, { readonly bytes: Uint8Array; readonly at: number }>()
   /** The longest latency of a disk operation. */
   diskMs = 0.2
-  level: number
   /** False places new loglets as releases before 0.18.0 do. */
   placesOnAbsent = true
   private trimmed = 0
@@ -92,7 +90,6 @@ export class RepairCluster {
 
   constructor(options: RepairClusterOptions) {
     this.options = options
-    this.level = options.level ?? longRunLevel
     this.world = new World(options.seed ?? 1)
     this.clock = new Process(this.world)
     this.net = new SimNet(this.world, { drop: 0, duplicate: 0.02, delayMs: 0.2 })
@@ -365,7 +362,7 @@ export class RepairCluster {
   }
 
   private membersOf(self: string): readonly NodeDescription[] {
-    const levels = { version: '', level: longRunLevel, finalized: this.level }
+    const levels = { version: '', level: featureLevel, finalized: featureLevel }
     return [...this.nodes.values()]
       .filter(({ id, process }) => process.alive && !this.net.isCut(self, id))
       .map(({ id, incarnation, store, running }) => ({

@@ -7,7 +7,6 @@ import type { LeafSurvey } from '../../../../broker/cluster/repair/inventories.t
 import { nativeLeaves } from '../../../../broker/cluster/repair/leaves.ts'
 import { RepairCalls } from '../../../../broker/cluster/repair/repair-calls.ts'
 import { replicaLagMsMax } from '../../../../broker/cluster/repair/replica-tracker.ts'
-import { operationsLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { LogDir } from '../../../../loglets/file/log-dir.ts'
 import { DiskError } from '../../../simulation/sim-disk.ts'
 import { type RepairCluster, withCluster } from './repair-cluster.ts'
@@ -94,19 +93,6 @@ describe('a missing replica', () => {
       await cluster.until(() => serversOf(cluster).every(servers => servers === 'n1,n2,n3'))
       await cluster.untilRepaired()
       expect(cluster.chain.version - version).toBeLessThan(10)
-    }))
-
-  it('waits for the feature level, and says so', () =>
-    withCluster({ level: operationsLevel - 1 }, async cluster => {
-      await cluster.append(5)
-      await replace(cluster, 'n3')
-      await cluster.clock.sleep(20_000)
-      expect([cluster.problems(), cluster.copiedBytes('n3')]).toEqual([
-        expect.stringContaining('feature level 21'),
-        0,
-      ])
-      cluster.level = operationsLevel
-      await cluster.untilRepaired()
     }))
 
   it('keeps the end that a power failure has cut, so that the segment can be trimmed', () =>

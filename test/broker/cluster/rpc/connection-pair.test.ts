@@ -45,20 +45,12 @@ async function setUp(ofA: NodeOverrides = {}, ofB: NodeOverrides = ofA) {
   return { a, b, proxy, stalled, changes, call }
 }
 
-it.each([
-  { dialer: 3, acceptor: 3, connections: 2 },
-  { dialer: 3, acceptor: 2, connections: 1 },
-  { dialer: 2, acceptor: 3, connections: 1 },
-])(
-  'opens $connections from protocol $dialer to $acceptor, and reports one change',
-  async ({ dialer, acceptor, connections }) => {
-    const upTo = (max: number): NodeOverrides => ({ protocols: { min: 1, max } })
-    const { proxy, changes, call } = await setUp(upTo(dialer), upTo(acceptor))
-    await Promise.all([call(verbs.seal), call(verbs.store)])
-    expect(proxy.accepted).toBe(connections)
-    expect(changes).toEqual({ a: [true], b: [true] })
-  },
-)
+it('opens two connections, and reports one change', async () => {
+  const { proxy, changes, call } = await setUp()
+  await Promise.all([call(verbs.seal), call(verbs.store)])
+  expect(proxy.accepted).toBe(2)
+  expect(changes).toEqual({ a: [true], b: [true] })
+})
 
 it('serves control requests while the data connection is stalled, and replaces it later', async () => {
   // With equal timeouts, either node could end the connections first.

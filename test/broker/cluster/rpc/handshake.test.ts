@@ -68,8 +68,14 @@ describe('a node is rejected, with the reason,', () => {
   it('when they have no protocol in common', async () => {
     const b = await node('b', { protocols: { min: 4, max: 5 }, version: '9.1' })
     expect(await rejectionMessage(await node('a'), b)).toContain(
-      'node b (logloom 9.1) supports peer protocols 4 to 5, the connecting node 1 to 3',
+      'node b (logloom 9.1) supports peer protocols 4 to 5, the connecting node 3 to 3',
     )
+  })
+
+  it.each(['0.9.1', '0.23.0'])('when one of them runs release %s', async version => {
+    const needs = `runs logloom ${version}, but node`
+    expect(await rejectionMessage(await node('a', { version }), await node('b'))).toContain(needs)
+    expect(await rejectionMessage(await node('a'), await node('b', { version }))).toContain(needs)
   })
 
   it('when it is not in the peer list', async () => {

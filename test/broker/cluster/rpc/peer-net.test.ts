@@ -92,7 +92,7 @@ describe('calls between nodes', () => {
     expect(a.peers()[0]).toMatchObject({ node: 'b', url: urlOf(b) })
     b.handle('test.echo', echo)
     await a.call('b', 'test.echo', {}, { timeoutMs })
-    expect(a.peers()[0]).toMatchObject({ connected: true, version: '0' })
+    expect(a.peers()[0]).toMatchObject({ connected: true, version: 'unknown' })
     expect(b.peers()[0]).toMatchObject({ node: 'a', connected: true })
   })
 

@@ -5,6 +5,7 @@ import {
   helloFrame,
   type Identity,
   newNonce,
+  protocolRange,
   readChallenge,
 } from '../../../../broker/cluster/rpc/handshake.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../../wire/index.ts'
@@ -64,8 +65,8 @@ export function identity(who: Partial<Identity> = {}): Identity {
     secret: clusterSecret,
     node: 'raw',
     incarnation: 'raw-1',
-    protocols: { min: 1, max: 1 },
-    version: '0',
+    protocols: protocolRange,
+    version: '1',
     birth: () => undefined,
     ...who,
   }

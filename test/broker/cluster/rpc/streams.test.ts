@@ -41,11 +41,11 @@ async function connected(overrides: NodeOverrides = {}) {
   return { a, b, served, ping, open }
 }
 
-async function rawPeerOf(protocol: number): Promise<[PeerNet, RawPeer]> {
+async function rawPeerOf(): Promise<[PeerNet, RawPeer]> {
   const peers = new Map([['raw', 'ws://127.0.0.1:1']])
   const b = await node('b', { peers, peerTimeoutMs: 60_000 })
   const raw = await RawPeer.open(urlOf(b))
-  await raw.handshake('b', { protocols: { min: 1, max: protocol } })
+  await raw.handshake('b')
   onTestFinished(() => raw.socket.terminate())
   return [b, raw]
 }
@@ -119,12 +119,6 @@ describe('a stream', () => {
     expect(stream.send([Uint8Array.of(1)])).toBe(false)
   })
 
-  it('is not opened to a node with peer protocol 1', async () => {
-    const { a, ping } = await connected({ protocols: { min: 1, max: 1 } })
-    expect(a.openStream('b', 'test.echo', {}, new Recorder())).toBeUndefined()
-    await ping()
-  })
-
   it('refuses messages that do not fit the send buffer, and stays open', async () => {
     const { b, open, ping } = await connected()
     let received = 0
@@ -145,18 +139,17 @@ describe('a stream', () => {
 
 describe('a node', () => {
   it.each([
-    ['a stream message in protocol 1', 1, [streamHeader(1)]],
-    ['a truncated stream header', 2, [streamHeader(1).subarray(0, 4)]],
-    ['a reused stream id', 2, [packOpen(2, 'x', {}), packOpen(2, 'x', {})]],
-    ['a stream without a verb', 2, [packFrame({ stream: 1, body: {} })]],
-  ])('disconnects a peer for %s', async (_what, protocol, frames) => {
-    const [, raw] = await rawPeerOf(protocol)
+    ['a truncated stream header', [streamHeader(1).subarray(0, 4)]],
+    ['a reused stream id', [packOpen(2, 'x', {}), packOpen(2, 'x', {})]],
+    ['a stream without a verb', [packFrame({ stream: 1, body: {} })]],
+  ])('disconnects a peer for %s', async (_what, frames) => {
+    const [, raw] = await rawPeerOf()
     for (const frame of frames) raw.socket.send(frame)
     expect(await raw.closed).toMatchObject({ reason: expect.stringMatching(/^BAD_FRAME: /) })
   })
 
   it('limits the streams of a connection', async () => {
-    const [b, raw] = await rawPeerOf(2)
+    const [b, raw] = await rawPeerOf()
     b.handleStream('test.hold', () => new Recorder())
     for (let id = 1; id <= streamsMax + 1; id++) raw.socket.send(packOpen(id, 'test.hold', {}))
     const error = { code: 'LIMIT_EXCEEDED' }

@@ -6,7 +6,7 @@ import { durabilityProblem } from '../../../../broker/applications/verifiable/du
 import type { Broker } from '../../../../broker/broker.ts'
 import { openBackends } from '../../../../broker/core/backends/open-backends.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
-import { featureLevel, remoteStateLevel } from '../../../../broker/core/state/feature-level.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { durabilityLosses, type SpecProperties } from '../../../../loglets/durability.ts'
 import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
@@ -79,19 +79,15 @@ it.each<[string, Partial<SpecProperties>]>([
   ['striped:2:file', { durability: 'acked records are on disk', stripes: 2 }],
   ['striped:2:file,sync=500ms', { durability: expect.stringContaining('the last 500 ms') }],
   ['memory', { durability: expect.stringContaining('lost when the broker stops') }],
-  ['kafka://k/log', { stripes: 'auto', featureLevel: remoteStateLevel }],
+  ['kafka://k/log', { stripes: 'auto' }],
   ['kafka://k/log?partitions=4', { stripes: 4, location: 'kafka://k/log' }],
   ['striped:2:kafka://k/log', { stripes: 2 }],
   ['striped:2:kafka://k/log?partitions=4', { stripes: 8 }],
   ['etcd://e/log/?tls=true', { lowCapacity: true, location: 'etcd://e/log' }],
   ['zookeeper://z/log?tls=true', { lowCapacity: true, location: 'zookeeper://z/log' }],
-  ['s3://logs/a?', { metered: true, featureLevel: 0 }],
-  ['s3://logs?region=a&endpoint=http://b/?', { featureLevel: 0 }],
-  [
-    's3://logs/a?sse=AES256',
-    { featureLevel: remoteStateLevel, location: placed('s3://logs/a').location },
-  ],
-  ['striped:2:s3://logs?sse=aws:kms&kms-key=b', { metered: true, featureLevel: remoteStateLevel }],
+  ['s3://logs/a?', { metered: true }],
+  ['s3://logs/a?sse=AES256', { location: placed('s3://logs/a').location }],
+  ['striped:2:s3://logs?sse=aws:kms&kms-key=b', { metered: true }],
 ])('derives the properties of %s', (spec, expected) => {
   expect(registry.properties(spec)).toMatchObject(expected)
 })

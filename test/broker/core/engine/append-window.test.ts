@@ -34,7 +34,6 @@ function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () =
     incarnation: 'i',
     stamp: () => 0,
     appliedBytes: () => 0,
-    batchesRebalances: () => false,
     onCommitted: (sequence, { parsed }) =>
       proposer.onApplied({
         session: 0,

@@ -191,7 +191,7 @@ it('accepts what a crashed writer and a crashed sealer leave', () =>
     first.process.kill()
     const store = bucket.storeOf()
     await store.remove([keysOf(bucket).filter(isBlockKey).at(-store.concurrency) as string])
-    const seal = encodeSealBlock('ab'.repeat(8), true)
+    const seal = encodeSealBlock('ab'.repeat(8))
     await store.put(blockKey(lastSegment(first.log.chain).id, 200), [seal])
     expect(await readAll(await bucket.start({ acceptLoss: '' }))).toHaveLength(
       10 - store.concurrency,

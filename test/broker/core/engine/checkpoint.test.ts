@@ -4,17 +4,14 @@
 import { describe, expect, it } from 'vitest'
 import type { EngineOptions } from '../../../../broker/core/engine/broker-options.ts'
 import { restoreEmptyStore } from '../../../../broker/core/engine/checkpoints/load-state.ts'
-import {
-  isCheckpoint,
-  restoreCheckpoint,
-  writeCheckpoint,
-} from '../../../../broker/core/state/checkpoint.ts'
+import { isCheckpoint, restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
 import { checkpointName } from '../../../../broker/core/state/checkpoints/files.ts'
 import { allKeys, metaKey } from '../../../../broker/core/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import type { DiskFile } from '../../../../loglets/ports/ports.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { writeFullCheckpoint } from '../../../support/broker/core/old-formats.ts'
 
 async function storeOf(rows: number): Promise<MemoryStore> {
   const store = new MemoryStore()
@@ -64,7 +61,7 @@ describe('a checkpoint', () => {
   it.each([0, 1, 2047, 2048, 2049, 4096])('of %d rows reads back', async rows => {
     const disk = new SimDisk()
     const store = await storeOf(rows)
-    await writeCheckpoint(disk, 'c', store, 7)
+    await writeFullCheckpoint(disk, 'c', store, 7)
     const restored = new MemoryStore()
     expect(await restoreCheckpoint(disk, 'c', restored)).toBe(7)
     const all = { low: Uint8Array.of(0), high: Uint8Array.of(255), limit: 10_000 }
@@ -73,7 +70,7 @@ describe('a checkpoint', () => {
 
   it('is rejected early when a row claims more bytes than the file has', async () => {
     const disk = new SimDisk()
-    await writeCheckpoint(disk, 'c', await storeOf(0), 7)
+    await writeFullCheckpoint(disk, 'c', await storeOf(0), 7)
     const content = new Uint8Array(64 << 20)
     content.set(disk.content(`c/${checkpointName(7)}`).subarray(0, 16))
     new DataView(content.buffer).setUint32(20, 0xffff_ffff)
@@ -86,7 +83,7 @@ describe('a checkpoint', () => {
     const disk = new SimDisk()
     const whole = await storeOf(5000)
     await whole.commit([{ type: 'put', key: metaKey, value: Uint8Array.of(9) }])
-    await writeCheckpoint(disk, 'c', whole, 7)
+    await writeFullCheckpoint(disk, 'c', whole, 7)
     for (const breaksAt of [0, 1, 2]) {
       const store = await storeOf(3)
       await store.commit([{ type: 'put', key: metaKey, value: Uint8Array.of(8) }])
@@ -115,7 +112,7 @@ describe('a checkpoint', () => {
     const value = new Uint8Array(24 << 20).fill(7)
     await store.commit([{ type: 'put', key: Uint8Array.of(2), value }])
     const disk = new SimDisk()
-    const size = await writeCheckpoint(disk, 'c', store, 7)
+    const size = await writeFullCheckpoint(disk, 'c', store, 7)
     const { disk: counting, bytesRead } = await diskWith(disk.content(`c/${checkpointName(7)}`))
     expect(await isCheckpoint(counting, `c/${checkpointName(7)}`, 7)).toBe(true)
     // The first 8 bytes are read once more, to find the format.

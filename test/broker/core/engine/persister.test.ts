@@ -5,19 +5,21 @@ import { Persister, type PersisterOptions } from '../../../../broker/core/engine
 import { commandOf } from '../../../../broker/core/state/application.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
 import { encodeEntry } from '../../../../broker/core/state/entry/entry.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import {
-  applicationsLevel,
-  compactStateLevel,
-} from '../../../../broker/core/state/feature-level.ts'
-import { isIndexMigrated } from '../../../../broker/core/state/index/index-migration.ts'
+  isIndexMigrated,
+  migrateIndex,
+} from '../../../../broker/core/state/old-formats/index-migration.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { prefixRange } from '../../../../broker/core/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../broker/core/state/store/store.ts'
 import { lostSpan } from '../../../../loglets/chain.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { counterState } from '../../../support/broker/applications/counter.ts'
+import { rewriteAsSingleRows } from '../../../support/broker/core/old-formats.ts'
 
 const intervalMs = 1000
 
@@ -69,9 +71,14 @@ class CountingStore extends MemoryStore {
   }
 }
 
-/** Without `level`, the log is below `compactStateLevel`. */
-function setUp(level?: number, options: Partial<PersisterOptions> = {}) {
+/** A new store takes one commit to be marked as migrated. */
+function migratedStore(): CountingStore {
   const store = new CountingStore()
+  void MemoryStore.prototype.commit.call(store, runUnsliced(migrateIndex(store)))
+  return store
+}
+
+function setUp(options: Partial<PersisterOptions> = {}, store = migratedStore()) {
   const machine = new StateMachine(store, [counterState])
   const clock = new ManualClock()
   const errors: Error[] = []
@@ -111,7 +118,7 @@ function setUp(level?: number, options: Partial<PersisterOptions> = {}) {
     else apply()
   }
   put(-1, [{ type: 'open', node: 'n', incarnation: 'i' }])
-  if (level !== undefined) put(0, [{ type: 'finalizeLevel', level }])
+  put(0, [{ type: 'finalizeLevel', level: featureLevel }])
   put(0, [{ type: 'createTopic', topic: 't', partitions: 1, config: {}, ifNotExists: false }])
   const batch = encodeBatch([{ value: 'x' }], { now: 0 })
   const header = readBatchHeader(batch)
@@ -136,18 +143,6 @@ describe('the state', () => {
     expect(persister.persisted).toBe(machine.applied)
   })
 
-  it('is committed in small commits while each batch has its own rows', async () => {
-    const { store, clock, produce, persister, machine } = setUp()
-    for (let i = 0; i < 50; i++) {
-      produce(128)
-      await clock.pass(2)
-    }
-    // 6,400 batches in a tenth of the interval.
-    expect(store.commits).toBeGreaterThanOrEqual(4)
-    expect(store.commits).toBeLessThanOrEqual(10)
-    expect(machine.applied - persister.persisted).toBeLessThan(2400)
-  })
-
   it.each([
     ['batches', { batches: 100, entries: 1e9, bytes: 1e9, rowBytes: 1e9 }],
     ['entries', { batches: 1e9, entries: 100, bytes: 1e9, rowBytes: 1e9 }],
@@ -156,8 +151,8 @@ describe('the state', () => {
     'is committed when the replay has enough %s, long before the interval ends',
     async (_, commitLength) => {
       const options = { commitLength, intervalMs: 30_000 }
-      const { clock, produce, persister, machine } = setUp(compactStateLevel, options)
-      await clock.pass(50)
+      const { clock, produce, persister, machine } = setUp(options)
+      await persister.flush()
       produce(40)
       await clock.pass(2000)
       expect(persister.persisted).toBe(machine.applied - 40)
@@ -170,8 +165,8 @@ describe('the state', () => {
   it('is committed each second while the log is volatile', async () => {
     let isVolatile = false
     const options = { intervalMs: 30_000, isLogVolatile: () => isVolatile }
-    const { clock, produce, persister, machine } = setUp(compactStateLevel, options)
-    await clock.pass(50)
+    const { clock, produce, persister, machine } = setUp(options)
+    await persister.flush()
     produce(1)
     await clock.pass(1500)
     expect(persister.persisted).toBe(machine.applied - 1)
@@ -184,7 +179,7 @@ describe('the state', () => {
     [0, true],
     [3000, false],
   ])('commits 2 MiB of rows after a second; with %i batches: %s', async (batches, isEarly) => {
-    const { clock, produce, put, persister, machine } = setUp(applicationsLevel, {
+    const { clock, produce, put, persister, machine } = setUp({
       intervalMs: 30_000,
     })
     await clock.pass(50)
@@ -199,7 +194,7 @@ describe('the state', () => {
 
   it('reports only intervals with almost no changes as idle', async () => {
     const onIdle = vi.fn<() => void>()
-    const { clock, produce } = setUp(compactStateLevel, { onIdle })
+    const { clock, produce } = setUp({ onIdle })
     await clock.pass(50)
     produce(1000)
     await clock.pass(intervalMs * 1.5)
@@ -211,7 +206,7 @@ describe('the state', () => {
 
   it('throttles writers and then pauses apply while the store is behind', async () => {
     const commitLength = { batches: 100, entries: 1e9, bytes: 1e9, rowBytes: 1e9 }
-    const { store, clock, produce, persister, machine, late } = setUp(compactStateLevel, {
+    const { store, clock, produce, persister, machine, late } = setUp({
       commitLength,
     })
     let finish = (): void => {}
@@ -234,7 +229,7 @@ describe('the state', () => {
   it.each(['skip', 'lose', 'discard'] as const)(
     'is committed at once after %s has passed many positions, which throttle nobody',
     async method => {
-      const { clock, put, persister, machine, late } = setUp(compactStateLevel, {
+      const { clock, put, persister, machine, late } = setUp({
         intervalMs: 30_000,
       })
       await clock.pass(50)
@@ -250,7 +245,7 @@ describe('the state', () => {
     'throttles writers and then pauses apply while rows wait for %s',
     async cause => {
       const rowBytes = 100_000
-      const { store, clock, put, persister, machine, late } = setUp(applicationsLevel, {
+      const { store, clock, put, persister, machine, late } = setUp({
         commitLength: { batches: 1e9, entries: 1e9, bytes: 1e9, rowBytes },
         intervalMs: 30_000,
       })
@@ -290,15 +285,16 @@ describe('the state', () => {
     },
   )
 
-  it('is migrated in the background once the level is finalized and stored', async () => {
-    const { store, clock, produce, put, persister } = setUp()
+  it('is migrated in the background if it has the rows of single batches', async () => {
+    const { store, produce, persister } = setUp()
     produce(5000)
-    await persister.flush()
-    await clock.pass(50)
+    await persister.close()
+    await rewriteAsSingleRows(store)
     const rows = (): number[] =>
       [4 as const, 10 as const].map(prefix => store.range(prefixRange(prefix)).length)
     expect(rows()).toEqual([5000, 5000])
-    put(0, [{ type: 'finalizeLevel', level: compactStateLevel }])
+    const clock = new ManualClock()
+    new Persister({ ...persister['options'], clock, machine: new StateMachine(store) }).start()
     await clock.pass(2 * intervalMs)
     expect(isIndexMigrated(store)).toBe(true)
     expect(Math.max(...rows())).toBeLessThan(50)
@@ -347,9 +343,8 @@ describe('the state', () => {
   })
 
   it('is not paused for a checkpoint while a migration commit may be partly stored', async () => {
-    const { store, clock, produce, put, persister } = setUp()
+    const { store, clock, produce, persister } = setUp({}, new CountingStore())
     produce(10)
-    put(0, [{ type: 'finalizeLevel', level: compactStateLevel }])
     await persister.flush()
     store.failure = 'ENOSPC'
     await clock.pass(50)
@@ -372,7 +367,7 @@ describe('the state', () => {
   })
 
   it('is never committed again after changes could not be encoded', async () => {
-    const { store, clock, produce, errors, failures, persister } = setUp(compactStateLevel)
+    const { store, clock, produce, errors, failures, persister } = setUp()
     await clock.pass(50)
     const { persisted } = persister
     vi.spyOn(store, 'range').mockImplementationOnce(() => {

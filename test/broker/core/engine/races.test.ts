@@ -9,7 +9,7 @@ import { proposeOne } from '../../../../broker/core/engine/proposal.ts'
 import { Proposer } from '../../../../broker/core/engine/proposer.ts'
 import { LiveBatches } from '../../../../broker/core/engine/read/live-batches.ts'
 import { ephemeralDisk } from '../../../../broker/core/host/ephemeral-disk.ts'
-import { restoreCheckpoint, writeCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
+import { restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
 import { TrackedStore } from '../../../../broker/core/state/checkpoints/tracked-store.ts'
 import type { Command, ParsedEntry } from '../../../../broker/core/state/commands.ts'
 import type { EncodedEntry } from '../../../../broker/core/state/entry/entry.ts'
@@ -24,6 +24,7 @@ import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { holdingWrites } from '../../../simulation/held-writes.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { writeFullCheckpoint } from '../../../support/broker/core/old-formats.ts'
 
 const createTopic: Command = {
   type: 'createTopic',
@@ -94,7 +95,6 @@ async function setUpProposer(clock: Clock = nodeClock) {
     log,
     clock,
     defer: fn => setImmediate(fn),
-    batchesRebalances: () => false,
     node: 'n',
     incarnation: 'i',
     appliedBytes: () => 0,
@@ -273,7 +273,6 @@ describe('a trim', () => {
       clock: nodeClock,
       liveBatches: new LiveBatches(machine, nodeClock),
       checkpointer: new Checkpointer({
-        machine,
         persister,
         defer: setImmediate,
         disk: ephemeralDisk(),
@@ -315,7 +314,7 @@ describe('two concurrent checkpoints', () => {
     })
     const checkpoint = (): Promise<number> =>
       persister.whilePaused(async applied => {
-        await writeCheckpoint(slow, 'c', store, applied)
+        await writeFullCheckpoint(slow, 'c', store, applied)
         return applied
       })
     const first = checkpoint()

@@ -7,9 +7,7 @@ import {
   retainSinglesMax,
 } from '../../../../broker/core/maintenance/retention.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
-import { compactStateLevel } from '../../../../broker/core/state/feature-level.ts'
-import { migrateIndex } from '../../../../broker/core/state/index/index-migration.ts'
-import { retainedBatchesMax } from '../../../../broker/core/state/topics/retained-batches.ts'
+import { migrateIndex } from '../../../../broker/core/state/old-formats/index-migration.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
@@ -22,12 +20,10 @@ const header = readBatchHeader(batch)
 async function dropsOf(
   partitions: number,
   batches: number,
-  stage: 'unfinalized' | 'migrating' | 'migrated',
+  stage: 'migrating' | 'migrated',
 ): Promise<readonly number[]> {
   const log = new ManualMachine()
-  const isFinalized = stage !== 'unfinalized'
   if (stage === 'migrated') await log.store.commit(runUnsliced(migrateIndex(log.store)))
-  if (isFinalized) log.propose({ type: 'finalizeLevel', level: compactStateLevel })
   log.propose({ type: 'createTopic', topic: 't', partitions, config: {}, ifNotExists: false })
   for (let partition = 0; partition < partitions; partition++)
     for (let i = 0; i < batches; i++)
@@ -37,7 +33,6 @@ async function dropsOf(
   const drops: number[] = []
   const stopping = new AbortController()
   const propose = async (command: Command) => {
-    expect('batchesMax' in command).toBe(isFinalized)
     const { bytes } = machine.topics
     const decision = log.propose(command)
     drops.push((bytes - machine.topics.bytes) / batch.length)
@@ -77,11 +72,6 @@ it.each([
 it('drops fewer batches per command until the index is migrated', async () => {
   expect(await dropsOf(1, 600, 'migrating')).toEqual([retainSinglesMax, 100])
   expect(await dropsOf(1, 600, 'migrated')).toEqual([600])
-})
-
-it('lists few partitions per command while older brokers apply it', async () => {
-  expect(Math.max(...(await dropsOf(40, 300, 'unfinalized')))).toBeLessThan(retainSinglesMax + 300)
-  expect(await dropsOf(1, 12_000, 'unfinalized')).toEqual([retainedBatchesMax, 2000])
 })
 
 it('runs again at once if a check is requested during a pass', async () => {

@@ -41,7 +41,7 @@ it('a restarted broker evicts the same producers', async () => {
     if (producer !== undefined) first.touch(producer, 2)
   }
   const ops: StoreOp[] = []
-  runUnsliced(first.takeChanges(ops, true))
+  runUnsliced(first.takeChanges(ops))
   await store.commit(ops)
   const second = new Producers(store)
   second.load()

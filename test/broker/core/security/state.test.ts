@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { sweepTokensOnce } from '../../../../broker/core/maintenance/sweeps.ts'
 import type { AclBinding } from '../../../../broker/core/security/acl.ts'
 import { expiredKeyGraceMs } from '../../../../broker/core/security/api-key.ts'
-import { restoreCheckpoint, writeCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
+import { restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
 import { levelOf } from '../../../../broker/core/state/command-levels.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
 import { parseEntry } from '../../../../broker/core/state/entry/entry.ts'
@@ -22,6 +22,7 @@ import { openLmdbStore } from '../../../../broker/core/state/store/lmdb-store.ts
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 import { ManualMachine } from '../../../support/broker/core/engine/manual-machine.ts'
+import { writeFullCheckpoint } from '../../../support/broker/core/old-formats.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
 
 const id = (n: number): string => `key${n}`.padEnd(16, '0')
@@ -156,7 +157,7 @@ describe('API keys, ACLs and quotas', () => {
         }
         await log.commit()
         const disk = new SimDisk()
-        await writeCheckpoint(disk, 'c', log.store, log.machine.applied)
+        await writeFullCheckpoint(disk, 'c', log.store, log.machine.applied)
         const store = new MemoryStore()
         await restoreCheckpoint(disk, 'c', store)
         expect(content(new StateMachine(store))).toEqual(content(log.machine))

@@ -10,6 +10,7 @@ import {
   type StateApplication,
   type TopicHooks,
 } from '../../../../broker/core/state/application.ts'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command, Decision, ParsedEntry } from '../../../../broker/core/state/commands.ts'
 import { rejected } from '../../../../broker/core/state/decisions.ts'
 import {
@@ -22,7 +23,7 @@ import {
   entryHeaderBytes,
   parseEntry,
 } from '../../../../broker/core/state/entry/entry.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { allKeys, metaKey } from '../../../../broker/core/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
@@ -105,7 +106,7 @@ class Pair {
   follower = new StateMachine(this.store, registered)
   sequence = 0
 
-  constructor(level = applicationsLevel) {
+  constructor(level = applyFlagLevels.runsTopicHooks) {
     this.append(-1, 0, [
       { type: 'open', node: 'n', incarnation: 'i' },
       { type: 'finalizeLevel', level },
@@ -239,7 +240,7 @@ describe('the state machine', () => {
   })
 
   it('calls no hook below the feature level, so that old entries replay unchanged', () => {
-    const pair = new Pair(applicationsLevel - 1)
+    const pair = new Pair(applyFlagLevels.runsTopicHooks - 1)
     const grow = { type: 'addPartitions', topicId: owned, partitions: 2, config: {} } as const
     expect([pair.propose(produce(owned, '!'), grow), pair.rows]).toEqual([['ok', 'ok'], []])
   })
@@ -247,7 +248,7 @@ describe('the state machine', () => {
   it('has the same hash and rows with and without applications that have no state', () => {
     const { parsed: opening } = encodeEntry({ session: -1, sequence: 0, stamp: 0 }, [
       { type: 'open', node: 'n', incarnation: 'i' },
-      { type: 'finalizeLevel', level: applicationsLevel },
+      { type: 'finalizeLevel', level: applyFlagLevels.runsTopicHooks },
     ])
     const { parsed } = encodeEntry({ session: 0, sequence: 0, stamp: 0 }, [
       create('t'),
@@ -267,7 +268,9 @@ describe('the state machine', () => {
     pair.propose(add())
     await pair.restartFollower()
     expect(pair.store.range(allKeys).at(-1)?.[0][0]).toBe(counterState.prefix)
-    expect(unpackFrame(pair.store.get(metaKey) as Uint8Array)['version']).toBe(applicationsLevel)
+    expect(unpackFrame(pair.store.get(metaKey) as Uint8Array)['version']).toBe(
+      applyFlagLevels.runsTopicHooks,
+    )
   })
 
   it.each([
@@ -301,7 +304,7 @@ describe('the state machine', () => {
 })
 
 describe('a broker', () => {
-  async function open(peerLevel = applicationsLevel) {
+  async function open(peerLevel = featureLevel) {
     const log = await VirtualLog.open({
       ...ports,
       metaStore: new MemoryMetaStore(),
@@ -327,13 +330,10 @@ describe('a broker', () => {
     return { broker, log }
   }
 
-  it.each([
-    ['a command of an application', add()],
-    ['conditions', publish([batchOf(plain, 'p')], true)],
-  ])('does not write %s while a member cannot read that', async (_, command) => {
-    const { broker } = await open(applicationsLevel - 1)
+  it('does not write a command of an application while a member cannot read it', async () => {
+    const { broker } = await open(featureLevel - 1)
     const { tail } = broker
-    await expect(broker.propose(command)).rejects.toMatchObject({
+    await expect(broker.propose(add())).rejects.toMatchObject({
       code: 'UNSUPPORTED_VERSION',
       details: { nodes: ['peer'] },
     })

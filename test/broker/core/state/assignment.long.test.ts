@@ -12,8 +12,8 @@ import {
   record,
 } from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
-import { kafka4Level } from '../../../../broker/core/state/feature-level.ts'
 import { claimKey } from '../../../../broker/core/state/groups/claim.ts'
 import { membersOf } from '../../../../broker/core/state/groups/group.ts'
 import { readablePartitions } from '../../../../broker/core/state/groups/reading-epoch.ts'
@@ -139,7 +139,8 @@ describe('assignment', () => {
     await assert(
       property(array(step, { minLength: 10, maxLength: 80 }), boolean(), (steps, isUpgraded) => {
         const world = new GroupWorld()
-        if (isUpgraded) world.run({ type: 'finalizeLevel', level: kafka4Level })
+        if (isUpgraded)
+          world.run({ type: 'finalizeLevel', level: applyFlagLevels.keepsLowestPartitions })
         for (const topic of ['t1', 't2'])
           world.run({ type: 'createTopic', topic, partitions: 7, config: {}, ifNotExists: true })
         for (const each of steps) {

@@ -5,11 +5,11 @@ import { expect, test } from 'vitest'
 import { LiveBatches } from '../../../../broker/core/engine/read/live-batches.ts'
 import { isBlock } from '../../../../broker/core/state/index/index-block.ts'
 import { IndexCursor } from '../../../../broker/core/state/index/index-cursor.ts'
+import { compareLocations, isWindow } from '../../../../broker/core/state/index/location-window.ts'
 import {
   isIndexMigrated,
   migrateIndex,
-} from '../../../../broker/core/state/index/index-migration.ts'
-import { compareLocations, isWindow } from '../../../../broker/core/state/index/location-window.ts'
+} from '../../../../broker/core/state/old-formats/index-migration.ts'
 import type { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { prefixRange } from '../../../../broker/core/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
@@ -22,16 +22,16 @@ import {
 } from '../../../../broker/core/state/topics/topics.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
+import { rewriteAsSingleRows } from '../../../support/broker/core/old-formats.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 
 const clock: Clock = { now: () => 0, wall: () => 0, sleep: async () => {} }
 
 class World {
   readonly store = new MemoryStore()
-  topics = new TopicRegistry(this.store, () => this.isCompact)
+  topics = new TopicRegistry(this.store)
   /** The live entries of each partition. */
   readonly expected: IndexEntry[][]
-  isCompact: boolean
   private readonly random: FuzzRandom
   private readonly cursorRandom = new FuzzRandom(1)
   private lsn = 1
@@ -44,9 +44,8 @@ class World {
     cursor: new IndexCursor(),
   }))
 
-  constructor(random: FuzzRandom, partitions: number, isCompact: boolean) {
+  constructor(random: FuzzRandom, partitions: number) {
     this.random = random
-    this.isCompact = isCompact
     this.expected = Array.from({ length: partitions }, () => [])
     this.topics.create('t', partitions, {}, 0, 0)
   }
@@ -115,9 +114,10 @@ class World {
     }
   }
 
-  async restart(): Promise<void> {
+  async restart(whileStopped?: (store: MemoryStore) => Promise<void>): Promise<void> {
     await this.commit()
-    this.topics = new TopicRegistry(this.store, () => this.isCompact)
+    await whileStopped?.(this.store)
+    this.topics = new TopicRegistry(this.store)
     this.topics.load()
   }
 
@@ -204,7 +204,7 @@ test.each([0, 1, 2, 3, 5, 7])(
   'both indexes agree with a list of the batches, seed %i',
   async seed => {
     const random = new FuzzRandom(seed)
-    const world = new World(random, 3, seed % 2 === 0)
+    const world = new World(random, 3)
     const { store } = world
     let compared = 0
     const check = async (): Promise<void> => {
@@ -217,7 +217,7 @@ test.each([0, 1, 2, 3, 5, 7])(
     }
     for (let step = 0; step < 12; step++) {
       for (let i = random.below(8); i >= 0; i--) world.change()
-      if (step === 6) world.isCompact = true
+      if (step === 6 && seed % 2 === 1) await world.restart(rewriteAsSingleRows)
       if (random.oneIn(4)) await world.restart()
       else await world.commit(changeAndCheck)
       if (step >= 9) await world.commitInParts(runUnsliced(migrateIndex(store)), changeAndCheck)
@@ -231,7 +231,7 @@ test.each([0, 1, 2, 3, 5, 7])(
 )
 
 test('an iteration sees the changes and commits that happen while it is suspended', async () => {
-  const world = new World(new FuzzRandom(1), 1, true)
+  const world = new World(new FuzzRandom(1), 1)
   for (let i = 0; i < 300; i++) world.append(0)
   await world.commit()
   const [state, entries] = [world.state(0), world.expected[0] as IndexEntry[]]
@@ -244,7 +244,7 @@ test('an iteration sees the changes and commits that happen while it is suspende
 
 test('a small keyed batch takes about 10 bytes, and retention deletes whole blocks', async () => {
   const random = new FuzzRandom(1)
-  const world = new World(random, 100, true)
+  const world = new World(random, 100)
   const batches = 30_000
   for (let i = 1; i <= batches; i++) {
     world.append(random.below(100))
@@ -262,7 +262,7 @@ test('a small keyed batch takes about 10 bytes, and retention deletes whole bloc
 })
 
 test('blocks that compaction has thinned out are merged', async () => {
-  const world = new World(new FuzzRandom(1), 1, true)
+  const world = new World(new FuzzRandom(1), 1)
   for (let i = 0; i < 2000; i++) world.append(0)
   await world.commit()
   expect(world.store.range(prefixRange(4)).length).toBeGreaterThan(10)
@@ -276,7 +276,7 @@ test('blocks that compaction has thinned out are merged', async () => {
 })
 
 test('extreme values survive, and a timestamp beyond the safe range is capped', async () => {
-  const world = new World(new FuzzRandom(1), 1, true)
+  const world = new World(new FuzzRandom(1), 1)
   const [u32, max] = [2 ** 32 - 1, Number.MAX_SAFE_INTEGER]
   const small = { span: 1, count: 1, lsn: 0, start: 0, length: 1, effectLsn: 0, timestamp: 0 }
   const large = { span: 2 ** 40, count: u32, lsn: max - 1, start: u32, length: u32, effectLsn: max }

@@ -1,29 +1,20 @@
 import { expect, it } from 'vitest'
-import { atLevel, levelOf } from '../../../../broker/core/state/command-levels.ts'
+import { levelOf } from '../../../../broker/core/state/command-levels.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
 
-const publish = { type: 'publish', batches: [], expect: [] } as const
-const ack = { group: 'g', memberId: 'm', acks: [] }
-const kafkaBatch = { header: { kafka: {} } }
-
 it.each([
-  [1, publish],
-  [3, { ...publish, maps: [] }],
-  [4, { ...publish, maps: [], ack }],
-  [10, { ...publish, ack, batches: [kafkaBatch] }],
-  [17, { ...publish, ack, inline: true }],
-  [18, { ...publish, inline: true, ack: { ...ack, group: 'g'.repeat(1000) } }],
-  [10, { type: 'produce', partitions: 1, ...kafkaBatch }],
-  [17, { type: 'produce', inline: true, ...kafkaBatch }],
-  [10, { type: 'addPartitions', unset: [] }],
+  [34, { type: 'publish', batches: [], expect: [] }],
+  [34, { type: 'retain', partitions: [[1, 0]] }],
+  [35, { type: 'retain', partitions: [[1, 0, 0]] }],
+  [35, { type: 'retain', partitions: [], chosen: {} }],
+  [34, { type: 'joinGroup' }],
+  [35, { type: 'joinGroup', start: {} }],
+  [35, { type: 'openShareGroup', subscription: [] }],
+  [34, { type: 'restoreState', groups: [{}], shares: [{}] }],
+  [35, { type: 'restoreState', groups: [{}, { history: {} }] }],
+  [35, { type: 'restoreState', shares: [{ subscribed: [] }] }],
+  [35, { type: 'finishRestore', jumps: 2 }],
+  [35, { type: 'finishRestore', isPartial: true }],
 ])('returns %i, the highest level of the fields of %j', (level, command) => {
   expect(levelOf(command as Command)).toBe(level)
-})
-
-it('drops the SCRAM verifiers of an API key for older brokers, and rejects it for those without API keys', () => {
-  const command = { type: 'createToken', scram: {} } as Command
-  expect(atLevel(command, [{ node: 'n2', level: 5 }])).toEqual({ type: 'createToken' })
-  expect(() => atLevel(command, [{ node: 'n2', level: 4 }].values())).toThrow(
-    expect.objectContaining({ code: 'UNSUPPORTED_VERSION' }),
-  )
 })

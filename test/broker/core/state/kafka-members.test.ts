@@ -1,9 +1,8 @@
-// Members with `group.protocol=consumer`, at `integrityLevel` and below it, where decisions must match release 0.2.0.
+// Members with `group.protocol=consumer`, with `tracksMemberEpochs`, and without it as in release 0.2.0.
 
 import { describe, expect, it } from 'vitest'
-import { levelOf, withoutLeaderEpochs } from '../../../../broker/core/state/command-levels.ts'
+import { applyFlagLevels, baseLevel } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
-import { baseLevel, integrityLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { ClassicOffset } from '../../../../broker/core/state/groups/commands.ts'
 import { GroupWorld } from './group-world.ts'
 
@@ -53,8 +52,8 @@ function setUp(level: number) {
   return { world, join, committing, sweepAfter, inTransaction }
 }
 
-describe.each([baseLevel, integrityLevel])('at feature level %i', level => {
-  const isNew = level === integrityLevel
+describe.each([baseLevel, applyFlagLevels.tracksMemberEpochs])('at feature level %i', level => {
+  const isNew = level === applyFlagLevels.tracksMemberEpochs
 
   it('decides on commits and offset deletions', () => {
     const { committing, inTransaction, world } = setUp(level)
@@ -92,7 +91,7 @@ describe.each([baseLevel, integrityLevel])('at feature level %i', level => {
 })
 
 it('keeps the current epochs of a member and committed leader epochs over restarts', async () => {
-  const { committing, inTransaction, join, world } = setUp(integrityLevel)
+  const { committing, inTransaction, join, world } = setUp(applyFlagLevels.tracksMemberEpochs)
   join('b')
   world.run(world.releasing('a'))
   join('c')
@@ -112,17 +111,4 @@ it('keeps the current epochs of a member and committed leader epochs over restar
   await world.restart()
   const offsets = [...(world.group?.offsets.get(1)?.values() ?? [])]
   expect(offsets.map(({ leaderEpoch }) => leaderEpoch)).toEqual([7, undefined])
-})
-
-it('writes leader epochs only from the level that has them', () => {
-  const group = { group: 'g', assignor: 'sticky', offsets: [[0, 0, 5, '', 1000, 7]] } as const
-  const commands: Command[] = [
-    setUp(baseLevel).committing(2, [1, 0, 5, '', 7]),
-    { type: 'restoreState', restore: 'r', groups: [group] },
-  ]
-  expect(commands.map(levelOf)).toEqual([integrityLevel, integrityLevel])
-  expect(commands.map(withoutLeaderEpochs)).toMatchObject([
-    { offsets: [[1, 0, 5, '']] },
-    { groups: [{ offsets: [[0, 0, 5, '', 1000]] }] },
-  ])
 })

@@ -4,13 +4,8 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { Decision } from '../../../../broker/core/state/commands.ts'
 import { rejected } from '../../../../broker/core/state/decisions.ts'
-import { compactStateLevel } from '../../../../broker/core/state/feature-level.ts'
 import { decisionsPerLane, Lane } from '../../../../broker/core/state/producers/lane.ts'
-import {
-  legacyLane,
-  loadLane,
-  packLane,
-} from '../../../../broker/core/state/producers/lane-rows.ts'
+import { loadLane, packLane } from '../../../../broker/core/state/producers/lane-rows.ts'
 import {
   cachedLanesMax,
   PartitionLanes,
@@ -18,9 +13,10 @@ import {
 import { laneKey } from '../../../../broker/core/state/store/keys.ts'
 import type { StateStore, StoreOp } from '../../../../broker/core/state/store/store.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
-import { unpackFrame } from '../../../../wire/frames/frame.ts'
+import { packFrame } from '../../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
 import { ManualMachine } from '../../../support/broker/core/engine/manual-machine.ts'
+import { laneMapOf } from '../../../support/broker/core/old-formats.ts'
 
 function appended(lsn: number, timestamp: number, offset: number, partition = 2): Decision {
   return { ok: true, lsn, timestamp, offsets: [{ topicId: 1, partition, offset }] }
@@ -47,11 +43,11 @@ it('both forms keep the last five decisions of any kind', async () => {
       for (const request of requests) lane.record(...request)
       const d = requests.slice(-decisionsPerLane).map(([a, b, c]) => [a, b, JSON.stringify(c)])
       const legacy = { e: epoch, n: next, d }
-      expect(legacyLane(lane)).toEqual(legacy)
+      expect(laneMapOf(lane)).toEqual(legacy)
       for (const stored of [packLane(lane), legacy]) {
         const loaded = new Lane(7, 0, 1, 2)
         loadLane(loaded, stored)
-        expect(legacyLane(loaded)).toEqual(legacy)
+        expect(laneMapOf(loaded)).toEqual(legacy)
       }
     }),
     { seed: 1, numRuns: 300 },
@@ -80,7 +76,7 @@ function withProducer(): { world: ManualMachine; topicId: number; send: (at: num
   return { world, topicId, send }
 }
 
-it('lanes are stored in the legacy form until the level is finalized', async () => {
+it('a lane is read in its old form, and stored in the new one', async () => {
   const { world, topicId, send } = withProducer()
   const row = (): Uint8Array => world.store.get(laneKey(1, topicId, 0)) as Uint8Array
   const first = send(0)
@@ -91,9 +87,9 @@ it('lanes are stored in the legacy form until the level is finalized', async () 
     expect(repeated).toEqual({ ...first, duplicate: true })
   }
   await world.commit()
-  expect(unpackFrame(row())).toEqual({ e: 0, n: 1, d: [[0, 1, JSON.stringify(first)]] })
+  const value = packFrame({ e: 0, n: 1, d: [[0, 1, JSON.stringify(first)]] })
+  await world.store.commit([{ type: 'put', key: laneKey(1, topicId, 0), value }])
   await expectRetry()
-  world.propose({ type: 'finalizeLevel', level: compactStateLevel })
   send(1)
   await world.commit()
   expect(row().length).toBeLessThan(20)
@@ -135,7 +131,7 @@ it('the cache evicts only lanes whose changes are stored', () => {
     lanes.markDirty(lane)
   }
   const ops: StoreOp[] = []
-  const pending = lanes.takeChanges(ops, true)
+  const pending = lanes.takeChanges(ops)
   runUnsliced(pending.encode(ops))
   expect(ops).toHaveLength(3)
   const fill = (producerId: number): void => {
@@ -152,39 +148,36 @@ it('the cache evicts only lanes whose changes are stored', () => {
   expect(lanes.get(1, 0, 1, 0).next).toBe(5)
 })
 
-it.each([true, false])(
-  'a commit stores lanes as they were when it began (compact: %s)',
-  isCompact => {
-    const lanes = new PartitionLanes({ get: () => undefined } as unknown as StateStore)
-    const set = (producerId: number, next: number): void => {
-      const lane = lanes.get(producerId, 0, 1, 0)
-      lane.next = next
-      lanes.markDirty(lane)
-    }
-    /** The `next` of each stored lane. */
-    const commit = (meanwhile = (): void => {}): readonly number[] => {
-      const ops: StoreOp[] = []
-      const pending = lanes.takeChanges(ops, isCompact)
-      meanwhile()
-      runUnsliced(pending.encode(ops))
-      pending.done()
-      return ops.flatMap(op => {
-        if (op.type !== 'put') return []
-        const lane = new Lane(0, 0)
-        loadLane(lane, op.value)
-        return lane.next
-      })
-    }
-    for (const id of [1, 2, 3, 4]) set(id, id)
-    lanes.delete(4)
-    const first = commit(() => {
-      set(1, 10)
-      set(1, 11)
-      lanes.delete(2)
-      set(2, 20)
-      set(5, 50)
+it('a commit stores lanes as they were when it began', () => {
+  const lanes = new PartitionLanes({ get: () => undefined } as unknown as StateStore)
+  const set = (producerId: number, next: number): void => {
+    const lane = lanes.get(producerId, 0, 1, 0)
+    lane.next = next
+    lanes.markDirty(lane)
+  }
+  /** The `next` of each stored lane. */
+  const commit = (meanwhile = (): void => {}): readonly number[] => {
+    const ops: StoreOp[] = []
+    const pending = lanes.takeChanges(ops)
+    meanwhile()
+    runUnsliced(pending.encode(ops))
+    pending.done()
+    return ops.flatMap(op => {
+      if (op.type !== 'put') return []
+      const lane = new Lane(0, 0)
+      loadLane(lane, op.value)
+      return lane.next
     })
-    expect(first).toEqual([1, 2, 3])
-    expect(commit()).toEqual([11, 20, 50])
-  },
-)
+  }
+  for (const id of [1, 2, 3, 4]) set(id, id)
+  lanes.delete(4)
+  const first = commit(() => {
+    set(1, 10)
+    set(1, 11)
+    lanes.delete(2)
+    set(2, 20)
+    set(5, 50)
+  })
+  expect(first).toEqual([1, 2, 3])
+  expect(commit()).toEqual([11, 20, 50])
+})

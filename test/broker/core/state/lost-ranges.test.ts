@@ -1,17 +1,16 @@
 // What the index records about the cause of a loss, before and after the feature level is finalized.
 
 import { expect, it } from 'vitest'
+import { applyFlagLevels, baseLevel } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
-import {
-  baseLevel,
-  importLevel,
-  integrityLevel,
-} from '../../../../broker/core/state/feature-level.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import { isPowerCut } from '../../../../broker/core/state/topics/lost-ranges.ts'
 import type { IndexEntry, PartitionState } from '../../../../broker/core/state/topics/topics.ts'
 import type { Chain } from '../../../../loglets/chain.ts'
+
+/** That of release 0.15.0. */
+const levelBeforeTimelines = 28
 
 /** A chain from which the segment with the loss was trimmed. */
 const trimmed = { version: 1, segments: [{ index: 1, start: 100 }] } as unknown as Chain
@@ -35,8 +34,8 @@ function entryOfLoss(level: number, isCut: boolean): IndexEntry {
 }
 
 it('knows the cause after the log was trimmed', () => {
-  expect(isPowerCut(entryOfLoss(integrityLevel, true), trimmed)).toBe(true)
-  expect(isPowerCut(entryOfLoss(integrityLevel, false), trimmed)).toBe(false)
+  expect(isPowerCut(entryOfLoss(applyFlagLevels.marksUnexpectedLosses, true), trimmed)).toBe(true)
+  expect(isPowerCut(entryOfLoss(applyFlagLevels.marksUnexpectedLosses, false), trimmed)).toBe(false)
 })
 
 it('stores what the last release stores until the level is finalized', () => {
@@ -56,7 +55,7 @@ it('lets an unfinished import only be dropped', () => {
       .applied.flatMap(entry => entry.decisions)
     return decisions.map(decision => decision.ok || decision.code)
   }
-  const open = { type: 'open', node: 'n', incarnation: 'i', level: importLevel } as const
+  const open = { type: 'open', node: 'n', incarnation: 'i', level: levelBeforeTimelines } as const
   const row: Command = {
     type: 'restoreTopic',
     restore: 'r',
@@ -74,7 +73,7 @@ it('lets an unfinished import only be dropped', () => {
   ]
   const batches: Command = { type: 'restoreBatches', topicId: 1, partition: 0, after: 0, items }
   run(-1, 0, open)
-  run(0, 0, { type: 'finalizeLevel', level: importLevel }, row)
+  run(0, 0, { type: 'finalizeLevel', level: levelBeforeTimelines }, row)
   machine.lose(2, 10, true)
   run(-1, 0, open)
   expect(run(10, 0, row, batches, finish)).toEqual(Array(3).fill('RESTORE_INCOMPLETE'))

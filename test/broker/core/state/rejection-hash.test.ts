@@ -1,12 +1,8 @@
-// Brokers compare a rejection's code, and at `errorDetailsLevel` its details, but never its message.
+// Brokers compare a rejection's code, and with `hashesErrorDetails` its details, but never its message.
 
 import { describe, expect, it } from 'vitest'
+import { applyFlagLevels, baseLevel } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
-import {
-  baseLevel,
-  errorDetailsLevel,
-  integrityLevel,
-} from '../../../../broker/core/state/feature-level.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { GroupWorld } from './group-world.ts'
 
@@ -33,7 +29,7 @@ async function restartReworded(world: GroupWorld): Promise<void> {
   world.machine = new StateMachine(world.store)
 }
 
-describe.each([baseLevel, integrityLevel, errorDetailsLevel])('at feature level %i', level => {
+describe.each([baseLevel, applyFlagLevels.hashesErrorDetails])('at feature level %i', level => {
   it('brokers that stored different messages agree after a retry', async () => {
     const [one, other] = [afterRejection(level, 7), afterRejection(level, 7)]
     await restartReworded(other)
@@ -45,6 +41,6 @@ describe.each([baseLevel, integrityLevel, errorDetailsLevel])('at feature level 
 
   it('the hash covers the details only if the level says so', () => {
     const digestOf = (topicId: number): string => afterRejection(level, topicId).machine.digest()
-    expect(digestOf(7) !== digestOf(8)).toBe(level === errorDetailsLevel)
+    expect(digestOf(7) !== digestOf(8)).toBe(level === applyFlagLevels.hashesErrorDetails)
   })
 })

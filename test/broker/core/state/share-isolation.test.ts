@@ -1,11 +1,10 @@
-// Share groups from `jobsLevel` on: what an expired lock costs a record, suspects, paused topics and job workers.
+// Share groups: what an expired lock costs a record, suspects, paused topics and job workers.
 
 import { describe, expect, it } from 'vitest'
-import { jobsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
 import { packImage } from '../../../../broker/core/snapshot/image.ts'
 import { parseShareGroups } from '../../../../broker/core/snapshot/rows.ts'
 import { copyState } from '../../../../broker/core/snapshot/state-copy.ts'
-import { levelOf } from '../../../../broker/core/state/command-levels.ts'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { AcquireRecordsResult } from '../../../../broker/core/state/share/acquire-records.ts'
 import {
   ackTypes,
@@ -21,6 +20,8 @@ import {
   workersGroupName,
 } from '../../../../wire/jobs.ts'
 import { ManualMachine } from '../../../support/broker/core/engine/manual-machine.ts'
+
+const jobsLevel = applyFlagLevels.enforcesJobTopics
 
 const group = workersGroupName('t1')
 const lockMs = 1000
@@ -156,7 +157,6 @@ describe('a suspect', () => {
       [0, 0, 1, 0, 2, 0, 3, 0],
       [0, 1, 1, 1, 2, 1],
     ])
-    expect(levelOf({ type: 'restoreState', restore: 'r', shares })).toBe(jobsLevel)
   })
 })
 

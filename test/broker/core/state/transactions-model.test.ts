@@ -18,7 +18,7 @@ import { pastResult } from '../../../../broker/core/engine/read/past-read.ts'
 import { Reader, type ReadResult } from '../../../../broker/core/engine/read/reader.ts'
 import { TailCache } from '../../../../broker/core/engine/read/tail-cache.ts'
 import { heapUsageOf } from '../../../../broker/core/engine/space/heap-usage.ts'
-import { integrityLevel } from '../../../../broker/core/state/feature-level.ts'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { ManualMachine } from '../../../support/broker/core/engine/manual-machine.ts'
 import { transactionalBatch } from '../engine/kafka-batches.ts'
@@ -63,7 +63,8 @@ class World {
 
   /** What a read as of the current position shows, now and later. */
   expectedAsOf(topicId: number): { readonly values: string[]; readonly end: number } {
-    if (this.fed.machine.level < integrityLevel) return this.expected(topicId)
+    if (this.fed.machine.level < applyFlagLevels.recordsTransactionEnds)
+      return this.expected(topicId)
     const all = this.written.get(topicId) ?? []
     const committed = all.filter(({ of }) => of === undefined || this.over.get(of) === true)
     return { values: committed.map(({ value }) => value), end: all.length }
@@ -260,7 +261,10 @@ describe('transactions', () => {
         const world = new World()
         for (const [i, each] of steps.entries()) {
           if (i === Math.max(0, finalizedAt))
-            world.fed.propose({ type: 'finalizeLevel', level: integrityLevel })
+            world.fed.propose({
+              type: 'finalizeLevel',
+              level: applyFlagLevels.recordsTransactionEnds,
+            })
           await runStep(world, each)
           world.remember()
         }

@@ -1,8 +1,8 @@
 // Which transaction commands the state machine accepts and rejects.
 
 import { describe, expect, it } from 'vitest'
+import { applyFlagLevels } from '../../../../broker/core/state/apply-flags.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
-import { longRunLevel } from '../../../../broker/core/state/feature-level.ts'
 import { committed } from '../../../../broker/core/state/groups/group.ts'
 import { lastStableOffset } from '../../../../broker/core/state/topics/topics.ts'
 import { ManualMachine } from '../../../support/broker/core/engine/manual-machine.ts'
@@ -232,7 +232,10 @@ describe('a transactional id', () => {
         isOverdue: false,
       })
       expect(resume(world, last)).toEqual({ ...last, producerEpoch: 32_767 })
-      world.fed.propose({ type: 'finalizeLevel', level: longRunLevel })
+      world.fed.propose({
+        type: 'finalizeLevel',
+        level: applyFlagLevels.replacesExhaustedProducers,
+      })
       const next = { producerId: last.producerId + 1, producerEpoch: 0 }
       expect([resume(world, last), resume(world, last)]).toEqual([next, next])
       expect(world.send(next, 0, { joins: true })).toMatchObject({ ok: true })

@@ -3,7 +3,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { kafka4Level } from '../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import { connect } from '../../../../client/index.ts'
@@ -22,7 +21,6 @@ import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import type { Side } from '../../../support/kafka/side.ts'
 import { makeTopic, write } from '../../../support/kafka/steps.ts'
 import { temporaryDirectory } from '../../../support/test-directory.ts'
-import { until } from '../../../support/until.ts'
 import { startKafkaBroker } from '../start-kafka-broker.ts'
 
 const group = 'workers'
@@ -61,7 +59,6 @@ it('serves one member through several brokers, after an upgrade and through a fa
   expect(await send(early)).toMatchObject({ answer: { errorMessage: expect.stringMatching(/n3/) } })
 
   await nodes.start('n3', options)
-  await until(() => [...nodes.running.values()].every(n => n.broker.levels.has(kafka4Level)))
   const { coordinator, name, other } = await coordinatorFirst()
   // The first segment has replicas on two nodes only.
   await coordinator.broker.switchLog('native')

@@ -3,11 +3,7 @@
 // Invariants: ENTRY_FORMAT is the only rejection; an accepted entry survives a round trip, and its commands have the
 // encoded types. A checkpoint loads completely or not at all, and loading never throws.
 
-import {
-  isCheckpoint,
-  restoreCheckpoint,
-  writeCheckpoint,
-} from '../../../../broker/core/state/checkpoint.ts'
+import { isCheckpoint, restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
 import type { Command } from '../../../../broker/core/state/commands.ts'
 import {
   encodeEntry,
@@ -19,6 +15,7 @@ import { headLength, headPrefixBytes, writeHeadPrefix } from '../../../../loglet
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { writeFullCheckpoint } from '../../../support/broker/core/old-formats.ts'
 import type { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { must, rejectedWith, type Target } from '../target.ts'
 import { generateBatch } from './batches.ts'
@@ -126,7 +123,7 @@ async function checkpoint(pairs: number): Promise<Uint8Array> {
     })),
   )
   const disk = new SimDisk()
-  await writeCheckpoint(disk, 'c', store, 7)
+  await writeFullCheckpoint(disk, 'c', store, 7)
   return disk.content(`c/${String(7).padStart(16, '0')}.ckpt`).slice()
 }
 

@@ -162,7 +162,7 @@ const me: Identity = {
   node: 'n1',
   incarnation: 'i1',
   protocols: { min: 1, max: 1 },
-  version: '0.1.0',
+  version: '1.0.0',
   birth: () => undefined,
 }
 const nonce = 'ab'.repeat(32)

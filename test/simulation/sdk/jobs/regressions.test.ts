@@ -1,14 +1,11 @@
 // Sequences of events that the model draws rarely.
 
-import { expect, it, vi } from 'vitest'
-import { jobControlsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
+import { expect, it } from 'vitest'
 import { type Job, topic } from '../../../../client/index.ts'
 import { simulate } from '../simulation.ts'
 
-it.each([true, false])('a stall after the delivery costs no attempt; with level 25: %s', hasLevel =>
+it('a stall after the delivery costs no attempt', () =>
   simulate(1, {}, async simulation => {
-    const broker = simulation.broker.node?.broker ?? expect.unreachable()
-    vi.spyOn(broker.levels, 'has').mockImplementation(level => hasLevel || level < jobControlsLevel)
     const process = simulation.spawn()
     // A worker decodes a job just before its attempt.
     const deserialize = (): string => (process.stall(8000), 'payment')
@@ -19,8 +16,7 @@ it.each([true, false])('a stall after the delivery costs no attempt; with level 
     let calls = 0
     void jobs.work(() => ++calls, { attempts: 1, maxProcessingMs: 5000 })
     expect(await jobs.result('a')).toBe(1)
-  }),
-)
+  }))
 
 it.each([{}, { id: 'a' }])(
   'a delayed ack does not complete the job of a newer topic: %j',

@@ -7,7 +7,7 @@ import {
   type StateApplication,
 } from '../../../../broker/core/state/application.ts'
 import { type Outcome, rejected } from '../../../../broker/core/state/decisions.ts'
-import { applicationsLevel } from '../../../../broker/core/state/feature-level.ts'
+import { featureLevel } from '../../../../broker/core/state/feature-level.ts'
 import type { Application, ApplicationOperation } from '../../../../broker/gateway/application.ts'
 import { producerOf } from '../../../../broker/gateway/parse/fields.ts'
 import { anyPrincipal } from '../../../../broker/service/permissions.ts'
@@ -44,7 +44,7 @@ export class CounterMachine {
 export const counterState: StateApplication<CounterMachine> = {
   name: 'counter',
   prefix: 127,
-  commands: { add: { code: 255, level: applicationsLevel } },
+  commands: { add: { code: 255, level: featureLevel } },
   open: ({ rows }) => new CounterMachine(rows),
 }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { connect } from '../../../../client/index.ts'
+import { connectToAnyRelease } from '../../../compatibility/upgrade/connect-any-release.ts'
 import { freePorts } from '../../../harness/free-port.ts'
 import { temporaryDirectory } from '../../test-directory.ts'
 import { type CommandResult, type RunningCommand, run, start } from '../cli/cli-process.ts'
@@ -14,7 +15,7 @@ export interface Service {
   /** The names in `--peers`. Without them, it is a standalone broker. */
   readonly peers?: readonly string[]
   readonly flags?: readonly string[]
-  /** The launcher of another release. */
+  /** The launcher of another release. Commands for the node then use it too. */
   readonly cli?: string
 }
 
@@ -96,7 +97,8 @@ export class OperatedNodes {
   }
 
   cli(through: readonly string[], ...args: readonly string[]): Promise<CommandResult> {
-    return run([...args, '--url', through.map(node => this.url(node)).join()])
+    const { cli } = this.services.get(through[0] ?? '') ?? {}
+    return run([...args, '--url', through.map(node => this.url(node)).join()], cli ? { cli } : {})
   }
 
   async expectHealthy(nodes: readonly string[]): Promise<void> {
@@ -114,7 +116,7 @@ export class OperatedNodes {
 
   /** @returns the offset */
   async write(node: string, value: string): Promise<number> {
-    await using client = await connect(this.url(node), { connectTimeoutMs: 60_000 })
+    await using client = await connectToAnyRelease(this.url(node), { connectTimeoutMs: 60_000 })
     return (await client.producer().send('orders', { value })).offset
   }
 

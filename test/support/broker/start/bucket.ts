@@ -2,8 +2,8 @@
 
 import { onTestFinished, vi } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
-import { connect } from '../../../../client/index.ts'
 import { bucket, type FakeS3, fakeS3Env, startFakeS3 } from '../../loglets/s3/fake-s3.ts'
+import { withClient } from '../cluster/storage-brokers.ts'
 
 export interface Bucket extends FakeS3 {
   readonly spec: string
@@ -20,24 +20,21 @@ export async function startBucket(): Promise<Bucket> {
   return Object.assign(s3, { spec: `s3://${bucket}/log?endpoint=${s3.endpoint}` })
 }
 
-export async function write(
-  { url }: Pick<RunningBroker, 'url'>,
+export function write(
+  broker: Pick<RunningBroker, 'url'>,
   ...values: readonly string[]
 ): Promise<void> {
-  const client = await connect(url)
-  const producer = client.producer()
-  for (const value of values) await producer.send('orders', { value })
-  await client.close()
+  return withClient(broker, async client => {
+    const producer = client.producer()
+    for (const value of values) await producer.send('orders', { value })
+  })
 }
 
-export async function read({ url }: Pick<RunningBroker, 'url'>): Promise<readonly unknown[]> {
-  const client = await connect(url)
-  const values: unknown[] = []
-  try {
-    for await (const { value } of client.read('orders', { from: 'beginning', until: 'end' }))
-      values.push(value)
-    return values
-  } finally {
-    await client.close()
-  }
+export function read(broker: Pick<RunningBroker, 'url'>): Promise<readonly unknown[]> {
+  return withClient(broker, client =>
+    Array.fromAsync(
+      client.read('orders', { from: 'beginning', until: 'end' }),
+      ({ value }) => value,
+    ),
+  )
 }

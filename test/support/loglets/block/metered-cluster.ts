@@ -33,7 +33,7 @@ export interface NodeOptions {
   /** The class of another release. */
   readonly Provider?: typeof BlockLogletProvider
   readonly cacheBytesMax?: number
-  readonly splitter?: () => SplitEntry | undefined
+  readonly split?: SplitEntry
 }
 
 const noTraffic = (): Traffic => ({ put: 0, get: 0, list: 0, delete: 0, readBytes: 0 })
@@ -68,7 +68,7 @@ export class MeteredCluster {
       isMember = true,
       Provider = BlockLogletProvider,
       cacheBytesMax = 8 * this.store.blockBytes,
-      splitter = () => undefined,
+      split,
     } = options
     const process = new Process(this.world, options.wallMs)
     const sequencing = {
@@ -89,8 +89,8 @@ export class MeteredCluster {
       clock: process,
       random: this.world.rng,
       cacheBytesMax,
-      writesHeads: () => true,
-      splitter,
+      writesHeads: true,
+      split,
       flushMsOf: address => {
         const [, flush] = address.split('?flush=')
         return flush === undefined ? undefined : parseFlushInterval(flush)

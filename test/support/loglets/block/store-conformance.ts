@@ -136,7 +136,7 @@ export function logletsOver(
         open: () => withoutClose(store),
         clock: nodeClock,
         random: nodeRandom,
-        splitter: () => split,
+        split,
         ...(sequencing === undefined ? {} : { sequencing: sequencing() }),
       })
     }

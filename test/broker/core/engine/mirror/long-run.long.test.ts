@@ -4,7 +4,6 @@
 
 import { cp, rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { disasterRecoveryLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import {
   readAll,
@@ -95,7 +94,6 @@ it('so do the nodes of a cluster', async () => {
   await nodes.startAll()
   const brokers = [...nodes.running.values()].map(({ broker }) => broker)
   const first = nodes.running.get('n1') as RunningBroker
-  await until(() => first.broker.levels.has(disasterRecoveryLevel))
   await first.broker.changeMirror({ action: 'start', spec: spec(), acks: 'both' })
   for (const node of nodes.running.values()) await untilMirrored(node)
   s3.before = () => errorResponse(403, 'AccessDenied')

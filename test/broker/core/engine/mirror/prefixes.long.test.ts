@@ -4,7 +4,6 @@
 
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
-import { mirrorRepairLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { blockKey, removedKey, trimPrefix } from '../../../../../loglets/block/keys.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
@@ -252,9 +251,6 @@ it.each(['deleted', 'promoted'])(
     }
     const join = (node: string): Promise<StorageBroker> => start({ ...common, node })
     const [first, second] = await Promise.all([join('n0'), join('n1'), join('n2')])
-    await until(() =>
-      [first, second].every(({ broker }) => broker.levels.finalized >= mirrorRepairLevel),
-    )
     await first.broker.changeMirror({ action: 'start', spec: spec() })
     await Promise.all([first, second].map(untilMirrored))
     const { broker, fatal } = first.broker.describeMirror()?.node === 'n0' ? second : first

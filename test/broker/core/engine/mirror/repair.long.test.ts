@@ -3,19 +3,11 @@
 // Areas: loglets/mirror, broker/start
 
 import { cp, readdir, rm } from 'node:fs/promises'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { headerBytes } from '../../../../../loglets/block/format.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
-import { importFrom } from '../../../../compatibility/upgrade/release.ts'
-import { buildRelease } from '../../../../compatibility/upgrade/releases.ts'
-import { freePorts } from '../../../../harness/free-port.ts'
-import {
-  clusterSecret,
-  readAll,
-  send,
-  storageBrokers,
-} from '../../../../support/broker/cluster/storage-brokers.ts'
+import { readAll, send } from '../../../../support/broker/cluster/storage-brokers.ts'
 import {
   type Mirrored,
   mirrored,
@@ -287,38 +279,4 @@ it('repairs a block that was lost during the seeding before it drops the previou
   expect(codesOf(primary)).toContain('MIRROR_REPAIRED')
   await primary.close()
   await expectPromotion(setup, ['new'])
-})
-
-it('a cluster with a node of release 0.16.0 reports a loss, and repairs it after the upgrade', async () => {
-  const release = (await importFrom(
-    buildRelease('0.16.0'),
-    'broker/index.js',
-  )) as typeof import('../../../../../broker/index.ts')
-  const setup = await storageBrokers()
-  const { root, secretFile, spec, start } = setup
-  const peers = (await freePorts(3)).map((port, i) => `n${i}=ws://127.0.0.1:${port}`)
-  const common = {
-    storage: '',
-    port: 0,
-    peers,
-    clusterSecretFile: await secretFile('secret', clusterSecret),
-  }
-  const last = { ...common, node: 'n2', data: `${root}/n2` }
-  const [old, first] = await Promise.all([
-    release.startBroker(last),
-    start({ ...common, node: 'n0' }),
-    start({ ...common, node: 'n1' }),
-  ])
-  onTestFinished(() => old.close())
-  const { broker } = first
-  await until(() => broker.levels.finalized === 29)
-  await broker.changeMirror({ action: 'start', spec: spec() })
-  await untilMirrored(first)
-  lose(setup, matching(/checkpoint-.*\/b\//))
-  expect((await broker.verifyLog()).damaged[0]?.detail).toContain('needs feature level 30')
-  expect(broker.health().problems.join()).toContain('needs feature level 30')
-  expect(broker['engine'].options.log.chain.mirror).not.toHaveProperty('damage')
-  await old.close()
-  await start(last)
-  await until(() => codesOf(first).includes('MIRROR_REPAIRED'))
 })

@@ -2,7 +2,6 @@
 
 import { cp, rm } from 'node:fs/promises'
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { disasterRecoveryLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { RunningBroker } from '../../../../../broker/index.ts'
 import { VirtualLog } from '../../../../../loglets/virtual-log/virtual-log.ts'
 import {
@@ -140,7 +139,6 @@ it('rejects other addresses, other logs, and loglets that can lose entries', asy
   )
   const plain = await start({ storage: spec('plain') })
   const [other, unsynced] = [await startLocal(), await startLocal({ loglet: 'file,sync=100ms' })]
-  await until(() => plain.broker.levels.has(disasterRecoveryLevel))
   const cases = [
     [primary, spec('second'), 'INVALID_REQUEST', 'has the mirror'],
     [other, spec(), 'INVALID_REQUEST', 'holds another log'],
@@ -161,7 +159,6 @@ it('mirrors a log that is in a bucket itself, whose copies have no mirror', asyn
   const setup = await storageBrokers()
   const { spec, start } = setup
   const primary = await start()
-  await until(() => primary.broker.levels.has(disasterRecoveryLevel))
   await primary.broker.changeMirror({ action: 'start', spec: spec('second'), acks: 'both' })
   await untilMirrored(primary)
   await send(primary, 'a')

@@ -10,8 +10,8 @@ import {
   abortedRetentionMs,
 } from '../../../../../broker/core/maintenance/cleaner/aborted-batches.ts'
 import { Compaction } from '../../../../../broker/core/maintenance/cleaner/compaction.ts'
+import { applyFlagLevels } from '../../../../../broker/core/state/apply-flags.ts'
 import type { Command } from '../../../../../broker/core/state/commands.ts'
-import { integrityLevel } from '../../../../../broker/core/state/feature-level.ts'
 import { compactedTransactionsMax } from '../../../../../broker/core/state/transactions/transaction-ends.ts'
 import { DiskPacer } from '../../../../../loglets/file/disk-pacer.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
@@ -202,7 +202,7 @@ describe('a read as of a position', () => {
   const compact = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
   function finalized(config?: Readonly<Record<string, string>>): World {
     const world = new World(config)
-    world.fed.propose({ type: 'finalizeLevel', level: integrityLevel })
+    world.fed.propose({ type: 'finalizeLevel', level: applyFlagLevels.recordsTransactionEnds })
     return world
   }
 

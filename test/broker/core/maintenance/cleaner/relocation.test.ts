@@ -10,7 +10,6 @@ import {
   type RelocationOptions,
 } from '../../../../../broker/core/maintenance/cleaner/relocation.ts'
 import type { Command, Move } from '../../../../../broker/core/state/commands.ts'
-import { compactStateLevel } from '../../../../../broker/core/state/feature-level.ts'
 import { compareLocations } from '../../../../../broker/core/state/index/location-window.ts'
 import { StateMachine } from '../../../../../broker/core/state/state-machine.ts'
 import { metaKey, prefixRange } from '../../../../../broker/core/state/store/keys.ts'
@@ -180,7 +179,6 @@ describe('cleaning', () => {
   /** A finalized log with `batches` live one-byte records, followed by what `writeDead` writes. */
   function trimmable(batches: number) {
     const fed = new ManualMachine()
-    fed.propose({ type: 'finalizeLevel', level: compactStateLevel })
     const [kept, gone] = [fed.createTopic(), fed.createTopic()]
     for (let i = 0; i < batches; i++) fed.produce(kept, [{ value: 'x' }])
     const writeDead = (): void => {
@@ -213,7 +211,6 @@ describe('cleaning', () => {
 
   it('writes the batches of one partition next to each other, in offset order', async () => {
     const fed = new ManualMachine()
-    fed.propose({ type: 'finalizeLevel', level: compactStateLevel })
     const topics = Array.from({ length: 20 }, () => fed.createTopic())
     for (let i = 0; i < 100; i++)
       for (const id of topics) fed.produce(id, [{ value: `${id} ${i}` }])

@@ -10,7 +10,6 @@ import {
 import type { CheckpointSizes } from '../../../../../broker/core/state/checkpoints/incremental.ts'
 import { readManifest } from '../../../../../broker/core/state/checkpoints/manifest.ts'
 import { TrackedStore } from '../../../../../broker/core/state/checkpoints/tracked-store.ts'
-import { compactStateLevel } from '../../../../../broker/core/state/feature-level.ts'
 import {
   allKeys,
   batchKey,
@@ -23,6 +22,7 @@ import type { StateStore, StoreOp } from '../../../../../broker/core/state/store
 import type { Disk } from '../../../../../loglets/ports/ports.ts'
 import { crc32 } from '../../../../../wire/bytes/crc32.ts'
 import { SimDisk } from '../../../../simulation/sim-disk.ts'
+import { writeFullCheckpoint } from '../../../../support/broker/core/old-formats.ts'
 
 export const dir = 'c'
 export const sizes: CheckpointSizes = { fileBytes: 2048, sweepBytesMin: 512 }
@@ -31,7 +31,6 @@ const blockBytes = 200
 
 export class CheckpointNode {
   readonly disk = new SimDisk()
-  readonly machine = { level: compactStateLevel }
   /** Gets the same commits as `store`, without tracking. */
   readonly model = new MemoryStore()
   readonly inner: StateStore
@@ -106,6 +105,11 @@ export class CheckpointNode {
     return { ...this.counts }
   }
 
+  async writeFormat1(): Promise<void> {
+    this.digests.set(this.applied, crc32(contentOf(this.model)))
+    await writeFullCheckpoint(this.disk, dir, this.inner, this.applied)
+  }
+
   get liveBytes(): number {
     return contentOf(this.model).length
   }
@@ -135,7 +139,6 @@ export class CheckpointNode {
       store: this.store,
       checkpointsDir: dir,
       checkpointSizes: sizes,
-      machine: this.machine,
       logger: { info: ignore, warn, error: warn },
       defer: next => (this.isPaused ? queueMicrotask(next) : void this.meanwhile().then(next)),
       persister: {

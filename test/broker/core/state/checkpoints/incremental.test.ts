@@ -5,13 +5,11 @@ import type { EngineOptions } from '../../../../../broker/core/engine/broker-opt
 import { restoreEmptyStore } from '../../../../../broker/core/engine/checkpoints/load-state.ts'
 import { hasCheckpoint, restoreCheckpoint } from '../../../../../broker/core/state/checkpoint.ts'
 import { checkpointName } from '../../../../../broker/core/state/checkpoints/files.ts'
-import { readFullFile } from '../../../../../broker/core/state/checkpoints/full-file.ts'
 import {
   firstKey,
   pageAt,
   pageBytesMax,
 } from '../../../../../broker/core/state/checkpoints/scan.ts'
-import { compactStateLevel } from '../../../../../broker/core/state/feature-level.ts'
 import { allKeys, batchKey, journalKey } from '../../../../../broker/core/state/store/keys.ts'
 import { MemoryStore } from '../../../../../broker/core/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../../broker/core/state/store/store.ts'
@@ -179,22 +177,17 @@ describe('incremental checkpoints', () => {
     expect(await node.expectRestorable()).toBe(node.applied)
   })
 
-  it('start at their feature level, and replace the files of format 1', async () => {
+  it('replace the files of format 1', async () => {
     const node = new CheckpointNode()
-    node.machine.level = compactStateLevel - 1
-    for (const blocks of [20, 1, 1]) {
+    for (const blocks of [20, 1]) {
       await node.advance(blocks, 0)
-      await node.checkpoint()
+      await node.writeFormat1()
     }
-    expect(node.disk.paths()).toEqual([2, 3].map(at => `${dir}/${checkpointName(at)}`))
-    expect(await readFullFile(node.disk, `${dir}/${checkpointName(3)}`)).toBe(3)
-    expect(node.inner.range(allKeys)).toEqual(node.model.range(allKeys))
-    expect(await node.expectRestorable()).toBe(3)
-    node.machine.level = compactStateLevel
+    expect(await node.expectRestorable()).toBe(2)
     await node.advance(1)
     await node.checkpoint()
     expect((await node.dataFiles()).length).toBeGreaterThan(1)
-    expect(await node.expectRestorable()).toBe(4)
+    expect(await node.expectRestorable()).toBe(3)
     await expectNoGarbage(node.disk)
   })
 
@@ -206,13 +199,12 @@ describe('incremental checkpoints', () => {
     await expectNoGarbage(node.disk)
   })
 
-  it.each([compactStateLevel - 1, compactStateLevel])(
-    'stop a scrub at level %d when the broker closes',
-    async level => {
+  it.each(['writeFormat1', 'checkpoint'] as const)(
+    'stop a scrub after %s when the broker closes',
+    async write => {
       const node = new CheckpointNode()
-      node.machine.level = level
       await node.advance(20, 0)
-      await node.checkpoint()
+      await node[write]()
       const signal = AbortSignal.abort(new Error('closed'))
       await expect(hasCheckpoint(node.disk, dir, 0, signal)).rejects.toThrow('closed')
     },

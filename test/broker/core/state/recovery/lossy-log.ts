@@ -1,9 +1,9 @@
 // A state machine whose log can lose its end, with one topic of two partitions.
 
 import assert from 'node:assert/strict'
+import { applyFlagLevels } from '../../../../../broker/core/state/apply-flags.ts'
 import type { Command, Decision, ParsedEntry } from '../../../../../broker/core/state/commands.ts'
 import { encodeEntry, parseEntry } from '../../../../../broker/core/state/entry/entry.ts'
-import { timelinesLevel } from '../../../../../broker/core/state/feature-level.ts'
 import type { Recovery } from '../../../../../broker/core/state/history/commands.ts'
 import { StateMachine } from '../../../../../broker/core/state/state-machine.ts'
 import { MemoryStore } from '../../../../../broker/core/state/store/memory-store.ts'
@@ -66,7 +66,7 @@ export class LossyLog {
     this.sequence = 0
     this.append(-1, 0, [
       { type: 'open', node: 'n', incarnation: String(seed) },
-      { type: 'finalizeLevel', level: timelinesLevel },
+      { type: 'finalizeLevel', level: applyFlagLevels.forgetsFormerProducer },
       {
         type: 'beginTimeline',
         seed,

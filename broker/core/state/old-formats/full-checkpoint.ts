@@ -1,52 +1,17 @@
-// Checkpoint format 1: the whole state in one file. It is written below `compactStateLevel`.
+// Reads checkpoint format 1, which has the whole state in one file. Releases before 0.5.0 wrote it.
 //
 //   0 magic "LLCP"   4 u32 format 1   8 u64 applied   16 pairs { u32 key length, u32 value length, key, value } …
 //   end: u32 0, u32 CRC-32 of all preceding bytes
 
 import type { Disk } from '../../../../loglets/ports/ports.ts'
 import { crc32 } from '../../../../wire/bytes/crc32.ts'
-import { getU64, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
+import { getU64 } from '../../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
-import type { StateStore, StorePair } from '../store/store.ts'
-import { checkpointMagic, chunkBytes } from './files.ts'
-import { firstKey, pageAt } from './scan.ts'
+import { checkpointMagic, chunkBytes } from '../checkpoints/files.ts'
+import type { StorePair } from '../store/store.ts'
 
 const format = 1
 const headerBytes = 16
-
-/** Yields the file's bytes. The store MUST NOT change meanwhile. */
-export function* encodeFullFile(store: StateStore, applied: number): Generator<Uint8Array> {
-  const header = new Uint8Array(headerBytes)
-  putU32(header, 0, checkpointMagic)
-  putU32(header, 4, format)
-  putU64(header, 8, applied)
-  let crc = crc32(header)
-  yield header
-  for (let low: Uint8Array | undefined = firstKey; low !== undefined; ) {
-    const { rows, next } = pageAt(store, low)
-    const bytes = encodePairs(rows)
-    crc = crc32(bytes, crc)
-    yield bytes
-    low = next
-  }
-  const trailer = new Uint8Array(8)
-  putU32(trailer, 4, crc)
-  yield trailer
-}
-
-function encodePairs(pairs: readonly StorePair[]): Uint8Array {
-  const bytes = new Uint8Array(pairs.reduce((sum, [k, v]) => sum + 8 + k.length + v.length, 0))
-  const view = new DataView(bytes.buffer)
-  let at = 0
-  for (const [key, value] of pairs) {
-    view.setUint32(at, key.length)
-    view.setUint32(at + 4, value.length)
-    bytes.set(key, at + 8)
-    bytes.set(value, at + 8 + key.length)
-    at += 8 + key.length + value.length
-  }
-  return bytes
-}
 
 /** Streams the pairs; returns the applied position, or undefined if the file is not a complete checkpoint. */
 export async function readFullFile(

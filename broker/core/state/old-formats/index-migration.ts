@@ -1,15 +1,15 @@
-// Packs the index and location rows that were written below `compactStateLevel` into blocks and windows. It runs in the
-// background, a few thousand rows per commit. Readers understand both kinds of row, and each commit is atomic and
-// records the progress, so the broker serves clients throughout and resumes after a crash.
+// Packs the rows of single batches (single-rows.ts) into blocks and windows. It runs in the background, a few thousand
+// rows per commit. Readers understand both kinds of row, and each commit is atomic and records the progress, so the
+// broker serves clients throughout and resumes after a crash.
 
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
+import { entriesOf } from '../index/batch-index.ts'
+import { encodeBlocks, isBlock } from '../index/index-block.ts'
+import { replaceRows } from '../index/index-commit.ts'
+import { isWindow, LocationWindow } from '../index/location-window.ts'
 import type { Steps } from '../steps.ts'
 import { baseOfKey, migrationKey, partitionOfKey, prefixRange } from '../store/keys.ts'
 import type { StateStore, StoreOp, StorePair } from '../store/store.ts'
-import { entriesOf } from './batch-index.ts'
-import { encodeBlocks, isBlock } from './index-block.ts'
-import { replaceRows } from './index-commit.ts'
-import { isWindow, LocationWindow } from './location-window.ts'
 
 /** Fits in one store transaction. */
 const rowsPerCommit = 3500

@@ -1,4 +1,5 @@
-// Groups and queues lose nothing while releases are mixed, whichever broker they use; for rolling-upgrade.ts.
+// What the newest feature level adds, for rolling-upgrade.long.test.ts. While it is closed, only the last of the nodes
+// runs the previous release. Groups and queues lose nothing meanwhile, whichever broker they use.
 
 import { expect } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
@@ -27,7 +28,7 @@ async function run(client: Client, topic: string): Promise<string> {
   return Promise.race([promise, queue.run(() => Promise.reject(new Error('down'))).then(() => '')])
 }
 
-export const unfinishedWork = {
+export const newestLevel = {
   async expectClosed([upgraded = '', , old = '']: readonly string[]): Promise<void> {
     await withClient(upgraded, async client => {
       expect(await run(client, 'upgraded')).toBe('deadLetter')
