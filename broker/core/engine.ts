@@ -1,51 +1,51 @@
-// Assembles the parts of the engine (architecture.md 5) around one log and one state machine, and passes their events
-// to each other. It knows nothing about sockets or how the log stores data. lifecycle.ts starts and stops it.
+// Holds the parts of the engine (architecture.md 5) around one log and one state machine, and passes their events to
+// each other. It knows nothing about sockets or how the log stores data. assembly/ creates the parts, and lifecycle.ts
+// starts and stops them.
 
 import { setMaxListeners } from 'node:events'
-import { acceptedLossEndOf, isPromotionGap } from '../../loglets/chain.ts'
+import { isPromotionGap } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { type ApplyEvents, assembleApply } from './assembly/apply.ts'
+import { assembleMaintenance } from './assembly/maintenance.ts'
+import { assembleStorage } from './assembly/storage.ts'
 import { inheritRetention } from './config/retention-defaults.ts'
-import { Applier } from './engine/applier.ts'
+import type { Applier } from './engine/applier.ts'
 import {
   type BrokerSettings,
   defaultBrokerSettings,
   type EngineOptions,
 } from './engine/broker-options.ts'
-import { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
-import { Checkpointer } from './engine/checkpoints/checkpointer.ts'
-import { LogTrimmer } from './engine/checkpoints/log-trimmer.ts'
+import type { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
+import type { Checkpointer } from './engine/checkpoints/checkpointer.ts'
+import type { LogTrimmer } from './engine/checkpoints/log-trimmer.ts'
 import { GroupWatch } from './engine/group-watch.ts'
 import { HashChecks, hashCheckEvery } from './engine/hash-checks.ts'
-import { isUnavailable } from './engine/healer.ts'
-import { LevelGate } from './engine/level-gate.ts'
-import { LogOperations } from './engine/log-operations.ts'
+import type { LevelGate } from './engine/level-gate.ts'
+import type { LogOperations } from './engine/log-operations.ts'
 import { MemberWatch } from './engine/member-watch.ts'
-import { checkAgainstMirror } from './engine/mirror/mirror-admin.ts'
-import { createMirrorContext, type MirrorContext } from './engine/mirror/mirror-context.ts'
-import { limitTrim } from './engine/mirror/mirror-trim.ts'
-import { Mirroring } from './engine/mirror/mirroring.ts'
-import { Persister } from './engine/persister.ts'
-import { type OnOutcomes, proposeOne } from './engine/proposal.ts'
-import { Proposer } from './engine/proposer.ts'
-import { LiveBatches } from './engine/read/live-batches.ts'
-import { Reader } from './engine/read/reader.ts'
-import { nearTailMs, TailCache } from './engine/read/tail-cache.ts'
+import type { MirrorContext } from './engine/mirror/mirror-context.ts'
+import type { Mirroring } from './engine/mirror/mirroring.ts'
+import type { Persister } from './engine/persister.ts'
+import { type OnOutcomes, type ProposalResult, proposeOne } from './engine/proposal.ts'
+import type { Proposer } from './engine/proposer.ts'
+import type { LiveBatches } from './engine/read/live-batches.ts'
+import type { Reader } from './engine/read/reader.ts'
+import type { TailCache } from './engine/read/tail-cache.ts'
 import { ReadBarrier, tailTimeoutMs } from './engine/read-barrier.ts'
-import { RemoteGaps } from './engine/remote-gaps.ts'
 import { ScannedFindings } from './engine/scanned-findings.ts'
-import { HeapGate } from './engine/space/heap-gate.ts'
+import type { HeapGate } from './engine/space/heap-gate.ts'
 import { addsRecords } from './engine/space/space-gate.ts'
-import { SpaceMonitor } from './engine/space/space-monitor.ts'
+import type { SpaceMonitor } from './engine/space/space-monitor.ts'
 import { storeBackpressure, storeRetryAfterMs } from './engine/store-backpressure.ts'
-import { ClockGuard } from './engine/time/clock-guard.ts'
+import type { ClockGuard } from './engine/time/clock-guard.ts'
 import { clockTask } from './engine/time/clock-task.ts'
-import { TimelineStarter } from './engine/timeline-starter.ts'
-import { HistoryWindow } from './engine/undo/history-window.ts'
+import type { TimelineStarter } from './engine/timeline-starter.ts'
+import type { HistoryWindow } from './engine/undo/history-window.ts'
 import { BackgroundTasks } from './host/background-tasks.ts'
 import { LogThrottle } from './host/log-throttle.ts'
-import { Maintenance } from './maintenance/maintenance.ts'
+import type { Maintenance } from './maintenance/maintenance.ts'
 import type { BatchCommand, Command } from './state/commands.ts'
 import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from './state/entry/entry.ts'
 import type { HeapGrowth } from './state/heap-size.ts'
@@ -54,7 +54,6 @@ import type { HashSample } from './state/state-hash.ts'
 import type { ApplyResult, StateMachine } from './state/state-machine.ts'
 import type { PartitionState } from './state/topics/topics.ts'
 
-const replayReadBytes = 4 << 20
 const corruptRangesMax = 1000
 
 export class Engine {
@@ -97,6 +96,7 @@ export class Engine {
   isClosing = false
   failure: Error | undefined
   withdrawal: 'stalled' | 'removed' | undefined
+  private readonly storageFullThrottle: LogThrottle
   /** The last difference from the state of another broker. */
   private divergence: LogloomError | undefined
 
@@ -105,244 +105,77 @@ export class Engine {
       { ...defaultBrokerSettings, ...options.settings },
       () => machine.topics.longRetention,
     )
-    const { log, clock, clockSource, defer, readOnly } = options
-    const onFatal = (error: Error): void => this.fail(error)
     this.options = options
-    // Each tail check adds a listener.
-    setMaxListeners(0, this.stopping.signal)
     this.settings = settings
     this.machine = machine
-    this.levels = new LevelGate({
-      machine,
-      registry: options.log.registry,
-      node: options.nodeId,
-      sessions: () => this.peers(),
-      members: options.members ?? (() => []),
-      onLevel: options.onLevel ?? (() => {}),
-    })
-    this.tasks = new BackgroundTasks(clock, options.logger, this.stopping.signal)
-    this.clockGuard = new ClockGuard({
-      clock,
-      machine,
-      jumpMaxMs: settings.clockJumpMaxMs,
-      frozenAt: readOnly?.moment?.time,
-      store: options.clockStore,
-      isShared: settings.shared,
-      source: clockSource,
-      session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
-      propose: command => proposeOne(this, command),
-    })
-    this.checkClock = clockTask(this.clockGuard, options)
-    this.timelines = new TimelineStarter(options, settings, machine)
-    this.cache = new TailCache(settings.tailCacheBytes, options.caches)
-    this.reader = new Reader({
-      log,
-      topics: machine.topics,
-      history: machine.transactions.history,
-      cache: this.cache,
-      // Other readers near the tail would fetch the same batches from another node.
-      cachesAfter: settings.shared ? () => machine.logTime - nearTailMs : undefined,
-      onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
-      onTrimmed: readOnly && (lsn => readOnly.onTrimmed(lsn)),
-      sync: () => this.barrier.sync(),
-      defer,
-    })
-    this.persister = new Persister({
-      machine,
-      store: options.store,
-      syncLog: () => log.sync(),
-      onMigrated: () => options.logger?.info({}, 'finished migrating the batch index'),
-      onIdle: () => options.store.releaseMemory(),
-      isLogVolatile: () => log.volatileSegments().length > 0,
-      clock,
-      defer,
-      pauseApply: () => this.applier.pause(),
-      intervalMs: settings.stateCommitIntervalMs,
-      onError: error =>
-        options.logger?.error(
-          { error: error.message },
-          isUnavailable(error)
-            ? 'cannot store the state until the log servers have synced; retrying'
-            : 'cannot store the state: the disk is full; retrying',
-        ),
-      onFatal,
-    })
-    this.barrier = new ReadBarrier(this)
-    this.memberWatch = new MemberWatch(defer)
-    this.hashes = new HashChecks(machine.applied)
-    machine.onHashSample = (sample, session) => this.compareHash(sample, session)
-    const remoteGaps = new RemoteGaps(clock)
-    this.applier = new Applier({
-      log,
-      machine,
-      clock,
-      onApplied: result => this.onApplied(result),
-      onWholeEntry: (lsn, bytes, parsed) => {
-        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches(parsed)
-        if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
-      },
-      hold: (lsn, entry) => this.mirroring.hold(lsn, entry),
-      onProgress: () => this.wakeReaders(),
-      beforeSegment: end => this.beforeSegment(end),
-      beforeLost: async (from, to) => {
-        remoteGaps.confirm(log.chain, from, to)
-        await this.beforeLost(to)
-        await remoteGaps.rejectMissing(log, from, to)
-      },
-      onLost: (from, to) => {
-        if (!isPromotionGap(log.chain, from))
-          this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`)
-        if (!this.isClosing) this.proposer.onSessionLost()
-      },
-      onFatal,
-      onUnavailable: async error => {
-        await this.barrier.backOffAndRefresh(machine.applied, error)
-        // Before an accepted loss, only nodes that were given up may have the entries.
-        const end = acceptedLossEndOf(log.chain)
-        const peer = end > machine.applied ? await options.checkpoints?.progress?.() : undefined
-        if (peer !== undefined && peer.applied >= end) await this.beforeLost(end)
-      },
-      readBytesMax: replayReadBytes,
-    })
-    const storageFullThrottle = new LogThrottle(clock)
-    this.proposer = new Proposer({
-      log,
-      clock,
-      defer,
-      node: options.nodeId,
-      incarnation: options.random.hex(8),
-      appendsInFlightMax: settings.appendsInFlightMax,
-      entryBytesMax: settings.entryBytesMax,
-      backlogBytesMax: settings.backlogBytesMax,
-      appliedBytes: () => machine.meter.total,
-      stamp: () => this.clockGuard.stamp(),
-      hasHeads: () => settings.shared,
-      withOpen: () => [
-        ...this.levels.finalizeCommands(),
-        ...this.clockGuard.openCommands(),
-        this.timelines.begin(),
-      ],
-      beforeReopen: () => this.beforeReopen(),
-      onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
-      onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
-      onFatal,
-      onFull: cause => {
-        const { message } = cause
-        this.space.onRefused()
-        // Queued records would take the headroom that is about to be released.
-        if (this.space.gate.isFull) this.proposer.rejectQueued(addsRecords, cause)
-        if (storageFullThrottle.isDue)
-          options.logger?.warn({ code: 'STORAGE_FULL' }, `writes are rejected: ${message}`)
-      },
-      onUnavailable: (index, cause) => this.barrier.healer.heal(index, cause.message),
-    })
-    this.checkpointer = new Checkpointer({ ...options, persister: this.persister })
-    this.space = new SpaceMonitor({
-      ...options,
-      checkpointer: this.checkpointer,
-      persister: this.persister,
-      machine,
-      proposer: this.proposer,
-      logBytes: () => this.logBytes,
-      reclaim: () => this.maintenance.scheduleCheck(),
-    })
-    this.heapGate = new HeapGate({
-      machine,
-      clock,
-      nodeId: options.nodeId,
-      stateLimits: options.stateLimits,
-      onRejected: ({ code, hint, message }) => options.logger?.warn({ code, hint }, message),
-    })
-    this.liveBatches = new LiveBatches(machine, clock)
-    const core = {
-      machine,
-      checkpointer: this.checkpointer,
-      sync: () => this.barrier.sync(),
-      liveBatches: this.liveBatches,
-      backlogBytes: () => this.proposer.backlogBytes,
-      propose: (command: Command) => proposeOne(this, command),
-    }
-    this.window = new HistoryWindow({
-      ...options,
-      ...core,
-      settings,
-      clockGuard: this.clockGuard,
-      gate: this.space.gate,
-      isLeader: () => this.isLeader,
-      mirrorReport: () => this.mirrorContext.progress.report,
-      signal: this.stopping.signal,
-    })
-    this.mirrorContext = createMirrorContext(options, {
-      settings,
-      window: this.window,
-      machine,
-      checkpointer: this.checkpointer,
-      cache: this.cache,
-      knownTail: () => this.applier.tail,
-      // A shutdown waits for the mirror, but no longer reconfigures the log.
-      checkTail: () => (this.stopping.signal.aborted ? log.checkTail() : this.barrier.checkTail()),
-    })
-    this.mirroring = new Mirroring(this.mirrorContext, {
-      cluster: options.mirror?.cluster,
-      reporter: this.tasks.reporterOf('mirror-maintenance'),
-      onFatal,
-    })
-    this.uploader = new CheckpointUploader({
-      ...options,
-      ...core,
-      settings,
-      sessionId: () => this.proposer.sessionId,
-    })
-    this.trimmer = new LogTrimmer({
-      ...options,
-      ...core,
-      persister: this.persister,
-      uploader: this.uploader,
-      window: this.window,
-      isFull: () => this.space.gate.isFull,
-      mirror: {
-        catchUp: () => this.mirroring.catchUp(),
-        limit: (before, isRequired) =>
-          limitTrim(this.mirrorContext, before, () => this.space.gate.space, isRequired),
-      },
-    })
-    this.logOperations = new LogOperations({
-      ...core,
-      log,
-      clock,
-      checkSpec: async spec => {
-        this.levels.requireSpec(spec)
-        checkAgainstMirror(options, spec)
-        await options.prove?.(spec)
-      },
-      durableSpec: settings.durableSpec,
-      volatileCopy: this.tasks.reporterOf('volatile-copy'),
-      appliedUpTo: lsn => this.applier.appliedUpTo(lsn),
-      logger: options.logger,
-    })
-    this.maintenance = new Maintenance(options, settings, {
-      ...core,
-      tasks: this.tasks,
-      time: () => this.clockGuard.time,
-      downtime: () => this.clockGuard.downtime,
-      space: this.space,
-      producerIdleMs: () => this.heapGate.producerIdleMs(settings.producerIdExpirationMs),
-      trimmer: this.trimmer,
-      window: this.window,
-      logOperations: this.logOperations,
-      now: () => this.clockGuard.now,
-      isLeader: () => this.isLeader,
-    })
-    const fenced = options.fence?.signal
     const { signal } = this.stopping
-    fenced?.addEventListener('abort', () => onFatal(fenced.reason as Error), { signal })
-    const { diverged } = options
-    diverged?.addEventListener('abort', () => this.fail(diverged.reason as Error), { signal })
-    this.unsubscribe = log.onChain(() => {
-      this.applier.onChainChanged()
-      this.logOperations.onChainChanged()
-      this.mirroring.onChainChanged()
+    // Each tail check adds a listener.
+    setMaxListeners(0, signal)
+    const onFatal = (error: Error): void => this.fail(error)
+    const propose = (command: Command): Promise<ProposalResult> => proposeOne(this, command)
+    this.tasks = new BackgroundTasks(options.clock, options.logger, signal)
+    this.barrier = new ReadBarrier(this)
+    this.memberWatch = new MemberWatch(options.defer)
+    this.hashes = new HashChecks(machine.applied)
+    this.storageFullThrottle = new LogThrottle(options.clock)
+    const { barrier, tasks } = this
+
+    const storage = assembleStorage({
+      options,
+      settings,
+      machine,
+      barrier,
+      pauseApply: () => this.applier.pause(),
+      onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
+      onFatal,
     })
+    this.cache = storage.cache
+    this.reader = storage.reader
+    this.persister = storage.persister
+    this.checkpointer = storage.checkpointer
+
+    const apply = assembleApply({
+      options,
+      settings,
+      machine,
+      barrier,
+      persister: storage.persister,
+      peers: () => this.peers(),
+      propose,
+      events: this.applyEvents(),
+    })
+    this.levels = apply.levels
+    this.clockGuard = apply.clockGuard
+    this.timelines = apply.timelines
+    this.applier = apply.applier
+    this.proposer = apply.proposer
+    this.checkClock = clockTask(apply.clockGuard, options)
+
+    const parts = assembleMaintenance({
+      options,
+      settings,
+      machine,
+      storage,
+      apply,
+      barrier,
+      tasks,
+      propose,
+      isLeader: () => this.isLeader,
+      logBytes: () => this.logBytes,
+      onFatal,
+      signal,
+    })
+    this.space = parts.space
+    this.heapGate = parts.heapGate
+    this.liveBatches = parts.liveBatches
+    this.window = parts.window
+    this.mirrorContext = parts.mirrorContext
+    this.mirroring = parts.mirroring
+    this.uploader = parts.uploader
+    this.trimmer = parts.trimmer
+    this.logOperations = parts.logOperations
+    this.maintenance = parts.maintenance
+    this.unsubscribe = this.subscribe()
   }
 
   /**
@@ -429,6 +262,37 @@ export class Engine {
     if (this.isOpen && error !== this.options.diverged?.reason) this.options.onFatal(error)
   }
 
+  /** Observes the state machine, the fence and the chain. @returns a function that stops observing the chain */
+  private subscribe(): () => void {
+    const { fence, diverged, log } = this.options
+    const { signal } = this.stopping
+    this.machine.onHashSample = (sample, session) => this.compareHash(sample, session)
+    for (const fatal of [fence?.signal, diverged])
+      fatal?.addEventListener('abort', () => this.fail(fatal.reason as Error), { signal })
+    return log.onChain(() => {
+      this.applier.onChainChanged()
+      this.logOperations.onChainChanged()
+      this.mirroring.onChainChanged()
+    })
+  }
+
+  private applyEvents(): ApplyEvents {
+    return {
+      beforeReopen: () => this.beforeReopen(),
+      onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
+      onFull: cause => this.onFull(cause),
+      hold: (lsn, entry) => this.mirroring.hold(lsn, entry),
+      onWholeEntry: (lsn, bytes, parsed) => {
+        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches(parsed)
+        if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
+      },
+      onApplied: result => this.onApplied(result),
+      onProgress: () => this.wakeReaders(),
+      onLost: (from, to) => this.onLost(from, to),
+      onFatal: error => this.fail(error),
+    }
+  }
+
   /** Compares another broker's state hash with the local one. Diverged brokers must not both continue (invariant 8). */
   private compareHash(sample: HashSample, session: number): void {
     const { live } = this.machine.sessions
@@ -460,22 +324,18 @@ export class Engine {
     await fence?.confirm()
   }
 
-  /** Before skipping a lost range, prefers the state of another node that applied the range while it was readable. */
-  private async beforeLost(to: number): Promise<void> {
-    const applied = (await this.options.checkpoints?.ahead(to)) ?? -1
-    if (applied < to) return
-    throw new LogloomError(
-      'STATE_BEHIND',
-      `log positions up to ${to} are lost; loading the state of another node that had applied them`,
-      { applied: this.machine.applied, start: to },
-    )
+  private onLost(from: number, to: number): void {
+    if (!isPromotionGap(this.options.log.chain, from))
+      this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`)
+    if (!this.isClosing) this.proposer.onSessionLost()
   }
 
-  /** Entries after a volatile segment may be acknowledged only once the stored state covers that segment. */
-  private beforeSegment(end: number): Promise<void> | undefined {
-    const { log } = this.options
-    const volatile = log.volatileSegments().some(s => s.end === end)
-    return volatile ? this.persister.flushWithRetry() : undefined
+  private onFull(cause: Error): void {
+    this.space.onRefused()
+    // Queued records would take the headroom that is about to be released.
+    if (this.space.gate.isFull) this.proposer.rejectQueued(addsRecords, cause)
+    if (this.storageFullThrottle.isDue)
+      this.options.logger?.warn({ code: 'STORAGE_FULL' }, `writes are rejected: ${cause.message}`)
   }
 
   private onCommitted(lsn: number, entry: EncodedEntry, ms: number, segmentIndex: number): void {

@@ -152,11 +152,11 @@ export interface BrokerOptions {
   readonly applications?: readonly StateApplication[]
   readonly checkpointsDir: string
   /** Lets tests reach incremental checkpoints with a small state. */
-  readonly checkpointSizes?: CheckpointSizes
+  readonly checkpointSizes?: CheckpointSizes | undefined
   /** Checkpoints on other brokers' nodes. Shared logs only. */
-  readonly checkpoints?: RemoteCheckpoints
+  readonly checkpoints?: RemoteCheckpoints | undefined
   /** A state that ends before this position is loaded from a checkpoint, as if the log were trimmed there. */
-  readonly replayStart?: number
+  readonly replayStart?: number | undefined
   /** Whether all connections to the node are closed. Shared logs only. */
   readonly isGone?: (node: string) => boolean
   /** Whether the node's disk is hung or full, unlike those of other nodes. Shared logs only. */
@@ -194,7 +194,7 @@ export interface BrokerOptions {
   /** The directory of `disk`, in which space is kept for the state and its checkpoints. */
   readonly dataDir?: LogDir | undefined
   /** The object store of a spec, if it can have a quota. It must return the same object for the same location. */
-  readonly quotaStore?: (spec: string) => BlockStore | undefined
+  readonly quotaStore?: ((spec: string) => BlockStore | undefined) | undefined
   /** True if the start has left part of the check for missing objects to a maintenance task (check-store.ts). */
   readonly needsStoreCheck?: boolean
   /** Checks that all brokers can use a spec's backend. @throws LOG_UNAVAILABLE with their names; LogletSpecError */
@@ -202,7 +202,7 @@ export interface BrokerOptions {
   /** Without it, the broker cannot write a mirror. */
   readonly mirror?: MirrorOptions
   readonly onFatal: (error: Error) => void
-  readonly logger?: BrokerLogger
+  readonly logger?: BrokerLogger | undefined
 }
 
 /** Access to a bucket's objects that does not go through a loglet. */
