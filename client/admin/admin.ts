@@ -12,10 +12,9 @@ import {
   dryDeleteRecords,
   dryDeleteTopic,
   dryTrimLog,
-  type Query,
 } from '../../wire/dry-runs.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import { type Frame } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type {
@@ -46,7 +45,6 @@ import type {
   SegmentMove,
   SwitchCheck,
 } from '../../wire/responses/log.ts'
-import type { Responses } from '../../wire/responses/responses.ts'
 import type {
   AclBinding,
   ClientQuota,
@@ -71,11 +69,9 @@ import type { SearchPage } from '../../wire/search.ts'
 import type { StreamDescription } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkSelector } from '../base/check-options.ts'
-import { asLogloomError } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import {
-  isTypedTopic,
   type TopicOrName,
   unwrapTopic,
   unwrapTopicField,
@@ -83,15 +79,8 @@ import {
 } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ListJobsOptions } from '../jobs/job-options.ts'
-import { CommandLane } from '../producer/command-lane.ts'
-import { ProducerIdSource } from '../producer/producer-id.ts'
-import {
-  type AdminCalls,
-  type AdminOptions,
-  checkAdminOptions,
-  commonOptions,
-  type DestructiveOptions,
-} from './admin-calls.ts'
+import { type AdminOptions, commonOptions, type DestructiveOptions } from './admin-options.ts'
+import { AdminSender } from './admin-sender.ts'
 import {
   type DeadLetterOptions,
   listDeadLetters,
@@ -99,7 +88,13 @@ import {
   replayDeadLetters,
 } from './dead-letter-admin.ts'
 import { decodeRecords } from './decode-records.ts'
-import { type ResetOffsetsOptions, resetFields } from './group-admin.ts'
+import {
+  describeGroup,
+  type ResetOffsetsOptions,
+  resetFields,
+  resetOffsets,
+} from './group-admin.ts'
+import { listJobs } from './job-admin.ts'
 import { type SearchOptions, searchRecords } from './search-records.ts'
 import {
   type AclFilter,
@@ -108,6 +103,7 @@ import {
   createAcls,
   createToken,
   deleteAcls,
+  deleteScramCredential,
   listTokens,
   mintToken,
   type NewAclBinding,
@@ -116,9 +112,10 @@ import {
   newScopedTokenFields,
   newTokenFields,
   type RevokeSubjectOptions,
-  revokeSubjectOptions,
+  revokeSubject,
+  revokeToken,
 } from './security-admin.ts'
-import { type NewTopic, newTopicFields, type TopicSettings } from './topic-admin.ts'
+import { createTopic, type NewTopic, type TopicSettings } from './topic-admin.ts'
 
 /** Default timeout of calls that read or copy large parts of the log. */
 const longTimeoutMs = 10 * 60_000
@@ -126,16 +123,12 @@ const longTimeoutMs = 10 * 60_000
 /** Manages topics, groups, the log, the cluster and security. Get one from {@link Client.admin}. */
 export class Admin {
   readonly #connection: Connection
-  readonly #commands: CommandLane
-  readonly #calls: AdminCalls = {
-    query: (op, fields, options) => this.#query(op, fields, options),
-    mutate: (op, fields, options) => this.#mutate(op, fields, options),
-  }
+  readonly #sender: AdminSender
 
   /** Use {@link Client.admin} instead. */
   constructor(connection: Connection) {
     this.#connection = connection
-    this.#commands = new CommandLane(connection, new ProducerIdSource(connection), 'admin')
+    this.#sender = new AdminSender(connection)
   }
 
   /**
@@ -146,17 +139,7 @@ export class Admin {
     topic: TopicOrName | WithTypedTopic<NewTopic, 'topic'>,
     options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean | undefined } = {},
   ): Promise<CreatedTopic> {
-    const spec: WithTypedTopic<NewTopic, 'topic'> =
-      typeof topic === 'string' || isTypedTopic(topic) ? { topic } : topic
-    checkOptions(newTopicFields, spec)
-    const { partitions = options.partitions, config = options.config } = spec
-    const ifNotExists = options.ifNotExists ?? false
-    const fields = {
-      topic: unwrapTopic(spec.topic),
-      ifNotExists,
-      ...withoutUndefined({ partitions, config }),
-    }
-    return this.#mutate('createTopic', fields, commonOptions('createTopic', options))
+    return createTopic(this.#sender, topic, options)
   }
 
   /** Creates topics in order and stops at the first error. Topics created before the error remain. */
@@ -182,12 +165,12 @@ export class Admin {
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
     const fields = { table: unwrapTopic(table), ifNotExists, ...withoutUndefined({ config }) }
-    return this.#mutate('createTable', fields, commonOptions('createTable', options))
+    return this.#sender.mutate('createTable', fields, commonOptions('createTable', options))
   }
 
   /** Lists the tables that the caller may describe. */
   listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
-    return this.#list('listTables', 'tables', {}, options)
+    return this.#sender.list('listTables', 'tables', {}, options)
   }
 
   /** Iterates over the streams whose name starts with `prefix` and that the caller may describe, oldest first. */
@@ -199,7 +182,7 @@ export class Admin {
     if (args.length === 1) checkSelector('listStreams', 'prefix', args[0])
     for (let after: number | undefined = 0; after !== undefined; ) {
       const request: Frame = { prefix, after }
-      const page = await this.#query('listStreams', request, options)
+      const page = await this.#sender.query('listStreams', request, options)
       yield* page.streams
       after = page.after
     }
@@ -214,7 +197,7 @@ export class Admin {
   ): Promise<readonly JobQueueListing[]> {
     const common = commonOptions('listJobQueues', options)
     const fields = withoutUndefined({ workers: options.workers })
-    return this.#list('describeJobs', 'queues', fields, common)
+    return this.#sender.list('describeJobs', 'queues', fields, common)
   }
 
   /**
@@ -226,19 +209,7 @@ export class Admin {
     topic: TopicOrName,
     options: AdminOptions & ListJobsOptions,
   ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
-    const common = commonOptions('listJobs', options)
-    const { state, cursor, limit, id, offset, reverse, repeats } = options
-    const fields = withoutUndefined({
-      topic: unwrapTopic(topic),
-      state,
-      cursor,
-      limit,
-      jobId: id,
-      offset,
-      reverse,
-      repeats,
-    })
-    return this.#query('listJobs', fields, common)
+    return listJobs(this.#sender, topic, options)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
@@ -247,8 +218,8 @@ export class Admin {
     options: DestructiveOptions = {},
   ): Promise<{ readonly topic: string; readonly topicId: number }> {
     const common = commonOptions('deleteTopic', options)
-    if (options.dryRun) return dryDeleteTopic(this.#reads(common), unwrapTopic(topic))
-    return this.#mutate('deleteTopic', { topic: unwrapTopic(topic) }, common)
+    if (options.dryRun) return dryDeleteTopic(this.#sender.reads(common), unwrapTopic(topic))
+    return this.#sender.mutate('deleteTopic', { topic: unwrapTopic(topic) }, common)
   }
 
   /**
@@ -262,8 +233,9 @@ export class Admin {
   ): Promise<AlteredTopic> {
     const common = commonOptions('alterTopic', options)
     const { unset } = options
-    if (options.dryRun) return dryAlterTopic(this.#reads(common), unwrapTopic(topic), config, unset)
-    return this.#mutate(
+    if (options.dryRun)
+      return dryAlterTopic(this.#sender.reads(common), unwrapTopic(topic), config, unset)
+    return this.#sender.mutate(
       'alterTopic',
       { topic: unwrapTopic(topic), config, ...(unset && { unset }) },
       common,
@@ -283,17 +255,17 @@ export class Admin {
     const { config } = options
     const fields = { topic: unwrapTopic(topic), partitions, ...(config && { config }) }
     const common = commonOptions('createPartitions', options)
-    return { partitions, ...(await this.#mutate('alterTopic', fields, common)) }
+    return { partitions, ...(await this.#sender.mutate('alterTopic', fields, common)) }
   }
 
   /** Lists the topics that the caller may describe. */
   listTopics(options: AdminOptions = {}): Promise<readonly TopicListing[]> {
-    return this.#list('listTopics', 'topics', {}, options)
+    return this.#sender.list('listTopics', 'topics', {}, options)
   }
 
   /** Returns a topic's configuration and each partition's offsets. @throws UNKNOWN_TOPIC */
   describeTopic(topic: TopicOrName, options: AdminOptions = {}): Promise<TopicDescription> {
-    return this.#query('describeTopic', { topic: unwrapTopic(topic) }, options)
+    return this.#sender.query('describeTopic', { topic: unwrapTopic(topic) }, options)
   }
 
   /**
@@ -313,7 +285,12 @@ export class Admin {
       at: toWirePosition('at', at),
       ...withoutUndefined({ partition, asOf }),
     }
-    return this.#list('listOffsets', 'offsets', fields, commonOptions('listOffsets', options))
+    return this.#sender.list(
+      'listOffsets',
+      'offsets',
+      fields,
+      commonOptions('listOffsets', options),
+    )
   }
 
   /**
@@ -322,7 +299,7 @@ export class Admin {
    * @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION, INVALID_REQUEST
    */
   searchRecords(topic: TopicOrName, options: SearchOptions = {}): AsyncGenerator<SearchPage, void> {
-    return searchRecords(this.#calls, unwrapTopic(topic), options)
+    return searchRecords(this.#sender, unwrapTopic(topic), options)
   }
 
   /**
@@ -333,7 +310,7 @@ export class Admin {
     topic: TopicOrName,
     options: DeadLetterOptions = {},
   ): AsyncGenerator<DeadLetter, void> {
-    return listDeadLetters(this.#calls, unwrapTopic(topic), options)
+    return listDeadLetters(this.#sender, unwrapTopic(topic), options)
   }
 
   /**
@@ -345,12 +322,12 @@ export class Admin {
     topic: TopicOrName,
     options: DeadLetterOptions & Pick<DestructiveOptions, 'dryRun'> = {},
   ): Promise<ReplayResult> {
-    return replayDeadLetters(this.#calls, unwrapTopic(topic), options)
+    return replayDeadLetters(this.#sender, unwrapTopic(topic), options)
   }
 
   /** Returns the shared log's chain of segments, with its tail and trim point. */
   describeLog(options: AdminOptions = {}): Promise<LogDescription> {
-    return this.#query('describeLog', {}, options)
+    return this.#sender.query('describeLog', {}, options)
   }
 
   /**
@@ -363,7 +340,7 @@ export class Admin {
     options: AdminOptions & { expectedIndex?: number } = {},
   ): Promise<LogSwitch> {
     const { expectedIndex } = options
-    return this.#sendOnce(
+    return this.#sender.sendOnce(
       'switchLog',
       { spec, ...withoutUndefined({ expectedIndex }) },
       commonOptions('switchLog', options),
@@ -375,7 +352,7 @@ export class Admin {
    * @throws INVALID_SPEC
    */
   checkSwitch(spec: string, options: AdminOptions = {}): Promise<SwitchCheck> {
-    return this.#query('checkSwitch', { spec }, options)
+    return this.#sender.query('checkSwitch', { spec }, options)
   }
 
   /**
@@ -385,7 +362,7 @@ export class Admin {
   async describeLoad(
     options: AdminOptions & { readonly since?: number | undefined } = {},
   ): Promise<LoadDescription> {
-    return this.#query(
+    return this.#sender.query(
       'describeLoad',
       withoutUndefined({ since: options.since }),
       commonOptions('describeLoad', options),
@@ -394,7 +371,7 @@ export class Admin {
 
   /** Names the bottleneck of the last ten seconds, and the switch that would relieve it. It changes nothing. */
   adviseLog(options: AdminOptions = {}): Promise<LogAdvice> {
-    return this.#query('adviseLog', {}, options)
+    return this.#sender.query('adviseLog', {}, options)
   }
 
   /**
@@ -402,7 +379,7 @@ export class Admin {
    * @throws RECONFIGURE_CONFLICT, OUTCOME_UNKNOWN
    */
   sealLog(options: AdminOptions = {}): Promise<LogSwitch> {
-    return this.#sendOnce('sealLog', {}, options)
+    return this.#sender.sendOnce('sealLog', {}, options)
   }
 
   /**
@@ -417,7 +394,7 @@ export class Admin {
     options: AdminOptions & { readonly acks?: MirrorStatus['acks'] | undefined } = {},
   ): Promise<MirrorStatus | undefined> {
     const fields = withoutUndefined({ action: 'start', spec, acks: options.acks })
-    return this.#list('changeMirror', 'mirror', fields, commonOptions('mirrorLog', options))
+    return this.#sender.list('changeMirror', 'mirror', fields, commonOptions('mirrorLog', options))
   }
 
   /**
@@ -426,12 +403,12 @@ export class Admin {
    * @throws INVALID_REQUEST if the log has no mirror
    */
   pauseMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
-    return this.#list('changeMirror', 'mirror', { action: 'pause' }, options)
+    return this.#sender.list('changeMirror', 'mirror', { action: 'pause' }, options)
   }
 
   /** Continues copying to a paused mirror. @throws INVALID_REQUEST if the log has no mirror */
   resumeMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
-    return this.#list('changeMirror', 'mirror', { action: 'resume' }, options)
+    return this.#sender.list('changeMirror', 'mirror', { action: 'resume' }, options)
   }
 
   /**
@@ -440,7 +417,7 @@ export class Admin {
    * @throws INVALID_REQUEST if the log has no mirror
    */
   handOverToMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
-    return this.#list('changeMirror', 'mirror', { action: 'handover' }, options)
+    return this.#sender.list('changeMirror', 'mirror', { action: 'handover' }, options)
   }
 
   /**
@@ -448,13 +425,13 @@ export class Admin {
    * the mirror's repaired `damage`.
    */
   async forgetMirrors(options: AdminOptions = {}): Promise<void> {
-    await this.#query('changeMirror', { action: 'forget' }, options)
+    await this.#sender.query('changeMirror', { action: 'forget' }, options)
   }
 
   /** Removes the mirror, if there is one. Its objects stay in the bucket. */
   async removeMirror(options: DestructiveOptions = {}): Promise<void> {
     const common = commonOptions('removeMirror', options)
-    if (!options.dryRun) await this.#query('changeMirror', { action: 'remove' }, common)
+    if (!options.dryRun) await this.#sender.query('changeMirror', { action: 'remove' }, common)
   }
 
   /**
@@ -463,7 +440,7 @@ export class Admin {
    * @throws INVALID_REQUEST if the prefix is still in use, or was another log's; LOG_LOST, LOG_UNAVAILABLE
    */
   retirePrefix(spec: string, options: AdminOptions = {}): Promise<{ readonly deleted: number }> {
-    return this.#query('retirePrefix', { spec }, withLongTimeout(options))
+    return this.#sender.query('retirePrefix', { spec }, withLongTimeout(options))
   }
 
   /**
@@ -476,7 +453,7 @@ export class Admin {
     time: number,
     options: AdminOptions = {},
   ): Promise<{ readonly time: number; readonly previous: number }> {
-    return this.#query('confirmTime', { time }, options)
+    return this.#sender.query('confirmTime', { time }, options)
   }
 
   /**
@@ -492,19 +469,22 @@ export class Admin {
   ): Promise<{ readonly partition: number; readonly startOffset: number }> {
     const common = commonOptions('deleteRecords', options)
     if (options.dryRun)
-      return dryDeleteRecords(this.#reads(common), unwrapTopic(topic), partition, before)
-    return this.#query('deleteRecords', { topic: unwrapTopic(topic), partition, before }, common)
+      return dryDeleteRecords(this.#sender.reads(common), unwrapTopic(topic), partition, before)
+    return this.#sender.query(
+      'deleteRecords',
+      { topic: unwrapTopic(topic), partition, before },
+      common,
+    )
   }
 
   /**
-   * Lists consumer groups and share groups. With `topic`, it lists those that read
-   * the topic, each with its lag on it.
+   * Lists consumer groups and share groups. With `topic`, it lists those that read the topic, each with its lag on it.
    * @throws UNKNOWN_TOPIC
    */
   async listGroups(
     options: AdminOptions & { readonly topic?: TopicOrName } = {},
   ): Promise<readonly GroupListing[]> {
-    return this.#list(
+    return this.#sender.list(
       'listGroups',
       'groups',
       withoutUndefined({ topic: unwrapTopic(options.topic) }),
@@ -514,23 +494,12 @@ export class Admin {
 
   /** Describes a consumer group. @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL */
   describeGroup(group: string, options: AdminOptions = {}): Promise<GroupDescription> {
-    return this.#describeGroup('consumer', group, options)
+    return describeGroup(this.#sender, 'consumer', group, options)
   }
 
   /** Describes a share group. @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL */
   describeShareGroup(group: string, options: AdminOptions = {}): Promise<ShareGroupDescription> {
-    return this.#describeGroup('share', group, options)
-  }
-
-  async #describeGroup<R extends Responses['describeGroup']>(
-    type: R['type'],
-    group: string,
-    options: AdminOptions,
-  ): Promise<R> {
-    const found = await this.#query('describeGroup', { group }, options)
-    if (found.type === type) return found as R
-    const message = `${group} is a ${found.type} group`
-    throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', message, { group, kind: found.type })
+    return describeGroup(this.#sender, 'share', group, options)
   }
 
   /** The failures of a consumer group, a queue or job workers since the brokers started, by kind and newest first. */
@@ -538,7 +507,7 @@ export class Admin {
     group: string,
     options: AdminOptions = {},
   ): Promise<{ readonly failures: readonly GroupFailure[] }> {
-    return this.#query('describeFailures', { group }, options)
+    return this.#sender.query('describeFailures', { group }, options)
   }
 
   /** Returns a group's committed offsets. The list is empty if the group does not exist. */
@@ -546,7 +515,7 @@ export class Admin {
     group: string,
     options: AdminOptions = {},
   ): Promise<{ readonly offsets: readonly CommittedOffset[] }> {
-    return this.#query('fetchOffsets', { group }, options)
+    return this.#sender.query('fetchOffsets', { group }, options)
   }
 
   /**
@@ -561,30 +530,16 @@ export class Admin {
       AdminOptions & { readonly topics?: readonly TopicOrName[] },
   ): Promise<{ readonly offsets: readonly OffsetReset[] }> {
     checkOptions(resetFields, options)
-    const { to, topics: given, partitions, dryRun, ...o } = options
-    const topics = given && unwrapEach(given, unwrapTopic<string>)
-    if (partitions !== undefined && topics === undefined)
-      throw invalidRequest('resetOffsets requires topics when partitions is given', {
-        field: 'topics',
-      })
-    const selected = partitions && topics?.map(topic => ({ topic, partitions }))
-    const fields = {
-      group,
-      to: toWirePosition('to', to),
-      ...(topics && { topics: selected ?? topics }),
-      ...(dryRun && { dryRun }),
-    }
-    const isShift = typeof to === 'object' && to !== null && 'shift' in to
-    if (isShift && dryRun !== true) return this.#sendOnce('resetOffsets', fields, o)
-    return this.#query('resetOffsets', fields, o)
+    const topics = options.topics && unwrapEach(options.topics, unwrapTopic<string>)
+    return resetOffsets(this.#sender, group, { ...options, topics })
   }
 
   /** Deletes a group that has no members, including its offsets. @throws GROUP_NOT_EMPTY, UNKNOWN_GROUP */
   async deleteGroup(group: string, options: DestructiveOptions = {}): Promise<void> {
     const common = commonOptions('deleteGroup', options)
     await (options.dryRun
-      ? dryDeleteGroup(this.#reads(common), group)
-      : this.#sendOnce('deleteGroup', { group }, common))
+      ? dryDeleteGroup(this.#sender.reads(common), group)
+      : this.#sender.sendOnce('deleteGroup', { group }, common))
   }
 
   /**
@@ -593,7 +548,7 @@ export class Admin {
    * @throws INVALID_SPEC, RECONFIGURE_CONFLICT; INVALID_REQUEST if the segment does not exist or is not sealed
    */
   moveSegment(index: number, spec: string, options: AdminOptions = {}): Promise<SegmentMove> {
-    return this.#query('moveSegment', { index, spec }, withLongTimeout(options))
+    return this.#sender.query('moveSegment', { index, spec }, withLongTimeout(options))
   }
 
   /**
@@ -606,7 +561,7 @@ export class Admin {
     options: AdminOptions & { readonly node?: string | undefined } = {},
   ): Promise<LogDirDrain> {
     const common = withLongTimeout(commonOptions('drainLogDir', options))
-    return this.#query('drainLogDir', withoutUndefined({ dir, node: options.node }), common)
+    return this.#sender.query('drainLogDir', withoutUndefined({ dir, node: options.node }), common)
   }
 
   /**
@@ -619,13 +574,13 @@ export class Admin {
   ): Promise<{ readonly trim: Lsn }> {
     const common = commonOptions('trimLog', options)
     if (options.dryRun)
-      return dryTrimLog(this.#reads(common), lsn) as Promise<{ readonly trim: Lsn }>
-    return this.#query('trimLog', options.force ? { lsn, force: true } : { lsn }, common)
+      return dryTrimLog(this.#sender.reads(common), lsn) as Promise<{ readonly trim: Lsn }>
+    return this.#sender.query('trimLog', options.force ? { lsn, force: true } : { lsn }, common)
   }
 
   /** Reads the whole log and checks it for corruption. The default timeout is 10 minutes. */
   verifyLog(options: AdminOptions = {}): Promise<LogVerification> {
-    return this.#query('verifyLog', {}, withLongTimeout(options))
+    return this.#sender.query('verifyLog', {}, withLongTimeout(options))
   }
 
   /** Lists the cluster's nodes as the connected broker sees them. The list is empty for a standalone broker. */
@@ -636,7 +591,7 @@ export class Admin {
     /** Segments with replicas that are up but not in sync. Absent if there are none. */
     readonly lagging?: readonly LaggingReplicas[]
   }> {
-    return this.#query('describeCluster', {}, options)
+    return this.#sender.query('describeCluster', {}, options)
   }
 
   /**
@@ -645,7 +600,7 @@ export class Admin {
    * @throws NODE_EXISTS, INVALID_CONFIG
    */
   async addNode(node: string, peerUrl: string, options: AdminOptions = {}): Promise<void> {
-    await this.#query('addNode', { node, peerUrl }, options)
+    await this.#sender.query('addNode', { node, peerUrl }, options)
   }
 
   /**
@@ -654,17 +609,17 @@ export class Admin {
    * @throws UNKNOWN_NODE, TOO_FEW_NODES
    */
   drainNode(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
-    return this.#query('drainNode', { node }, options)
+    return this.#sender.query('drainNode', { node }, options)
   }
 
   /** Ends a drain. Replicas that have moved stay where they are. @throws UNKNOWN_NODE */
   cancelDrain(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
-    return this.#query('drainNode', { node, cancel: true }, options)
+    return this.#sender.query('drainNode', { node, cancel: true }, options)
   }
 
   /** @throws UNKNOWN_NODE */
   describeDrain(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
-    return this.#query('describeDrain', { node }, options)
+    return this.#sender.query('describeDrain', { node }, options)
   }
 
   /** Removes a node even if segments lose their quorum or their last copy, and returns those segments. */
@@ -685,7 +640,7 @@ export class Admin {
     options: AdminOptions & { readonly force?: boolean | undefined } = {},
   ): Promise<readonly SegmentLoss[] | void> {
     const { force } = options
-    const { losses = [] } = await this.#query(
+    const { losses = [] } = await this.#sender.query(
       'removeNode',
       { node, ...(force && { force }) },
       commonOptions('removeNode', options),
@@ -696,12 +651,12 @@ export class Admin {
   /** Creates an API key. Its secret is generated locally and returned only here; no broker ever stores it. */
   async createToken(token: NewToken, options: AdminOptions = {}): Promise<CreatedToken> {
     checkOptions(newTokenFields, token)
-    return createToken(this.#calls, token, options)
+    return createToken(this.#sender, token, options)
   }
 
   /** Lists API keys, without their secrets. */
   listTokens(options: AdminOptions = {}): Promise<readonly TokenListing[]> {
-    return listTokens(this.#calls, options)
+    return listTokens(this.#sender, options)
   }
 
   /** Revokes an API key and closes the connections that use it. @throws UNKNOWN_TOKEN */
@@ -709,11 +664,7 @@ export class Admin {
     tokenId: string,
     options: DestructiveOptions = {},
   ): Promise<{ readonly tokenId: string; readonly principal: string }> {
-    const common = commonOptions('revokeToken', options)
-    if (!options.dryRun) return this.#mutate('revokeToken', { tokenId }, common)
-    const found = (await this.listTokens(common)).find(each => each.tokenId === tokenId)
-    if (found !== undefined) return { tokenId, principal: found.principal }
-    throw new LogloomError('UNKNOWN_TOKEN', `there is no API key ${tokenId}`, { tokenId })
+    return revokeToken(this.#sender, tokenId, options)
   }
 
   /**
@@ -732,7 +683,7 @@ export class Admin {
     const grants = unwrapEach(token.grants, grant =>
       unwrapTopicField<ScopeGrant, 'name'>(grant, 'name'),
     )
-    return mintToken(this.#calls, { ...token, grants }, options)
+    return mintToken(this.#sender, { ...token, grants }, options)
   }
 
   /**
@@ -744,11 +695,7 @@ export class Admin {
     subject: string,
     options: RevokeSubjectOptions = {},
   ): Promise<RevokedSubject> {
-    checkOptions(revokeSubjectOptions, options)
-    const { minter, jwtLifetimeMs, signal, timeoutMs } = options
-    const fields = withoutUndefined({ subject, minter, jwtLifetimeMs })
-    // A retry is harmless, and the wait for JWTs must not delay the commands of this client's lane.
-    return this.#query('revokeSubject', fields, withoutUndefined({ signal, timeoutMs }))
+    return revokeSubject(this.#sender, subject, options)
   }
 
   /**
@@ -763,7 +710,7 @@ export class Admin {
     const named = unwrapEach(bindings, binding =>
       unwrapTopicField<NewAclBinding, 'name'>(binding, 'name'),
     )
-    return createAcls(this.#calls, named, options)
+    return createAcls(this.#sender, named, options)
   }
 
   /** Deletes and returns the bindings that match the filter. With `dryRun`, it only returns them. */
@@ -774,7 +721,7 @@ export class Admin {
     const common = commonOptions('deleteAcls', options)
     checkOptions(aclFilterFields, filter)
     const named = unwrapTopicField<AclFilter, 'name'>(filter, 'name')
-    return deleteAcls(this.#calls, named, { ...common, dryRun: options.dryRun })
+    return deleteAcls(this.#sender, named, { ...common, dryRun: options.dryRun })
   }
 
   /** Lists the ACL bindings that match `filter`, or all of them. */
@@ -785,7 +732,7 @@ export class Admin {
     const { filter: given } = options
     if (given !== undefined) checkOptions(aclFilterFields, given)
     const filter = given && unwrapTopicField<AclFilter, 'name'>(given, 'name')
-    return this.#list('listAcls', 'bindings', withoutUndefined({ filter }), common)
+    return this.#sender.list('listAcls', 'bindings', withoutUndefined({ filter }), common)
   }
 
   /**
@@ -801,14 +748,14 @@ export class Admin {
     const common = commonOptions('setQuota', options)
     return options.dryRun
       ? { principal, quota }
-      : this.#mutate('setQuota', { principal, quota }, common)
+      : this.#sender.mutate('setQuota', { principal, quota }, common)
   }
 
   /** Lists the quotas set with {@link setQuota}. */
   listQuotas(
     options: AdminOptions = {},
   ): Promise<readonly { readonly principal: string; readonly quota: Quota }[]> {
-    return this.#list('listQuotas', 'quotas', {}, options)
+    return this.#sender.list('listQuotas', 'quotas', {}, options)
   }
 
   /** Replaces a quota for Kafka clients, or removes it if `quota` is null. @throws LIMIT_EXCEEDED */
@@ -818,17 +765,17 @@ export class Admin {
     options: DestructiveOptions = {},
   ): Promise<void> {
     const common = commonOptions('setClientQuota', options)
-    if (!options.dryRun) await this.#mutate('setClientQuota', { entity, quota }, common)
+    if (!options.dryRun) await this.#sender.mutate('setClientQuota', { entity, quota }, common)
   }
 
   /** Lists the quotas set with {@link setClientQuota} or Kafka's tools. */
   listClientQuotas(options: AdminOptions = {}): Promise<readonly ClientQuotaListing[]> {
-    return this.#list('listClientQuotas', 'quotas', {}, options)
+    return this.#sender.list('listClientQuotas', 'quotas', {}, options)
   }
 
   /** Lists the SCRAM users, with one entry per mechanism. */
   listScramCredentials(options: AdminOptions = {}): Promise<readonly ScramCredential[]> {
-    return this.#list('listScramCredentials', 'credentials', {}, options)
+    return this.#sender.list('listScramCredentials', 'credentials', {}, options)
   }
 
   /** Deletes a SCRAM user's password for one mechanism, and closes its connections. @throws UNKNOWN_TOKEN */
@@ -836,28 +783,17 @@ export class Admin {
     { principal, mechanism }: Pick<ScramCredential, 'principal' | 'mechanism'>,
     options: DestructiveOptions = {},
   ): Promise<void> {
-    const common = commonOptions('deleteScramCredential', options)
-    if (!options.dryRun)
-      return void (await this.#mutate(
-        'setScramCredential',
-        { principal, mechanism, password: null },
-        common,
-      ))
-    const all = await this.listScramCredentials(common)
-    if (!all.some(each => each.principal === principal && each.mechanism === mechanism))
-      throw new LogloomError('UNKNOWN_TOKEN', `${principal} has no password for ${mechanism}`, {
-        principal,
-      })
+    return deleteScramCredential(this.#sender, { principal, mechanism }, options)
   }
 
   /** Returns the connected broker's health status and any problems that it has found. */
   health(options: AdminOptions = {}): Promise<BrokerHealth> {
-    return this.#query('health', {}, options)
+    return this.#sender.query('health', {}, options)
   }
 
   /** Returns the connected broker's statistics since startup. Call it twice to compute rates. */
   describeBroker(options: AdminOptions = {}): Promise<BrokerDescription> {
-    return this.#query('describeBroker', {}, options)
+    return this.#sender.query('describeBroker', {}, options)
   }
 
   /** Lists the connected broker's client connections, oldest first, up to `limit` (default 1000). */
@@ -867,7 +803,7 @@ export class Admin {
     readonly total: number
     readonly connections: readonly ConnectionDescription[]
   }> {
-    return this.#query(
+    return this.#sender.query(
       'listConnections',
       withoutUndefined({ limit: options.limit }),
       commonOptions('listConnections', options),
@@ -886,7 +822,7 @@ export class Admin {
       const { connections } = await this.listConnections(common)
       return connections.some(each => each.id === id)
     }
-    return (await this.#sendOnce('closeConnection', { connection: id }, common)).closed
+    return (await this.#sender.sendOnce('closeConnection', { connection: id }, common)).closed
   }
 
   /**
@@ -899,7 +835,7 @@ export class Admin {
     readonly total: number
     readonly transactions: readonly TransactionDescription[]
   }> {
-    return this.#query(
+    return this.#sender.query(
       'listTransactions',
       withoutUndefined({ limit: options.limit }),
       commonOptions('listTransactions', options),
@@ -917,7 +853,7 @@ export class Admin {
       const { transactions } = await this.listTransactions(common)
       return transactions.some(each => each.transaction === transaction)
     }
-    return (await this.#sendOnce('abortTransaction', { transaction }, common)).aborted
+    return (await this.#sender.sendOnce('abortTransaction', { transaction }, common)).aborted
   }
 
   /**
@@ -932,7 +868,12 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<readonly DecodedFields[]> {
     return decodeRecords(records, this.#connection.limits?.writeFrameBytesMax, rows =>
-      this.#list('decodeRecords', 'results', { topic: unwrapTopic(topic), records: rows }, options),
+      this.#sender.list(
+        'decodeRecords',
+        'results',
+        { topic: unwrapTopic(topic), records: rows },
+        options,
+      ),
     )
   }
 
@@ -940,87 +881,14 @@ export class Admin {
   async ping(options: AdminOptions = {}): Promise<number> {
     const { clock } = this.#connection
     const startMs = clock.nowMs()
-    await this.#query('ping', {}, options)
+    await this.#sender.query('ping', {}, options)
     return clock.nowMs() - startMs
-  }
-
-  async #query<Op extends keyof Responses>(
-    op: Op,
-    fields: Frame,
-    options: AdminOptions,
-  ): Promise<Responses[Op]> {
-    checkAdminOptions(op, options)
-    return withoutId(
-      await this.#connection.pinned(() =>
-        this.#connection.call(op, fields, { ...options, failFast: true }),
-      ),
-    ) as Responses[Op]
-  }
-
-  #reads(options: AdminOptions): Query {
-    return (op, fields) => this.#query(op, fields, options)
-  }
-
-  /** One field of a query's response. */
-  async #list<Op extends keyof Responses, Key extends keyof Responses[Op]>(
-    op: Op,
-    key: Key,
-    fields: Frame,
-    options: AdminOptions,
-  ): Promise<Responses[Op][Key]> {
-    return (await this.#query(op, fields, options))[key]
-  }
-
-  async #mutate<Op extends keyof Responses>(
-    op: Op,
-    fields: Frame,
-    options: AdminOptions,
-  ): Promise<Responses[Op]> {
-    checkAdminOptions(op, options)
-    const timeoutMs = options.timeoutMs ?? this.#connection.requestTimeoutMs
-    try {
-      return withoutId(
-        await this.#commands.run(op, fields, { timeoutMs, signal: options.signal }),
-      ) as Responses[Op]
-    } catch (error) {
-      // A broker without memory for another producer ID must still accept the deletions that free it.
-      const { code, details } = asLogloomError(error)
-      if (code !== 'LIMIT_EXCEEDED' || details['statePart'] !== 'producers') throw error
-      return this.#sendOnce(op, fields, options)
-    }
-  }
-
-  /** Sends a non-idempotent request without retrying it. */
-  async #sendOnce<Op extends keyof Responses>(
-    op: Op,
-    fields: Frame,
-    options: AdminOptions,
-  ): Promise<Responses[Op]> {
-    checkAdminOptions(op, options)
-    const timeoutMs = options.timeoutMs ?? this.#connection.requestTimeoutMs
-    const link = await this.#connection.waitForLink({ timeoutMs, signal: options.signal })
-    try {
-      const signal = options.signal ? { signal: options.signal } : {}
-      const send = (): Promise<Frame> => link.request(op, fields, { timeoutMs, ...signal })
-      return withoutId(await this.#connection.pinned(send)) as Responses[Op]
-    } catch (cause) {
-      const code = cause instanceof LogloomError ? cause.code : ''
-      if (code !== 'CONNECTION_CLOSED' && code !== 'TIMEOUT') throw cause
-      const hint = 'check whether it took effect before retrying'
-      const message = `${op} was sent, but no response arrived`
-      throw new LogloomError('OUTCOME_UNKNOWN', message, {}, { cause, hint })
-    }
   }
 }
 
 /** Maps a list. Anything else is left for the broker to reject. */
 function unwrapEach<T, R>(list: readonly T[], unwrap: (item: T) => R): readonly R[] {
   return Array.isArray(list) ? list.map(unwrap) : (list as unknown as readonly R[])
-}
-
-function withoutId(response: Frame): unknown {
-  const { id: _, ...rest } = response
-  return rest
 }
 
 function withLongTimeout(options: AdminOptions): AdminOptions {

@@ -11,7 +11,8 @@ import {
   trueOrFalse,
 } from '../base/check-options.ts'
 import { type TopicOrName, unwrapTopic } from '../base/topic.ts'
-import type { AdminCalls, AdminOptions } from './admin-calls.ts'
+import type { AdminOptions } from './admin-options.ts'
+import type { AdminSender } from './admin-sender.ts'
 
 /** Selects dead letters. All given fields must match. `timeoutMs` applies to each page. */
 export interface DeadLetterOptions extends AdminOptions {
@@ -60,15 +61,15 @@ const names: KnownOptions['names'] = {
 const warningsMax = 20
 
 export async function* listDeadLetters(
-  calls: AdminCalls,
+  sender: AdminSender,
   topic: string,
   options: DeadLetterOptions,
 ): AsyncGenerator<DeadLetter, void> {
-  for await (const page of pages(calls, 'listDeadLetters', topic, options)) yield* page.letters
+  for await (const page of pages(sender, 'listDeadLetters', topic, options)) yield* page.letters
 }
 
 export async function replayDeadLetters(
-  calls: AdminCalls,
+  sender: AdminSender,
   topic: string,
   given: DeadLetterOptions & DryRunOption,
 ): Promise<ReplayResult> {
@@ -84,13 +85,13 @@ export async function replayDeadLetters(
   }
   let [replayed, skipped] = [0, 0]
   if (dryRun) {
-    for await (const page of pages(calls, 'listDeadLetters', topic, options))
+    for await (const page of pages(sender, 'listDeadLetters', topic, options))
       replayed += page.letters.length
     return { replayed, skipped, warnings: [] }
   }
   let firstError: LogloomError | undefined
   const warnings = new Set<string>()
-  for await (const page of pages(calls, 'replayDeadLetters', topic, options)) {
+  for await (const page of pages(sender, 'replayDeadLetters', topic, options)) {
     replayed += page.replayed
     const messages = [...page.warnings]
     for (const { count, error } of page.skipped) {
@@ -106,7 +107,7 @@ export async function replayDeadLetters(
 
 /** Stops at the end offsets found at its start, so that a record that fails again is not replayed again. */
 async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
-  calls: AdminCalls,
+  sender: AdminSender,
   op: Op,
   topic: string,
   options: DeadLetterOptions,
@@ -116,7 +117,7 @@ async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
   const callOptions = withoutUndefined({ signal, timeoutMs }) as AdminOptions
   const selection = selectionOf(options)
   const listed = withoutUndefined({ topic, partition, at: 'end' })
-  const { offsets: ends } = await calls.query('listOffsets', listed, callOptions)
+  const { offsets: ends } = await sender.query('listOffsets', listed, callOptions)
   if (offsets !== undefined && ends.length > 1)
     throw invalidRequest(`${topic} has several partitions, so offsets need a partition`, {
       field: 'partition',
@@ -124,7 +125,7 @@ async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
   for (const { partition: number, offset: to } of ends) {
     for (let from: number | undefined = 0; from !== undefined && from < to; ) {
       const fields: Frame = { topic, partition: number, from, to, ...selection }
-      const page = await calls.query(op, fields, callOptions)
+      const page = await sender.query(op, fields, callOptions)
       from = page.next
       yield page
     }

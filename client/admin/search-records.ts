@@ -4,7 +4,8 @@ import type { SearchPage } from '../../wire/search.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
-import type { AdminCalls, AdminOptions } from './admin-calls.ts'
+import type { AdminOptions } from './admin-options.ts'
+import type { AdminSender } from './admin-sender.ts'
 
 /** Options of {@link Admin.searchRecords}. `timeoutMs` applies to each page. */
 export interface SearchOptions extends AdminOptions {
@@ -47,7 +48,7 @@ const searchOptions: KnownOptions<SearchOptions> = {
 }
 
 export async function* searchRecords(
-  calls: AdminCalls,
+  sender: AdminSender,
   topic: string,
   options: SearchOptions,
 ): AsyncGenerator<SearchPage, void> {
@@ -59,7 +60,7 @@ export async function* searchRecords(
   let { cursor } = options
   do {
     const fields = withoutUndefined({ ...common, ...(cursor === undefined ? start : { cursor }) })
-    const page = await calls.query('searchRecords', fields, callOptions)
+    const page = await sender.query('searchRecords', fields, callOptions)
     cursor = page.cursor
     yield page
   } while (cursor !== undefined)

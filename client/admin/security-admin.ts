@@ -4,7 +4,8 @@
 // receives only its hash.
 
 import { formatApiKey } from '../../wire/api-key.ts'
-import { invalidRequest } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
+import type { RevokedSubject, ScramCredential } from '../../wire/responses/security.ts'
 import {
   type AclBinding,
   grantKeyFields,
@@ -13,7 +14,8 @@ import {
 } from '../../wire/responses/security.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import type { AdminCalls, AdminOptions } from './admin-calls.ts'
+import { type AdminOptions, commonOptions, type DestructiveOptions } from './admin-options.ts'
+import type { AdminSender } from './admin-sender.ts'
 import { scramVerifiers } from './scram-verifiers.ts'
 
 export interface NewToken {
@@ -123,7 +125,7 @@ const secretBytes = 32
 const bindingsPerRequest = 500
 
 export async function createToken(
-  calls: AdminCalls,
+  sender: AdminSender,
   token: NewToken,
   o: AdminOptions,
 ): Promise<CreatedToken> {
@@ -137,12 +139,12 @@ export async function createToken(
   const scram = await scramVerifiers(apiKey)
   const optional = withoutUndefined({ description, expiresAt, ttlMs })
   const fields = { tokenId, hash, scram, principal, ...optional }
-  const created = await calls.mutate('createToken', fields, o)
+  const created = await sender.mutate('createToken', fields, o)
   return { ...created, expiresAt: created.expiresAt ?? null, token: apiKey }
 }
 
 export async function mintToken(
-  calls: AdminCalls,
+  sender: AdminSender,
   token: NewScopedToken,
   o: AdminOptions,
 ): Promise<{ readonly token: string; readonly expiresAt: number }> {
@@ -153,18 +155,18 @@ export async function mintToken(
   )
   for (const grant of objects) checkOptions(scopeGrantFields, grant)
   const fields = withoutUndefined({ grants, subject, ttlMs })
-  const { tokenVersion: _, ...minted } = await calls.query('mintToken', fields, o)
+  const { tokenVersion: _, ...minted } = await sender.query('mintToken', fields, o)
   return minted
 }
 
 export async function listTokens(
-  calls: AdminCalls,
+  sender: AdminSender,
   o: AdminOptions,
 ): Promise<readonly TokenListing[]> {
   const all: TokenListing[] = []
   for (;;) {
     const after = all.at(-1)?.tokenId
-    const response = await calls.query('listTokens', withoutUndefined({ after }), o)
+    const response = await sender.query('listTokens', withoutUndefined({ after }), o)
     const tokens = response.tokens
     all.push(...tokens)
     if (response.more !== true || tokens.length === 0) return all
@@ -172,7 +174,7 @@ export async function listTokens(
 }
 
 export async function createAcls(
-  calls: AdminCalls,
+  sender: AdminSender,
   bindings: readonly NewAclBinding[],
   o: AdminOptions,
 ): Promise<{ readonly created: number }> {
@@ -181,24 +183,24 @@ export async function createAcls(
   let created = 0
   for (let at = 0; at < bindings.length; at += bindingsPerRequest) {
     const chunk = bindings.slice(at, at + bindingsPerRequest)
-    created += (await calls.mutate('createAcls', { bindings: chunk }, o)).created
+    created += (await sender.mutate('createAcls', { bindings: chunk }, o)).created
   }
   return { created }
 }
 
 export async function deleteAcls(
-  calls: AdminCalls,
+  sender: AdminSender,
   filter: AclFilter,
   o: AdminOptions & { readonly dryRun?: boolean | undefined },
 ): Promise<readonly AclBinding[]> {
   const { dryRun = false, ...options } = o
   if (dryRun) {
-    const response = await calls.query('listAcls', { filter }, options)
+    const response = await sender.query('listAcls', { filter }, options)
     return response.bindings
   }
   const all: AclBinding[] = []
   for (;;) {
-    const response = await calls.mutate('deleteAcls', { filter }, options)
+    const response = await sender.mutate('deleteAcls', { filter }, options)
     all.push(...response.deleted)
     if (response.more !== true) return all
   }
@@ -220,4 +222,47 @@ async function sha256(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
       'creating an API key requires Web Crypto, which browsers provide only over https or on localhost',
     )
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))
+}
+
+export async function revokeToken(
+  sender: AdminSender,
+  tokenId: string,
+  options: DestructiveOptions,
+): Promise<{ readonly tokenId: string; readonly principal: string }> {
+  const common = commonOptions('revokeToken', options)
+  if (!options.dryRun) return sender.mutate('revokeToken', { tokenId }, common)
+  const found = (await listTokens(sender, common)).find(each => each.tokenId === tokenId)
+  if (found !== undefined) return { tokenId, principal: found.principal }
+  throw new LogloomError('UNKNOWN_TOKEN', `there is no API key ${tokenId}`, { tokenId })
+}
+
+export async function deleteScramCredential(
+  sender: AdminSender,
+  { principal, mechanism }: Pick<ScramCredential, 'principal' | 'mechanism'>,
+  options: DestructiveOptions,
+): Promise<void> {
+  const common = commonOptions('deleteScramCredential', options)
+  if (!options.dryRun)
+    return void (await sender.mutate(
+      'setScramCredential',
+      { principal, mechanism, password: null },
+      common,
+    ))
+  const all = await sender.list('listScramCredentials', 'credentials', {}, common)
+  if (!all.some(each => each.principal === principal && each.mechanism === mechanism))
+    throw new LogloomError('UNKNOWN_TOKEN', `${principal} has no password for ${mechanism}`, {
+      principal,
+    })
+}
+
+export async function revokeSubject(
+  sender: AdminSender,
+  subject: string,
+  options: RevokeSubjectOptions,
+): Promise<RevokedSubject> {
+  checkOptions(revokeSubjectOptions, options)
+  const { minter, jwtLifetimeMs, signal, timeoutMs } = options
+  const fields = withoutUndefined({ subject, minter, jwtLifetimeMs })
+  // A retry is harmless, and the wait for JWTs must not delay the commands of this client's lane.
+  return sender.query('revokeSubject', fields, withoutUndefined({ signal, timeoutMs }))
 }

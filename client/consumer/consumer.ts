@@ -1,11 +1,11 @@
 // A consumer group member, which reads the partitions that the group assigns to it.
 //
-// Delivery is at least once, in offset order per partition. Rebalancing is cooperative: revoked partitions are
-// committed before they are released, and the others are never paused. Handlers can take any amount of time, because
-// membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
+// Delivery is at least once, in offset order per partition. Handlers can take any amount of time, because membership
+// depends only on the connection. This file delivers the records. Rebalancer follows the assignments, CommitTracker
+// chooses the offsets to commit, and GroupMember and PartitionReader handle the protocol.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { isInHandler, LogloomError } from '../../wire/index.ts'
+import { LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { replayedTopicName } from '../../wire/topic-name.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
@@ -16,7 +16,6 @@ import { yieldCheckFor } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
 import { WriteTracker } from '../base/pending-writes.ts'
-import { partitionKey } from '../base/positions.ts'
 import {
   type TopicOrName,
   topicName,
@@ -29,21 +28,14 @@ import type { Connection } from '../connection/connection.ts'
 import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from '../reader/batch-options.ts'
 import { decoderOf, type ReadableTopic } from '../reader/decoder.ts'
-import { reportMissingTopic } from '../reader/missing-topic.ts'
-import type { ResumedFrom } from '../reader/partition-feed.ts'
 import { readSettings } from '../reader/read-options.ts'
 import { SubscriptionSet } from '../reader/subscription-set.ts'
+import { CommitTracker } from './commit-tracker.ts'
 import { ConsumerEvents, type ConsumerListener } from './consumer-events.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import type { DeadLetters } from './dead-letter.ts'
 import { DeadLetterPolicy, rejectTopicName } from './dead-letter-policy.ts'
-import {
-  type AssignedPartition,
-  type Assignment,
-  GroupMember,
-  type OffsetCommit,
-  type OwnedPartition,
-} from './group-member.ts'
+import { GroupMember, type OffsetCommit, type OwnedPartition } from './group-member.ts'
 import {
   type BatchContext,
   batchOf,
@@ -57,17 +49,18 @@ import {
   type TakenBatch,
 } from './group-record.ts'
 import { GroupReporter } from './group-reporter.ts'
-import { HeldPartition } from './held-partition.ts'
+import type { HeldPartition } from './held-partition.ts'
+import { HeldPartitions } from './held-partitions.ts'
 import { LoopBody } from './loop-body.ts'
+import { MissingTopics } from './missing-topics.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import { type AnyBatch, PartitionReader } from './partition-reader.ts'
+import { Rebalancer } from './rebalancer.ts'
 import { RecordWrites } from './record-writes.ts'
 import { type Handler, Runner, type RunOptions, runOptions, runRetryOptions } from './runner.ts'
 import { separateSlowMembers } from './slow-partitions.ts'
 import { StallCheck } from './stall-check.ts'
 
-/** Maximum number of unassigned topics that are checked for existence. */
-const missingTopicsMax = 100
 const storedOffset = ConsumerRecord.storedOffset
 
 /**
@@ -80,15 +73,12 @@ export class Consumer<V = string, K = string> {
   readonly #deadLetterPolicy: DeadLetterPolicy
   readonly #settings: ConsumerSettings
   readonly #onClosed: (consumer: Consumer<never, never>) => void
-  readonly #held = new Map<string, HeldPartition>()
+  readonly #held: HeldPartitions
   readonly #events: ConsumerEvents
   readonly #reporter: GroupReporter
-  /** Topics whose partitions are paused when they are assigned. */
-  readonly #pausedTopics = new Set<string>()
   readonly #typed: ReadonlyMap<string, ReadableTopic>
   #member: GroupMember | undefined
-  /** Topics with no assigned partition that have already been checked for existence. */
-  readonly #checkedTopics = new Set<string>()
+  readonly #missingTopics: MissingTopics
   /** Aborts when closing begins. */
   readonly #stop = new AbortController()
   readonly #committer: OffsetCommitter
@@ -97,10 +87,8 @@ export class Consumer<V = string, K = string> {
   readonly #stallCheck: StallCheck
   /** Partitions that may have a batch to deliver, longest-waiting first. Idle partitions are never visited. */
   readonly #ready = new Set<HeldPartition>()
-  /** Partitions that may have an offset to commit. */
-  readonly #advanced = new Set<HeldPartition>()
-  /** Where partitions were at a divergence. If their commits are lost, `latest` would skip records. */
-  readonly #resumes = new Map<string, ResumedFrom>()
+  readonly #commits: CommitTracker
+  readonly #rebalancer: Rebalancer
   #failure: Error | undefined
   #claimed = false
   #runner: Pick<Runner<V, K>, 'isByKey' | 'running'> | undefined
@@ -124,6 +112,7 @@ export class Consumer<V = string, K = string> {
     this.#events = new ConsumerEvents(connection.clock, this.#reporter, settings.rebalanceTimeoutMs)
     this.#settings = settings
     this.#onClosed = onClosed
+    this.#held = new HeldPartitions(settings.groupId)
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
     this.#committer = new OffsetCommitter(connection, settings.groupId, this.#reporter, () =>
       this.#joined(),
@@ -132,7 +121,7 @@ export class Consumer<V = string, K = string> {
     this.#writes = new RecordWrites({
       tracker: connection.writes,
       reporter: this.#reporter,
-      held: this.#held,
+      held: this.#held.byKey,
       seek: ({ topic, partition }, offset) => this.seek(topic, partition, offset),
       stop: error => this.#fail(error),
     })
@@ -149,6 +138,35 @@ export class Consumer<V = string, K = string> {
     this.#body = new LoopBody(connection.clock)
     this.#closeDeadline = new CloseDeadline(connection.clock)
     this.#typed = new Map(settings.topics.map(topic => [topicName(topic), topic]))
+    this.#missingTopics = new MissingTopics(connection, [...this.#typed.keys()], this.#stop.signal)
+    const shared = {
+      held: this.#held,
+      clock: connection.clock,
+      committer: this.#committer,
+      fail: (error: Error) => this.#fail(error),
+    }
+    this.#commits = new CommitTracker({
+      ...shared,
+      settings,
+      hasRunner: () => this.#runner !== undefined,
+      onReadable: held => {
+        this.#ready.add(held)
+        this.#changed.notify()
+      },
+    })
+    this.#rebalancer = new Rebalancer({
+      ...shared,
+      events: this.#events,
+      reporter: this.#reporter,
+      writes: this.#writes,
+      commits: this.#commits,
+      autoCommit: settings.autoCommit,
+      ready: this.#ready,
+      changed: this.#changed,
+      closing: this.#stop.signal,
+      member: () => this.#member,
+      begin: held => this.#begin(held),
+    })
   }
 
   get groupId(): string {
@@ -157,14 +175,16 @@ export class Consumer<V = string, K = string> {
 
   /** The partitions currently assigned to this member. */
   get assignment(): readonly OwnedPartition[] {
-    return [...this.#held.values()]
-      .filter(({ isReplay, revoking }) => !revoking && !isReplay)
-      .map(({ topic, partition, generation }) => ({ topic, partition, generation }))
+    return this.#held.assigned.map(({ topic, partition, generation }) => ({
+      topic,
+      partition,
+      generation,
+    }))
   }
 
   /** The next offset to be delivered, or undefined if the partition is unassigned or has not started yet. */
   position(topic: TopicOrName, partition: number): number | undefined {
-    return this.#matching(topic, partition)[0]?.position
+    return this.#held.matching(topic, partition)[0]?.position
   }
 
   /**
@@ -354,7 +374,7 @@ export class Consumer<V = string, K = string> {
     this.#claim()
     this.#deadLetterPolicy.onFailure = onFailure
     // If `join` was called earlier, partitions of the dead-letter topic may already be assigned.
-    for (const held of this.#held.values())
+    for (const held of this.#held.byKey.values())
       if (this.#deadLetterPolicy.isDeadLetterTopic(held.topic)) held.stop()
     this.#runner = runner
     this.#set.onBacklog = separateSlowMembers(this.#connection.clock, () => runner.isFast)
@@ -381,7 +401,7 @@ export class Consumer<V = string, K = string> {
       | GroupBatch<unknown, unknown>
       | readonly WithTypedTopic<OffsetToCommit, 'topic'>[],
   ): Promise<void> {
-    if (target === undefined) return this.#committer.commitProcessed(this.#uncommitted())
+    if (target === undefined) return this.#committer.commitProcessed(this.#commits.uncommitted())
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
     const commits = offsets.flatMap((each): readonly OffsetCommit[] => {
       const { topic, partition, offset, metadata } = checkedOffset(
@@ -390,11 +410,11 @@ export class Consumer<V = string, K = string> {
       const origin = originOf(each)
       if (origin !== undefined) {
         origin.check()
-        return this.#withReplays(origin.commit)
+        return this.#commits.withReplays(origin.commit)
       }
-      const { generation } = this.#find(topic, partition)
+      const { generation } = this.#held.find(topic, partition)
       const commit = { topic, partition, generation, offset, ...withoutUndefined({ metadata }) }
-      return this.#withReplays(commit, true)
+      return this.#commits.withReplays(commit, true)
     })
     this.#writes.onCommitRequest(commits)
     if (commits.length > 0) await this.#committer.commit(commits)
@@ -406,11 +426,11 @@ export class Consumer<V = string, K = string> {
    * pause of a topic also applies to partitions that are assigned later.
    */
   pause(topic: TopicOrName, partition?: number): void {
-    const matching = this.#matching(topic, partition)
+    const matching = this.#held.matching(topic, partition)
     for (const held of matching) held.paused = true
     const name = unwrapTopic(topic)
     const isRead = this.#typed.has(name) || this.#settings.pattern !== undefined
-    if (partition === undefined && isRead) this.#pausedTopics.add(name)
+    if (partition === undefined && isRead) this.#rebalancer.pausedTopics.add(name)
     else if (matching.length === 0 && this.#closing === undefined) {
       const what = partition === undefined ? name : `${name}[${partition}]`
       warnOnce(
@@ -423,8 +443,8 @@ export class Consumer<V = string, K = string> {
 
   /** Resumes delivery after {@link pause}, starting with the next undelivered record. */
   resume(topic: TopicOrName, partition?: number): void {
-    this.#pausedTopics.delete(unwrapTopic(topic))
-    for (const held of this.#matching(topic, partition)) {
+    this.#rebalancer.pausedTopics.delete(unwrapTopic(topic))
+    for (const held of this.#held.matching(topic, partition)) {
       held.paused = false
       this.#ready.add(held)
       if (held.partner !== undefined) this.#ready.add(held.partner)
@@ -439,7 +459,7 @@ export class Consumer<V = string, K = string> {
    */
   seek(topic: TopicOrName, partition: number, offset: number): void {
     nonNegativeInteger('offset', offset)
-    const held = this.#find(topic, partition)
+    const held = this.#held.find(topic, partition)
     held.seek(offset)
     // A commit that is in flight would otherwise prevent the commit of a lower offset.
     this.#joined().afterCommits(() => {
@@ -457,7 +477,7 @@ export class Consumer<V = string, K = string> {
     offsets: readonly OffsetCommit[],
     send: (commit: Readonly<Record<string, unknown>>) => Promise<R>,
   ): Promise<R> {
-    const commits = offsets.flatMap(commit => this.#withReplays(commit))
+    const commits = offsets.flatMap(commit => this.#commits.withReplays(commit))
     this.#writes.onCommitRequest(commits)
     return this.#joined().withCommit(commits, send)
   }
@@ -492,12 +512,12 @@ export class Consumer<V = string, K = string> {
     this.#cancelTick?.()
     this.#stop.abort()
     this.#changed.notify()
-    for (const held of this.#held.values()) held.stop()
+    for (const held of this.#held.byKey.values()) held.stop()
     // Let running handlers, the loop body and listeners finish.
     const work = [this.#drained, this.#body.ended(hasTimeout), this.#events.settled()]
     await deadline.wait(Promise.all(work), deadline.work)
     this.#events.close()
-    const all = [...this.#held.values()]
+    const all = this.#held.all
     const reason = closedError('consumer')
     for (const held of all) held.abort.abort(reason)
     // Commit even if reading a partition failed. Partitions lost with the membership are no longer in the list.
@@ -506,7 +526,7 @@ export class Consumer<V = string, K = string> {
     await this.#member?.close(deadline)
     deadline.end()
     this.#body.end()
-    this.#held.clear()
+    this.#held.byKey.clear()
     this.#onClosed(this as unknown as Consumer<never, never>)
   }
 
@@ -526,165 +546,27 @@ export class Consumer<V = string, K = string> {
     if (this.#closing !== undefined) throw closedError('consumer')
     if (this.#member !== undefined) return
     this.#member = new GroupMember(this.#connection, this.#settings, {
-      onAssignment: assignment => this.#assign(assignment),
-      onLost: error => this.#lose([...this.#held.values()], error),
+      onAssignment: assignment => {
+        this.#rebalancer.assign(assignment)
+        void this.#missingTopics.report(this.#held)
+      },
+      onLost: error => this.#rebalancer.lose(this.#held.all, error),
       beforeCommit: offsets => this.#writes.beforeCommit(offsets),
       excluded: () => this.#deadLetterPolicy.topics,
       onCrashes: warning => this.#reporter.warn('crashed', () => warning),
-      onCommitted: offsets => {
-        for (const entry of offsets) {
-          const held = this.#held.get(partitionKey(entry))
-          if (held?.generation !== entry.generation) continue
-          held.committed = entry.offset
-          // The application may have committed an earlier offset.
-          this.#advanced.add(held)
-        }
-      },
+      onCommitted: offsets => this.#commits.onCommitted(offsets),
       onFailed: error => {
         // Abort the in-flight records, since none of them can be committed anymore.
-        this.#lose([...this.#held.values()], error)
+        this.#rebalancer.lose(this.#held.all, error)
         this.#fail(error)
       },
     })
     this.#tick()
   }
 
-  /** Reconciles the held partitions with a new assignment. */
-  #assign({ assigned, revoking, gone }: Assignment): void {
-    const named = [...assigned, ...revoking]
-    const generations = new Map(named.map(entry => [partitionKey(entry), entry.generation]))
-    const isLost = (held: HeldPartition): boolean =>
-      generations.get(partitionKey(held)) !== held.generation
-    const heldOf = (entry: OwnedPartition) => this.#held.get(partitionKey(entry)) ?? []
-    const candidates =
-      gone === undefined ? [...this.#held.values()] : [...gone, ...named].flatMap(heldOf)
-    const lost = [...new Set(candidates)].filter(isLost)
-    if (lost.length > 0)
-      this.#lose(lost, staleGeneration('the partition was reassigned to another member'))
-    const fresh: AssignedPartition[] = []
-    for (const entry of assigned) {
-      const held = this.#held.get(partitionKey(entry))
-      if (held === undefined) fresh.push(entry)
-      else if (held.revoking) held.regained = entry
-      else {
-        held.allow(entry)
-        if (held.hasBuffered) this.#ready.add(held)
-      }
-    }
-    const toRelease: OwnedPartition[] = []
-    const revoked: HeldPartition[] = []
-    for (const entry of revoking) {
-      const held = this.#held.get(partitionKey(entry))
-      if (held === undefined) toRelease.push(entry)
-      else if (held.revoking) held.regained = undefined
-      else {
-        held.revoking = true
-        revoked.push(held)
-      }
-    }
-    if (toRelease.length > 0) void this.#member?.release(toRelease)
-    this.#hold(fresh)
-    if (revoked.length > 0) void this.#revoke(revoked)
-    this.#changed.notify()
-    void this.#reportMissingTopics()
-  }
-
-  #hold(partitions: readonly AssignedPartition[]): void {
-    const nowMs = this.#connection.clock.nowMs()
-    const fresh = partitions.map(entry => {
-      const held = new HeldPartition(entry, nowMs, () => this.#onProgress(held))
-      held.isPreparing = true
-      held.paused = this.#pausedTopics.has(held.topic)
-      this.#held.set(partitionKey(entry), held)
-      const source = this.#held.get(
-        partitionKey({ ...entry, topic: replayedTopicName(entry.topic) }),
-      )
-      if (held.isReplay && source !== undefined) held.attachTo(source)
-      return held
-    })
-    this.#events.hasAssignment = true
-    const stillHeld = (): readonly HeldPartition[] => fresh.filter(held => this.#holds(held))
-    const begin = (failure?: { readonly error: unknown }): void => {
-      // The listener may have been about to seek, or to load the partitions' state.
-      if (failure !== undefined && stillHeld().length > 0) return this.#fail(failure.error as Error)
-      for (const held of fresh) {
-        held.isPreparing = false
-        this.#begin(held)
-      }
-    }
-    const listening = this.#events.rebalance('assigned', stillHeld)
-    if (listening === undefined) begin()
-    else void listening.then(begin)
-  }
-
   /** Starts reading, unless that has happened, a listener is running, or the partition has been stopped. */
   #begin(held: HeldPartition): void {
     if (!held.isStarted && !held.isPreparing) this.#read(held, held.position)
-  }
-
-  /** Reports a `waiting` status for subscribed topics that do not exist yet. */
-  async #reportMissingTopics(): Promise<void> {
-    if (this.#typed.size === 0) return
-    const held = new Set([...this.#held.values()].map(({ topic }) => topic))
-    for (const topic of this.#typed.keys()) {
-      if (held.has(topic)) this.#checkedTopics.delete(topic)
-      else if (!this.#checkedTopics.has(topic) && this.#checkedTopics.size < missingTopicsMax) {
-        this.#checkedTopics.add(topic)
-        try {
-          await this.#connection.call('describeTopic', { topic, allowStale: true, brief: true })
-        } catch (error) {
-          if (isMissingTopic(error))
-            reportMissingTopic(this.#connection, topic, error, this.#stop.signal)
-        }
-      }
-    }
-  }
-
-  /** Waits for in-flight work, commits, and releases the revoked partitions. */
-  async #revoke(revoked: readonly HeldPartition[]): Promise<void> {
-    for (const held of revoked) {
-      held.stop()
-      held.abort.abort(staleGeneration('the partition is being revoked'))
-    }
-    const writes = this.#events.has('revoked') ? this.#writes.tracker.openWindow() : undefined
-    const listening = this.#events.rebalance('revoked', () => revoked)
-    if (listening !== undefined) await listening
-    // A listener may have written the results of any records that are not committed yet.
-    for (const held of revoked) this.#writes.add(held, held.committed ?? 0, held.seekEpoch, writes)
-    await Promise.all(revoked.map(held => held.idle()))
-    await Promise.all(revoked.map(held => this.#writes.flush(held)))
-    const still = revoked.filter(held => this.#holds(held))
-    if (this.#settings.autoCommit) await this.#committer.autoCommit(still)
-    const regained: AssignedPartition[] = []
-    for (const held of still) {
-      if (!this.#holds(held)) continue
-      this.#held.delete(partitionKey(held))
-      if (held.regained !== undefined)
-        regained.push({ ...held.regained, offset: held.committed ?? held.regained.offset })
-    }
-    if (regained.length > 0 && this.#closing === undefined) this.#hold(regained)
-    // A replay partition that was assigned during the revocation continues with the regained partition.
-    for (const { key, partner } of still) {
-      const source = this.#held.get(key)
-      if (source !== undefined && partner?.isReplay && this.#holds(partner))
-        partner.attachTo(source)
-    }
-    await this.#member?.release(still.filter(held => held.regained === undefined))
-  }
-
-  #lose(lost: readonly HeldPartition[], error: LogloomError): void {
-    const { timeline } = error.details
-    if (timeline === undefined && this.#closing === undefined) void this.#reporter.onLost(lost)
-    for (const held of lost) {
-      const offset = held.committed ?? held.position
-      if (timeline !== undefined && offset !== undefined)
-        this.#resumes.set(held.key, { offset, timeline, strict: false })
-      this.#held.delete(partitionKey(held))
-      held.stop()
-      held.abort.abort(error)
-    }
-    void this.#events.rebalance('lost', () => lost)
-    this.#changed.notify()
   }
 
   #fail(error: Error): void {
@@ -710,25 +592,22 @@ export class Consumer<V = string, K = string> {
     }
     const from =
       offset ??
-      (autoOffsetReset === 'earliest' ? 'beginning' : (this.#resumes.get(held.key) ?? 'end'))
-    this.#resumes.delete(held.key)
+      (autoOffsetReset === 'earliest'
+        ? 'beginning'
+        : (this.#rebalancer.resumes.get(held.key) ?? 'end'))
+    this.#rebalancer.resumes.delete(held.key)
     const onInvalid = this.#deadLetterPolicy.forReader(held.abort, () => reader.stored)
     const reader: PartitionReader = new PartitionReader(this.#connection, held, {
       from,
       set: this.#set,
-      window: this.#window(this.#held.size),
+      window: this.#window(this.#held.byKey.size),
       settings: { ...readSettings([topic], { onInvalid, ...read }), onGap: this.#reporter.onGap },
       decoder: decoderOf(this.#typed.get(topic) ?? topic, read),
       keepsBytes: () => this.#deadLetterPolicy.needsBytes,
       onStart: start => {
         held.onStart(start)
         held.lastDeliveryMs = this.#connection.clock.nowMs()
-        this.#advanced.add(held)
-        // The broker has not stored this start. The partition's next owner might resolve `latest` to a later offset.
-        const isNeeded = this.#settings.autoCommit || autoOffsetReset === 'latest'
-        if (offset === undefined && isNeeded && held.committed === undefined)
-          this.#committer.commitStart(held, start)
-        else this.#commitAtEpochEnd(held)
+        this.#commits.onStart(held, start, offset === undefined)
       },
       onReadable: () => {
         this.#ready.add(held)
@@ -829,79 +708,9 @@ export class Consumer<V = string, K = string> {
 
   async #commitAt({ check, commit }: Origin): Promise<void> {
     check()
-    const commits = this.#withReplays(commit)
+    const commits = this.#commits.withReplays(commit)
     this.#writes.onCommitRequest(commits)
     await this.#committer.commit(commits)
-  }
-
-  #withReplays(commit: OffsetCommit, isExplicit = false): readonly OffsetCommit[] {
-    const held = this.#held.get(partitionKey(commit))
-    const replay = held?.partner
-    if (held === undefined || replay?.replayCommits === undefined) return [commit]
-    if (!isExplicit) return replay.replayCommits.translate(commit, held)
-    // A number finishes only the replays that the caller is processing.
-    const { processed = 0, position = 0, replayCommits } = replay
-    if (this.#runner !== undefined)
-      return replayCommits.translate(commit, held, processed + Number(isInHandler()))
-    if (commit.offset < (held.committed ?? 0))
-      return replayCommits.translate(commit, held, position)
-    // The group's own offset may come from a timer instead of the loop's body, which can still fail.
-    replayCommits.defer(commit, position)
-    return replayCommits.translate(commit, held, processed)
-  }
-
-  #onProgress(held: HeldPartition): void {
-    this.#advanced.add(held)
-    if (held.isIdle) this.#commitAtEpochEnd(held)
-    const deferred = held.replayCommits?.takeDeferred()
-    if (deferred !== undefined) void this.#committer.inBackground([deferred])
-    if (held.partner?.hasBuffered !== true) return
-    this.#ready.add(held.partner)
-    this.#changed.notify()
-  }
-
-  /** The partitions with an offset to commit, now or once their in-flight records have finished. */
-  #uncommitted(): readonly HeldPartition[] {
-    for (const held of this.#advanced)
-      if (!this.#holds(held) || (held.isIdle && held.uncommitted === undefined))
-        this.#advanced.delete(held)
-    return [...this.#advanced]
-  }
-
-  /** After partitions are added, the new ones wait until each old one is committed up to its epoch's end offset. */
-  #commitAtEpochEnd(held: HeldPartition): void {
-    const { topic, partition, generation, revoking } = held
-    const offset = held.epochEndOffset(!this.#settings.autoCommit)
-    if (offset === undefined || revoking || !this.#holds(held)) return
-    // A failed commit is retried on the next tick.
-    const offsets = () => [{ topic, partition, generation, offset }]
-    void this.#committer.inBackground(offsets)
-  }
-
-  /** An application that does not commit there would wait forever, and never get the topic's newer records. */
-  #checkEpochEnd(held: HeldPartition): void {
-    this.#commitAtEpochEnd(held)
-    const nowMs = this.#connection.clock.nowMs()
-    const isBlocking = held.blocksEpoch && held.epochEndOffset(true) === undefined
-    held.blockedSinceMs = isBlocking ? (held.blockedSinceMs ?? nowMs) : undefined
-    const { rebalanceTimeoutMs: limit } = this.#settings
-    if (held.blockedSinceMs === undefined || nowMs - held.blockedSinceMs <= limit) return
-    const { topic, partition } = held
-    this.#fail(
-      new LogloomError(
-        'TIMEOUT',
-        `${topic} has more partitions, which group ${this.groupId} reads once it has committed the earlier records, ` +
-          `but ${topic}[${partition}] was not committed within ${limit} ms (rebalanceTimeoutMs)`,
-        { topic, partition, limit },
-        {
-          hint: 'commit the records that you have processed, also when no more arrive, or leave autoCommit on',
-        },
-      ),
-    )
-  }
-
-  #holds(held: HeldPartition): boolean {
-    return this.#held.get(held.key) === held
   }
 
   #joined(): GroupMember {
@@ -912,48 +721,19 @@ export class Consumer<V = string, K = string> {
   /** Periodically auto-commits and checks for hung handlers and for paused and stalled partitions. */
   #tick(): void {
     const { clock } = this.#connection
-    const { autoCommit, autoCommitIntervalMs, stalledAfterMs } = this.#settings
+    const { autoCommitIntervalMs, stalledAfterMs } = this.#settings
     this.#cancelTick = clock.schedule(Math.min(autoCommitIntervalMs, stalledAfterMs), () => {
       if (this.#closing !== undefined) return
-      const due = this.#uncommitted().filter(({ revoking }) => !revoking)
-      if (autoCommit) void this.#committer.autoCommit(due)
-      else for (const held of due) this.#checkEpochEnd(held)
+      this.#commits.onTick()
       const inBody = this.#inBody === undefined ? [] : [this.#inBody]
-      this.#reporter.check(this.#runner?.running ?? inBody, this.#held.values())
+      this.#reporter.check(this.#runner?.running ?? inBody, this.#held.byKey.values())
       // The check costs requests, and its only result is an event.
-      if (this.#events.has('stalled'))
-        void this.#stallCheck.run(
-          [...this.#held.values()].filter(({ isReplay, revoking }) => !revoking && !isReplay),
-        )
+      if (this.#events.has('stalled')) void this.#stallCheck.run(this.#held.assigned)
       this.#tick()
     })
-  }
-
-  #find(given: TopicOrName, partition: number): HeldPartition {
-    const topic = unwrapTopic(given)
-    const [held] = this.#matching(topic, partition)
-    if (held !== undefined) return held
-    throw staleGeneration(
-      `this member of group ${this.groupId} is not assigned ${topic}[${partition}]`,
-      { topic, partition },
-    )
-  }
-
-  /** @throws INVALID_REQUEST for an invalid partition number, which would silently match nothing */
-  #matching(given: TopicOrName, partition: number | undefined): readonly HeldPartition[] {
-    const topic = unwrapTopic(given)
-    if (partition === undefined)
-      return [...this.#held.values()].filter(held => held.topic === topic)
-    nonNegativeInteger('partition', partition)
-    const held = this.#held.get(partitionKey({ topic, partition }))
-    return held === undefined ? [] : [held]
   }
 }
 
 function recordsOf<V, K>(item: GroupRecord<V, K> | GroupBatch<V, K>): readonly GroupRecord<V, K>[] {
   return 'records' in item ? item.records : [item]
-}
-
-function staleGeneration(message: string, details?: LogloomError['details']): LogloomError {
-  return new LogloomError('STALE_GENERATION', message, details)
 }

@@ -8,23 +8,14 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import {
-  checkTopicName,
   type HeadersInput,
   LogloomError,
   nextLoopIteration,
-  type RecordInput,
   readBatchHeader,
 } from '../../wire/index.ts'
 import { checkOptions, rejectOptions, signalOnly } from '../base/check-options.ts'
 import { closeOptions } from '../base/close-deadline.ts'
-import {
-  asLogloomError,
-  closedError,
-  isTransient,
-  notSentError,
-  notStarted,
-  partialFailure,
-} from '../base/failures.ts'
+import { asLogloomError, closedError, notStarted, partialFailure } from '../base/failures.ts'
 import { endWith, type PendingWrite } from '../base/pending-writes.ts'
 import {
   type Ack,
@@ -39,8 +30,6 @@ import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { SendTracing } from '../tracing/tracing.ts'
 import { publishAtomically } from './atomic-publish.ts'
-import { BatchSet } from './batch-set.ts'
-import { BufferPool } from './buffer-pool.ts'
 import { CommandLane } from './command-lane.ts'
 import {
   hasIdempotencyKey,
@@ -48,11 +37,6 @@ import {
   type IdempotentSenderOwner,
   pairsOf,
 } from './idempotent-sender.ts'
-import { Lane } from './lane.ts'
-import { Linger } from './linger.ts'
-import type { BatchConditions, OutgoingBatch } from './outgoing-batch.ts'
-import { PartitionLane, type PartitionLaneOwner } from './partition-lane.ts'
-import { ProduceSender } from './produce-sender.ts'
 import { ProducerIdSource } from './producer-id.ts'
 import {
   type BatchEntry,
@@ -67,11 +51,9 @@ import {
 } from './producer-options.ts'
 import { ProducerRegistry, type RegisteredProducer } from './producer-registry.ts'
 import { type Publisher, PublishMerger } from './publish-merger.ts'
+import { RecordAccumulator } from './record-accumulator.ts'
 import { copyInput, recordInput } from './record-input.ts'
-import { decodeRecalled, recallStaleBatches, repartition } from './repartition.ts'
-import { RouteCache, type RouteCacheOwner } from './route-cache.ts'
 import { SendWindow } from './send-window.ts'
-import { TopicRoute } from './topic-route.ts'
 import { UnobservedFailures } from './unobserved-failures.ts'
 import { WaitingRecord } from './waiting-record.ts'
 
@@ -93,11 +75,7 @@ export class Producer {
   readonly #settings: ProducerSettings
   readonly #ids: ProducerIdSource | undefined
   readonly #window: SendWindow
-  readonly #linger: Linger
-  readonly #sender: ProduceSender
-  readonly #routes: RouteCache
-  readonly #unsettled = new BatchSet()
-  readonly #owner: PartitionLaneOwner
+  readonly #accumulator: RecordAccumulator
   readonly #registry: ProducerRegistry
   readonly #unobserved: UnobservedFailures
   /** Closes without reporting failures, which the client does for all its producers. */
@@ -115,7 +93,6 @@ export class Producer {
   #commands: CommandLane | undefined
   #merger: PublishMerger | undefined
   #idempotentSender: IdempotentSender | undefined
-  #cancelSweep: (() => void) | undefined
   #closing: Promise<void> | undefined
   #closedBy: LogloomError | undefined
 
@@ -143,33 +120,28 @@ export class Producer {
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
     this.#registry = defaults.registry ?? new ProducerRegistry()
     this.#unobserved = new UnobservedFailures(this.#registry.unobserved)
-    const { clock, requestTimeoutMs } = connection
     const { acks, maxInflightBytes, maxBlockMs, lingerMs } = this.#settings
     this.#ids = this.#settings.idempotent
       ? new ProducerIdSource(connection, options.transactionalId)
       : undefined
-    this.#routes = new RouteCache(clock, this.#routeOwner(options.transactionalId !== undefined))
-    this.#window = new SendWindow(maxInflightBytes, maxBlockMs, clock, () =>
-      this.#releaseIfStalled(),
+    this.#window = new SendWindow(maxInflightBytes, maxBlockMs, connection.clock, () =>
+      this.#accumulator.releaseIfStalled(),
     )
-    this.#sender = new ProduceSender({
-      acks,
-      requestTimeoutMs,
-      clock,
-      autoCreate: metadata.usesAutoCreation,
-      hasAck: topic => this.#routes.get(topic)?.hasAck === true,
-      onCompleted: latencyMs => this.#linger.onCompleted(latencyMs),
-    })
-    const load = {
-      inFlight: () => this.#sender.inFlight,
-      prefersLargeBatches: () => this.#settings.codec !== 'none' || connection.wasThrottled,
-    }
     // Without acks, neither the requests in flight nor the latency are known.
     const isAdaptive = options.lingerMs === undefined && acks !== 0
-    this.#linger = new Linger(lingerMs, clock, isAdaptive ? load : undefined)
+    this.#accumulator = new RecordAccumulator({
+      connection,
+      metadata,
+      settings: this.#settings,
+      ids: this.#ids,
+      window: this.#window,
+      isTransactional: options.transactionalId !== undefined,
+      isAdaptive,
+      onRejected: (error, batch) => this.#onRejected(error, batch),
+      onIdle: () => this.#touch(),
+    })
     this.#isInternal = defaults.isInternal === true
     this.#endLinger = isAdaptive || lingerMs === 0 ? undefined : () => this.#flushSoon()
-    this.#owner = this.#laneOwner()
     this.#register()
   }
 
@@ -296,10 +268,10 @@ export class Producer {
       return
     }
     this.#stopListening = connection.onLink(link => {
-      if (link) for (const lane of this.#lanes()) lane.lane.pump()
+      if (link) this.#accumulator.pump()
       else this.#terminate(connection.closedBy as LogloomError)
     })
-    for (const { name } of this.#routes.values()) this.#metadata.retain(name)
+    this.#accumulator.resume()
     this.#touch()
   }
 
@@ -315,9 +287,7 @@ export class Producer {
   }
 
   get #isIdle(): boolean {
-    if (this.#unsettled.items.length + this.#publishing.size > 0 || this.#window.isBusy)
-      return false
-    for (const route of this.#routes.values()) if (!route.isIdle) return false
+    if (this.#publishing.size > 0 || this.#window.isBusy || !this.#accumulator.isIdle) return false
     return this.#commands?.isIdle !== false && this.#idempotentSender?.isIdle !== false
   }
 
@@ -325,7 +295,7 @@ export class Producer {
   #recycleId(): void {
     if (this.#ids?.isAnonymous !== true) return
     this.#ids.recycle()
-    for (const route of this.#routes.values()) route.lanes.length = 0
+    this.#accumulator.resetLanes()
     this.#commands?.suspend()
     this.#commands = this.#merger = undefined
   }
@@ -334,10 +304,8 @@ export class Producer {
     if (!this.#stopListening) return
     this.#stopListening()
     this.#stopListening = undefined
-    this.#cancelSweep?.()
-    this.#cancelSweep = undefined
     this.#commands?.suspend()
-    for (const { name } of this.#routes.values()) this.#metadata.release(name)
+    this.#accumulator.suspend()
     this.#registry.delete(this.#registered)
   }
 
@@ -365,29 +333,37 @@ export class Producer {
       const span = this.#tracing?.send(name, { key, value, headers: input.headers })
       span?.end(ticket.result)
       const traced = span === undefined ? input : { ...input, headers: span.headers }
+      // A serializer may have used other producers, and so have released this one.
+      this.#register()
       if (isIdempotent || this.#idempotentSender?.isIdle === false) {
-        this.#register()
         this.#idempotentSender ??= this.#newIdempotentSender()
         const ownHeaderCount = pairsOf(input.headers).length
         this.#idempotentSender.add({ topic: name, record: traced, options, ticket, ownHeaderCount })
-      } else this.#accept(name, traced, options, ticket, overhead)
+      } else this.#accumulator.add(name, traced, options, ticket, overhead)
     } catch (error) {
       const name: unknown = typeof topic === 'string' ? topic : (topic as typeof topic | null)?.name
-      this.#reject(String(name), ticket, asLogloomError(error), options.partition)
+      this.#accumulator.reject(String(name), ticket, asLogloomError(error), options.partition)
     }
   }
 
   #newIdempotentSender(): IdempotentSender {
     const reject: IdempotentSenderOwner['reject'] = ({ topic, ticket, options }, error) =>
-      this.#reject(topic, ticket, error, options.partition)
+      this.#accumulator.reject(topic, ticket, error, options.partition)
     return new IdempotentSender({
       connection: this.#connection,
       window: this.#window,
       deliveryTimeoutMs: this.#settings.deliveryTimeoutMs,
-      flushBatches: () => this.#flushBatches().finally(this.#linger.suspend()),
+      flushBatches: () => this.#accumulator.flush().finally(this.#accumulator.linger.suspend()),
       batch: queued => {
         try {
-          this.#accept(queued.topic, queued.record, queued.options, queued.ticket, sentRecordBytes)
+          this.#register()
+          this.#accumulator.add(
+            queued.topic,
+            queued.record,
+            queued.options,
+            queued.ticket,
+            sentRecordBytes,
+          )
         } catch (error) {
           reject(queued, asLogloomError(error))
         }
@@ -506,7 +482,7 @@ export class Producer {
     const bytes = new Uint8Array(batch)
     const ticket = new PendingTicket(this.#beginWrite())
     const add = (): Outcome =>
-      this.#lane(this.#routes.use(topicName(topic)), partition).addEncoded(bytes, count).outcome
+      this.#accumulator.addEncoded(topicName(topic), partition, bytes, count)
     const outcome = await this.#window.admit(add, options.signal).catch((error: unknown) => {
       ticket.endWrite(error as Error)
       throw error
@@ -529,38 +505,14 @@ export class Producer {
 
   async #flush(): Promise<void> {
     const published = [...this.#publishing]
-    const finish = this.#linger.suspend()
+    const finish = this.#accumulator.linger.suspend()
     try {
       await this.#window.drained()
       if (this.#idempotentSender) await this.#idempotentSender.drained()
-      await Promise.all([this.#flushBatches(), Promise.allSettled(published)])
+      await Promise.all([this.#accumulator.flush(), Promise.allSettled(published)])
     } finally {
       finish()
     }
-  }
-
-  async #flushBatches(): Promise<void> {
-    await Promise.all([...this.#routes.values()].map(route => route.drained()))
-    await this.#outcomes()
-  }
-
-  /** Sends lingering batches if nothing in flight would otherwise free buffer space. */
-  #releaseIfStalled(): void {
-    for (const batch of this.#unsettled.items) if (!batch.open) return
-    this.#linger.releaseAll()
-  }
-
-  /** Resolves when all current batches have settled. */
-  async #outcomes(): Promise<void> {
-    let open = this.#unsettled.items.length
-    if (open === 0) return
-    await new Promise<void>(resolve => {
-      for (const batch of this.#unsettled.items) {
-        batch.outcome.whenSettled(() => {
-          if (--open === 0) resolve()
-        })
-      }
-    })
   }
 
   /**
@@ -617,7 +569,7 @@ export class Producer {
     )
     this.#merger ??= new PublishMerger(this.#commands, this.#connection)
     // The routes keep the partition counts in the cache, from which a retry partitions the records again.
-    const routes = entries.map(({ topic }) => this.#routes.use(topic))
+    const routes = entries.map(({ topic }) => this.#accumulator.routes.use(topic))
     for (const route of routes) route.atomicRecords++
     try {
       return await publishAtomically(
@@ -630,7 +582,7 @@ export class Producer {
           codec,
           deliveryTimeoutMs,
           waits: this.#waits,
-          route: name => this.#routes.use(name),
+          route: name => this.#accumulator.routes.use(name),
         },
         entries,
         o,
@@ -651,159 +603,9 @@ export class Producer {
     this.#closedBy = error
     for (const wait of this.#waits) wait.abort(error)
     this.#unregister()
-    for (const lane of this.#lanes()) lane.closeOpen()
-    this.#linger.stop()
-    this.#routes.close()
-    this.#window.close(error)
-    for (const route of this.#routes.values()) {
-      this.#rejectPending(route, error)
-      route.progress.notify()
-    }
-    for (const lane of this.#lanes()) lane.lane.close(error)
+    this.#accumulator.close(error)
     this.#commands?.close(error)
     this.#idempotentSender?.close(error)
-  }
-
-  #accept(
-    topic: string,
-    input: RecordInput,
-    o: SendOptions,
-    ticket: PendingTicket,
-    overhead: number,
-  ): void {
-    // A serializer may have used other producers, and so have released this one.
-    this.#register()
-    const route = this.#routes.use(topic)
-    const { partition } = o
-    const expectOffset = o.expect?.offset
-    const waits = route.pending.length > 0 || route.loading !== undefined
-    if (!waits && partition !== undefined) {
-      this.#bind(ticket, this.#append(route, partition, input, { expectOffset }), overhead)
-      return
-    }
-    const partitions = waits ? undefined : this.#metadata.partitions(route.name)
-    route.partitionCount ??= partitions
-    // After partitions are added, records partitioned with the old count must go first.
-    if (partitions !== undefined && route.partitionCount === partitions) {
-      this.#bind(
-        ticket,
-        this.#assignPartition(route, input, { expectOffset, partitions }),
-        overhead,
-      )
-      return
-    }
-    const bytes = (input.key?.length ?? 0) + (input.value?.length ?? 0) + Math.max(64, overhead)
-    const deadlineMs = this.#owner.deadlineMs()
-    this.#window.reserve(bytes)
-    const record = copyInput(input)
-    route.pending.push({ record, partition, expectOffset, ticket, bytes, overhead, deadlineMs })
-    route.loading ??= this.#load(route)
-    this.#armSweep()
-  }
-
-  /** Binds a ticket to its record, which is the last one in `batch`. */
-  #bind(ticket: PendingTicket, batch: OutgoingBatch, overhead: number): void {
-    ticket.bind(batch.outcome, batch.count - 1)
-    batch.countedBytes += overhead
-    this.#window.reserve(overhead)
-  }
-
-  /** Loads the partition count, repartitions records that used another count, then batches the pending records. */
-  async #load(route: TopicRoute): Promise<void> {
-    try {
-      const { name, lanes } = route
-      const partitions = await this.#awaitStaleBatches(route)
-      if (partitions === undefined) return
-      const recalled = await decodeRecalled(lanes)
-      if (this.#closedBy) return
-      route.loading = undefined
-      route.partitionCount = partitions
-      repartition(
-        lanes,
-        recalled,
-        (record, deadlineMs) => this.#assignPartition(route, record, { partitions, deadlineMs }),
-        ({ route: { partition } }, cause) => {
-          const error = asLogloomError(cause)
-          this.#onRejected(error, { topic: name, partition, count: 1 })
-          return error
-        },
-      )
-      this.#assignPending(route, partitions)
-    } catch (cause) {
-      route.loading = undefined
-      const error = asLogloomError(cause)
-      // The lookup timed out, but later records may have time left.
-      if (isTransient(error) && !this.#closedBy) {
-        this.#expirePending(route, this.#connection.clock.nowMs(), error)
-        if (route.hasWaiting) route.loading = this.#load(route)
-      } else this.#rejectPending(route, error)
-    }
-  }
-
-  /** Resolves with the partition count once no batch that used another count is in flight. Undefined after close. */
-  async #awaitStaleBatches(route: TopicRoute): Promise<number | undefined> {
-    const { deliveryTimeoutMs: timeoutMs } = this.#settings
-    for (;;) {
-      const partitions = await this.#metadata.loadOrCreate(route.name, { timeoutMs })
-      if (this.#closedBy) return undefined
-      if (!recallStaleBatches(route.lanes, partitions)) return partitions
-      await route.progress.wait()
-    }
-  }
-
-  #assignPending(route: TopicRoute, partitions: number): void {
-    const pending = route.pending
-    route.pending = []
-    let held = 0
-    for (const { record, partition, expectOffset, ticket, bytes, overhead } of pending) {
-      try {
-        const batch =
-          partition === undefined
-            ? this.#assignPartition(route, record, { expectOffset, partitions })
-            : this.#append(route, partition, record, { expectOffset })
-        this.#bind(ticket, batch, overhead)
-      } catch (error) {
-        this.#reject(route.name, ticket, asLogloomError(error), partition)
-      }
-      held += bytes
-    }
-    route.dequeued(pending)
-    // Release last, so that records waiting for buffer space are ordered after the pending ones.
-    this.#window.release(held)
-  }
-
-  /** Appends a record to the partition chosen by the partitioner, and returns its batch. */
-  #assignPartition(
-    route: TopicRoute,
-    record: RecordInput,
-    conditions: BatchConditions & { readonly partitions: number },
-  ): OutgoingBatch {
-    return this.#append(route, route.choose(record, conditions.partitions), record, conditions)
-  }
-
-  #append(
-    route: TopicRoute,
-    partition: number,
-    record: RecordInput,
-    conditions: BatchConditions,
-  ): OutgoingBatch {
-    const lane = this.#lane(route, partition)
-    return conditions.expectOffset === undefined
-      ? lane.add(record, conditions)
-      : lane.addAlone(record, conditions)
-  }
-
-  /** Rejects a record that is not in a batch. */
-  #reject(
-    topic: string,
-    ticket: PendingTicket,
-    error: LogloomError,
-    partition: number | undefined,
-  ): void {
-    const outcome = new Outcome()
-    outcome.fail(error)
-    ticket.bind(outcome, 0)
-    this.#onRejected(error, { topic, partition: partition ?? -1, count: 1 })
   }
 
   #onRejected(error: LogloomError, batch: RejectedBatch): void {
@@ -813,163 +615,6 @@ export class Producer {
       // The exception must not interrupt the handling of a batch, and the callback has not handled the failure.
       this.#unobserved.add(error, batch.count)
     }
-  }
-
-  #rejectPending(route: TopicRoute, error: LogloomError): void {
-    for (const lane of route.lanes)
-      for (const batch of lane?.recalled.splice(0) ?? []) batch.fail(error)
-    const pending = route.pending
-    route.pending = []
-    for (const { ticket, bytes, partition } of pending) {
-      this.#reject(route.name, ticket, error, partition)
-      this.#window.release(bytes)
-    }
-    route.dequeued(pending)
-  }
-
-  #routeOwner(isTransactional: boolean): RouteCacheOwner {
-    return {
-      create: name => {
-        checkTopicName(name)
-        if (this.#stopListening) this.#metadata.retain(name)
-        return new TopicRoute(name, this.#settings.partitioner, this.#connection.clock.random())
-      },
-      // With a transactional ID, a new producer ID would fence this producer's other lanes, or its successor.
-      canEvict: route => !isTransactional || route.lanes.length === 0,
-      onEvicted: route => {
-        // A new lane starts at sequence 0. With the old ID, the broker would take its first batch for a duplicate.
-        if (route.lanes.length > 0) this.#ids?.rotate()
-        if (this.#stopListening) this.#metadata.release(route.name)
-      },
-    }
-  }
-
-  #lane(route: TopicRoute, partition: number): PartitionLane {
-    let lane = route.lanes[partition]
-    if (!lane) {
-      if (!Number.isSafeInteger(partition) || partition < 0) {
-        const message = `partition ${String(partition)} of ${route.name}: partitions are numbered from 0`
-        throw new LogloomError('UNKNOWN_PARTITION', message)
-      }
-      const { acks } = this.#settings
-      const key = { topic: route.name, partition, acks, sender: this.#sender }
-      const sequenced = new Lane(this.#connection, this.#ids, `${route.name}-${partition}`)
-      lane = new PartitionLane(key, sequenced, this.#owner)
-      route.lanes[partition] = lane
-    }
-    return lane
-  }
-
-  *#lanes(): Generator<PartitionLane> {
-    for (const route of this.#routes.values()) {
-      for (const lane of route.lanes) if (lane) yield lane
-    }
-  }
-
-  #laneOwner(): PartitionLaneOwner {
-    const { acks, batchSize, codec, deliveryTimeoutMs, maxRequestSize } = this.#settings
-    const { clock } = this.#connection
-    return {
-      batchSize,
-      codec,
-      buffers: new BufferPool(),
-      // Without acks, the broker's rejection would go unnoticed.
-      batchBytesMax: topic =>
-        Math.min(
-          maxRequestSize,
-          acks === 0
-            ? Math.max(this.#metadata.batchBytesMax(topic), this.#metadata.defaultBatchBytesMax)
-            : this.#metadata.anyBatchBytesMax,
-        ),
-      topicBytesMax: topic => this.#metadata.batchBytesMax(topic),
-      deadlineMs: () => clock.nowMs() + deliveryTimeoutMs,
-      wallMs: () => clock.wallMs(),
-      opened: (lane, batch) => {
-        this.#unsettled.add(batch)
-        if (lane.open === batch) this.#linger.add(lane, batch)
-        this.#armSweep()
-      },
-      closed: lane => {
-        const { topic, partition } = lane.route
-        const partitions = this.#metadata.partitions(topic)
-        if (partitions !== undefined) this.#routes.get(topic)?.advanceSticky(partition, partitions)
-      },
-      reserve: bytes => this.#window.reserve(bytes),
-      settled: batch => {
-        this.#unsettled.delete(batch)
-        const { error } = batch.outcome
-        if (error) {
-          const { topic, partition } = batch.route
-          this.#metadata.updateFromError(topic, error)
-          this.#onRejected(error, { topic, partition, count: batch.count })
-        }
-        const route = this.#routes.get(batch.route.topic)
-        if (route && batch.outcome.first) route.hasAck = true
-        this.#window.release(batch.countedBytes)
-        route?.progress.notify()
-        if (this.#unsettled.items.length === 0) this.#touch()
-      },
-      tooLarge: ({ route: { topic } }, error) => this.#metadata.updateFromError(topic, error),
-      recalled: ({ route: { topic } }, error) => {
-        this.#metadata.updateFromError(topic, error)
-        const route = this.#routes.use(topic)
-        const partitions = this.#metadata.partitions(topic)
-        // Recall immediately, so that later records cannot overtake these.
-        if (partitions !== undefined) recallStaleBatches(route.lanes, partitions)
-        route.loading ??= this.#load(route)
-        route.progress.notify()
-        this.#armSweep()
-      },
-    }
-  }
-
-  /** One timer enforces all delivery timeouts. It runs only while records are outstanding. */
-  #armSweep(): void {
-    if (this.#cancelSweep || this.#closedBy) return
-    const { clock } = this.#connection
-    const periodMs = Math.min(1000, Math.max(5, this.#settings.deliveryTimeoutMs / 20))
-    this.#cancelSweep = clock.schedule(periodMs, () => {
-      this.#cancelSweep = undefined
-      const nowMs = clock.nowMs()
-      for (const lane of this.#lanes()) {
-        // Records share their batch's deadline, so close the batch after a tenth of the timeout.
-        const leftMs = (lane.open?.deadlineMs ?? Number.POSITIVE_INFINITY) - nowMs
-        if (lane.isOverdue && leftMs < 0.9 * this.#settings.deliveryTimeoutMs) lane.closeOpen()
-        if (!lane.lane.idle) lane.lane.expire(nowMs)
-        lane.recalled = lane.recalled.filter(batch => !this.#failIfExpired(batch, nowMs))
-      }
-      let waiting = this.#unsettled.items.length
-      for (const route of this.#routes.values()) {
-        this.#expirePending(route, nowMs)
-        waiting += route.pending.length
-      }
-      if (waiting > 0) this.#armSweep()
-      else this.#touch()
-    })
-  }
-
-  /** Fails a recalled batch if its deadline has passed. */
-  #failIfExpired(batch: OutgoingBatch, nowMs: number): boolean {
-    const { deadlineMs, route } = batch
-    if (deadlineMs > nowMs) return false
-    const message = `${route.topic}: not written before the delivery timeout, because partitions were added`
-    const { lastError, link } = this.#connection
-    batch.fail(notSentError(message, lastError, link !== undefined))
-    return true
-  }
-
-  /** `cause` is the error from the partition lookup, if any. */
-  #expirePending(route: TopicRoute, nowMs: number, cause?: LogloomError): void {
-    const due = route.pending.findIndex(({ deadlineMs }) => deadlineMs > nowMs)
-    const expired = route.pending.splice(0, due < 0 ? route.pending.length : due)
-    for (const { ticket, bytes, partition } of expired) {
-      const message = `timed out while looking up the partitions of ${route.name}`
-      const { lastError, link } = this.#connection
-      const error = cause ?? notSentError(message, lastError, link !== undefined)
-      this.#reject(route.name, ticket, error, partition)
-      this.#window.release(bytes)
-    }
-    route.dequeued(expired)
   }
 }
 

@@ -3,7 +3,7 @@
 // Areas: broker/gateway, broker/applications/jobs
 
 import { beforeEach, expect, it } from 'vitest'
-import { adminOptions } from '../../client/admin/admin-calls.ts'
+import { adminOptions } from '../../client/admin/admin-options.ts'
 import type { Client, DryRunOption } from '../../client/index.ts'
 import { httpUrl } from '../support/metrics-page.ts'
 import { useMemoryBroker } from './memory-broker.ts'

@@ -49,7 +49,7 @@ it('links each name to the file that defines it', () => {
 it.each([
   ['a misspelled method', '[`Producer.sen`](../../client/producer/producer.ts)'],
   ['a misspelled class', '[`Produce.send`](../../client/producer/producer.ts)'],
-  ['a private method without its #', '[`Producer.accept`](../../client/producer/producer.ts)'],
+  ['a private method without its #', '[`Producer.register`](../../client/producer/producer.ts)'],
   ['a method that is only called', '[`Producer.pump`](../../client/producer/producer.ts)'],
   ['a method of another class in the file', '[`Link.route`](../../client/connection/link.ts)'],
   ['a function that is only imported', '[`proposeBatches`](../../broker/service/write/produce.ts)'],

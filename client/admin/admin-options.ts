@@ -1,7 +1,5 @@
-// The options common to all admin calls, and the ways in which those calls are sent.
+// The options of the admin calls, and their checks.
 
-import type { Frame } from '../../wire/index.ts'
-import type { Responses } from '../../wire/responses/responses.ts'
 import {
   checkOptions,
   type DryRunOption,
@@ -19,12 +17,6 @@ export interface AdminOptions {
 
 /** Options of the admin calls that delete something. */
 export interface DestructiveOptions extends AdminOptions, DryRunOption {}
-
-/** How {@link Admin} sends requests. `query` is retried freely, and `mutate` takes effect at most once. */
-export interface AdminCalls {
-  query<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
-  mutate<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
-}
 
 const dryRun = { dryRun: trueOrFalse }
 const creation = { config: true, ifNotExists: trueOrFalse } as const
