@@ -7,7 +7,7 @@
 
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
+import { build } from 'rolldown'
 
 for (const [folder, entry] of [
   ['reader', 'kafka-batch-parser.js'],
@@ -17,14 +17,12 @@ for (const [folder, entry] of [
   const outdir = `${source}/browser`
   rmSync(outdir, { recursive: true, force: true })
   await build({
-    entryPoints: [`${source}/${entry}`],
-    outdir,
-    bundle: true,
-    splitting: true,
-    format: 'esm',
+    input: `${source}/${entry}`,
     platform: 'browser',
+    tsconfig: false,
     external: ['fzstd', '#kafka-parser'],
-    target: 'es2023',
-    logLevel: 'warning',
+    // The entry may export more for its chunks, instead of sharing a further chunk with them.
+    preserveEntrySignatures: 'allow-extension',
+    output: { dir: outdir, comments: { jsdoc: false } },
   })
 }

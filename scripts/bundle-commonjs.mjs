@@ -6,7 +6,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
+import { build } from 'rolldown'
 
 const dist = fileURLToPath(new URL('../dist', import.meta.url))
 const msgpackrLicense = readFileSync(`${dist}/../node_modules/msgpackr/LICENSE`, 'utf8')
@@ -20,37 +20,40 @@ const Uint8Array = Object.getPrototypeOf(Buffer)
 URL.canParse ??= require('node:url').URL.canParse
 AbortSignal.prototype.throwIfAborted ??= function () { if (this.aborted) throw this.reason };`
 
-/** That environment also resolves `ws` to its stub for browsers. */
-const nodeWs = {
-  name: 'node-ws',
-  setup(bundler) {
-    bundler.onResolve({ filter: /^ws$/ }, ({ path }) => ({ path, namespace: 'node-ws' }))
-    bundler.onLoad({ filter: /^ws$/, namespace: 'node-ws' }, () => ({
-      contents:
-        "module.exports = require(require.resolve('ws/package.json').replace(/package.json$/, 'index.js'))",
-    }))
-  },
+const virtualModules = {
+  // The hooks share modules with the SDK, and only they need React.
+  sdk: `exports.client = () => require(${JSON.stringify(`${dist}/client/index.js`)})
+    exports.react = () => require(${JSON.stringify(`${dist}/client/react/index.js`)})`,
+  // That environment also resolves `ws` to its stub for browsers.
+  ws: "module.exports = require(require.resolve('ws/package.json').replace(/package.json$/, 'index.js'))",
 }
 
-// The hooks share modules with the SDK, and only they need React. Without splitting, no `import()` remains.
 await build({
-  stdin: {
-    contents:
-      "exports.client = () => require('./index.js'); exports.react = () => require('./react/index.js')",
-    resolveDir: `${dist}/client`,
-  },
-  outfile: `${dist}/commonjs/sdk.cjs`,
-  bundle: true,
-  format: 'cjs',
+  input: 'sdk',
   platform: 'node',
+  tsconfig: false,
   // Without `module`, so that `ws` stays a dependency.
-  conditions: [],
-  external: ['fzstd', 'react', 'ws/package.json'],
-  plugins: [nodeWs],
-  define: { 'import.meta.url': '__filename' },
-  banner: { js: banner },
-  target: 'node26',
-  logLevel: 'warning',
+  resolve: { conditionNames: ['node', 'import'] },
+  external: ['fzstd', 'react'],
+  plugins: [
+    {
+      name: 'virtual-modules',
+      resolveId: id => (Object.hasOwn(virtualModules, id) ? `\0${id}.cjs` : undefined),
+      load: id => virtualModules[/^\0(\w+)\.cjs$/.exec(id)?.[1]],
+    },
+  ],
+  transform: { define: { 'import.meta.url': '__filename' } },
+  checks: { moduleLevelDirective: false, ineffectiveDynamicImport: false, pluginTimings: false },
+  output: {
+    file: `${dist}/commonjs/sdk.cjs`,
+    format: 'cjs',
+    // Jest supports `import()` only with a flag.
+    codeSplitting: false,
+    dynamicImportInCjs: false,
+    keepNames: true,
+    comments: { jsdoc: false },
+    postBanner: banner,
+  },
 })
 
 writeEntryPoint('client', 'client', "require('./sdk.cjs').client()")

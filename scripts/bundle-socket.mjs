@@ -8,39 +8,38 @@ import { readFileSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
+import { build } from 'rolldown'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const entry = join(root, 'dist/wire/transport/socket.node.js')
 const license = readFileSync(`${root}node_modules/ws/LICENSE`, 'utf8')
 
-const onlyWs = {
-  name: 'only-ws',
-  setup(bundler) {
-    bundler.onResolve({ filter: /./ }, ({ path, importer, kind }) => {
-      if (path.startsWith('node:') || (importer === entry && path !== 'ws'))
-        return { external: true }
-      const isBuiltin = kind === 'require-call' && builtinModules.includes(path)
-      return isBuiltin ? { path, namespace: 'builtin' } : undefined
-    })
-    bundler.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
-      contents: `import builtin from 'node:${path}'; module.exports = builtin`,
-    }))
+/** Turns each `require` of a built-in module into an import with `node:`, which no bundler takes for a package. */
+const importBuiltins = {
+  name: 'import-builtins',
+  resolveId: id => (builtinModules.includes(id) ? `\0builtin:${id}` : undefined),
+  load(id) {
+    const [, name] = id.split('\0builtin:')
+    return name && `import builtin from 'node:${name}'; module.exports = builtin`
   },
 }
 
 await build({
-  entryPoints: [entry],
-  outfile: entry.replace(/node\.js$/, 'bundled.js'),
-  absWorkingDir: root,
-  bundle: true,
-  format: 'esm',
+  input: entry,
+  cwd: root,
   platform: 'node',
-  plugins: [onlyWs],
+  tsconfig: false,
+  external: (id, importer) => importer === entry && id.startsWith('.'),
+  plugins: [importBuiltins],
   // Removes the code that loads the addons.
-  define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
-  minifySyntax: true,
-  banner: { js: `/*! Contains ws:\n\n${license}*/` },
-  target: 'node26',
-  logLevel: 'warning',
+  transform: {
+    define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
+  },
+  output: {
+    file: entry.replace(/node\.js$/, 'bundled.js'),
+    banner: `/*! Contains ws:\n\n${license}*/`,
+    comments: { jsdoc: false },
+    // Its unused import of `createRequire` would collide with the banner of an application's ESM bundle.
+    polyfillRequire: false,
+  },
 })

@@ -1,5 +1,5 @@
 // Writes dist/broker/bundle/, from which Node loads the package's entry points and the CLI (docs/internals/design/package.md).
-// Run by `npm run build`. With `--if-stale`, it keeps a bundle that has the compiler's latest output.
+// Run by `npm run build`. It keeps a bundle that has the compiler's latest output.
 
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -27,7 +27,7 @@ if (isCheckout && require('./inputs.cjs').isBundleStale(__dirname))
 const root = fileURLToPath(new URL('../', import.meta.url))
 const dir = join(root, 'dist/broker/bundle')
 
-if (!process.argv.includes('--if-stale') || isBundleStale(dir)) {
+if (isBundleStale(dir)) {
   const { bundleForNode } = await import('./node-bundler.mjs')
   const inputs = readInputs(dir)
   await bundleForNode({ root, dir, entryPoints, programs, preamble: "import './check.cjs'\n" })

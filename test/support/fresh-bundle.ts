@@ -6,5 +6,5 @@ import { rootDirectory } from '../repo/sources.ts'
 
 /** Vitest's global setup: bundles the compiled modules if they have changed. */
 export function setup(): void {
-  execFileSync(process.execPath, [join(rootDirectory, 'scripts/bundle.mjs'), '--if-stale'])
+  execFileSync(process.execPath, [join(rootDirectory, 'scripts/bundle.mjs')])
 }

@@ -4,9 +4,10 @@
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { build, transform } from 'esbuild'
+import { build } from 'rolldown'
+import { transform } from 'rolldown/utils'
 import type { PlantedBug } from './bugs.ts'
 
 export type Substitution = Pick<PlantedBug, 'name' | 'file' | 'find' | 'replace'>
@@ -43,31 +44,29 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
   const changed = bug === undefined ? undefined : await mutate(bug)
   let planted = 0
   await build({
-    entryPoints: [join(root, 'test/simulation/run.ts')],
-    outfile,
-    bundle: true,
+    input: join(root, 'test/simulation/run.ts'),
     platform: 'node',
-    format: 'esm',
-    target: 'node26',
-    packages: 'external',
-    alias: {
-      '#hints': join(root, 'wire/hints/all-hints.ts'),
-      '#platform': join(root, 'wire/transport/platform.node.ts'),
-      '#socket': join(root, 'wire/transport/socket.node.ts'),
+    tsconfig: false,
+    external: id => !(/^[.#]/.test(id) || isAbsolute(id)),
+    resolve: {
+      alias: {
+        '#hints': join(root, 'wire/hints/all-hints.ts'),
+        '#platform': join(root, 'wire/transport/platform.node.ts'),
+        '#socket': join(root, 'wire/transport/socket.node.ts'),
+      },
     },
-    logLevel: 'error',
+    logLevel: 'silent',
     plugins: [
       {
         name: 'plant',
-        setup(plugin) {
-          plugin.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-            if (bug === undefined || path !== join(root, bug.file)) return undefined
-            planted++
-            return { contents: changed as string, loader: 'ts' as const }
-          })
+        load(path) {
+          if (bug === undefined || path !== join(root, bug.file)) return undefined
+          planted++
+          return changed
         },
       },
     ],
+    output: { file: outfile, codeSplitting: false, keepNames: true },
   })
   if (bug !== undefined && planted === 0)
     throw new Error(`${bug.name}: the simulation does not load ${bug.file}`)
@@ -91,7 +90,8 @@ export async function programWith(
     [urlOf('dist/broker/bundle/cli.js')]: "export * from '../cli/main.js'",
   }
   for (const bug of bugs) {
-    const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node26' })
+    const { code, errors } = await transform(bug.file, await mutate(bug), { tsconfig: false })
+    if (errors.length > 0) throw new AggregateError(errors, `${bug.name} does not compile`)
     const url = urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)
     sources[url] = code.replaceAll(/(from "\.[^"]+)\.ts"/g, '$1.js"')
   }

@@ -9,7 +9,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { build, type Plugin } from 'esbuild'
+import { build, type Plugin } from 'rolldown'
 import { nodeFlags } from '../../../../broker/cli/start/node-flags.ts'
 import { createDirectory, removeDirectorySync } from '../../temp-directory.ts'
 
@@ -33,26 +33,29 @@ export const setup = (): Promise<() => void> => bundleCli(process.env)
 
 /** Builds the bundle, and puts its path in `env`. @returns the teardown function */
 export async function bundleCli(env: NodeJS.ProcessEnv): Promise<() => void> {
-  execFileSync(process.execPath, [join(root, 'scripts/bundle.mjs'), '--if-stale'])
+  execFileSync(process.execPath, [join(root, 'scripts/bundle.mjs')])
   // The tests report a missing build themselves.
   if (!existsSync(main)) return () => {}
   const folder = createDirectory()
   const modules = join(folder, 'modules.js')
   const command = join(folder, 'logloom.cjs')
   await build({
-    entryPoints: [main],
-    outfile: modules,
-    bundle: true,
+    input: main,
     platform: 'node',
-    format: 'cjs',
+    tsconfig: false,
     external,
-    ignoreAnnotations: true,
-    // Cached code cannot use dynamic import.
-    supported: { 'dynamic-import': false },
     plugins: [ownUrls],
-    banner: { js: '(function (module, require) { "use strict";' },
-    footer: { js: '})' },
-    logLevel: 'warning',
+    checks: { ineffectiveDynamicImport: false, pluginTimings: false },
+    output: {
+      file: modules,
+      format: 'cjs',
+      // Cached code cannot use dynamic import.
+      codeSplitting: false,
+      dynamicImportInCjs: false,
+      keepNames: true,
+      postBanner: '(function (module, require) { "use strict"; const { exports } = module;',
+      postFooter: '})',
+    },
   })
   const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst bundle = ')
   if (head === undefined || tail === undefined) throw new Error(`${launcher} has changed`)
@@ -64,11 +67,11 @@ export async function bundleCli(env: NodeJS.ProcessEnv): Promise<() => void> {
 
 const ownUrls: Plugin = {
   name: 'own URLs',
-  setup: building => {
-    building.onLoad({ filter: /\/dist\/.*\.js$/ }, ({ path }) => {
-      const url = JSON.stringify(pathToFileURL(path).href)
-      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) }
-    })
+  load: path => {
+    if (!/\/dist\/.*\.js$/.test(path)) return undefined
+    const url = JSON.stringify(pathToFileURL(path).href)
+    const code = readFileSync(path, 'utf8').replaceAll('import.meta.url', url)
+    return { code, moduleSideEffects: true }
   },
 }
 
