@@ -90,7 +90,7 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
     releasePartitions: { partitions: [{ partition: 0, topic, generation: 0 }] },
     commitOffsets: { group: scratch.group, memberId: undefined },
     reportFailures: { failures: [{ ...location, kind: 'retried', count: 1 }] },
-    resetOffsets: { to: 'end' },
+    resetOffsets: { to: 'end', offsets: undefined },
     shareAcknowledge: { records: [{ ...location, type: 'release' }] },
     leaveShareGroup: { except: [location] },
     openPastSnapshot: { asOf: { position: lsn } },
