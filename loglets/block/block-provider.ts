@@ -112,6 +112,12 @@ export class BlockLogletProvider<T> implements LogletProvider, InspectableProvid
     }
   }
 
+  /** Returns the memory of its caches to the pool. Close its loglets first. */
+  close(): void {
+    this.cache.close()
+    this.ring.clear()
+  }
+
   validate(params: LogletParams): void {
     this.options.parse(addressOf(params))
     const [option] = Object.keys(params.options)

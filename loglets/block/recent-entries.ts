@@ -38,7 +38,7 @@ export class EntryRing {
 
   constructor(bytesMax: number, pool: CachePool) {
     this.bytesMax = Math.min(bytesMax, Math.floor(pool.bytesMax * poolShareMax))
-    this.account = pool.open('entries', () => this.release())
+    this.account = pool.open('entries', () => this.clear())
   }
 
   /** Copies the entry and adds it to `slot.index`, unless it is larger than the ring or memory is short. */
@@ -67,6 +67,13 @@ export class EntryRing {
     return (this.buffer as Uint8Array).subarray(from, from + length)
   }
 
+  /** Returns the buffer to the pool. */
+  clear(): void {
+    this.evictBelow(Infinity)
+    this.buffer = undefined
+    this.account.add(-this.account.bytes)
+  }
+
   private allocate(): Uint8Array | undefined {
     const { account, bytesMax } = this
     if (!account.hasCapacity(bytesMax)) return undefined
@@ -74,12 +81,6 @@ export class EntryRing {
     account.add(bytesMax)
     this.buffer = new Uint8Array(bytesMax)
     return this.buffer
-  }
-
-  private release(): void {
-    this.evictBelow(Infinity)
-    this.buffer = undefined
-    this.account.add(-this.bytesMax)
   }
 
   private evictBelow(start: number): void {

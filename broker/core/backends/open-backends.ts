@@ -1,6 +1,7 @@
 // Sets up the external storage backends (ZooKeeper, etcd, S3, Kafka) with this broker's credentials.
 
 import type { Engines } from '../../../loglets/backends.ts'
+import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import type { Sequencing } from '../../../loglets/block/sequencing.ts'
 import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { LogletProvider } from '../../../loglets/contract.ts'
@@ -78,6 +79,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     s3,
   ]
   const monitored = [...builtIn, ...(options.moduleMonitors ?? [])]
+  const providers: LogletProvider[] = []
   return {
     registers: merged(
       builtIn.flatMap(({ metastore }) => metastore ?? []),
@@ -85,6 +87,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     ),
     createLogletProviders: sequencing => {
       const own = builtIn.map(backend => backend.createLogletProvider(sequencing, caches))
+      providers.push(...own)
       const others = custom?.loglets.map(provider => inheritProperties(provider, own))
       return merged(own, others)
     },
@@ -105,6 +108,8 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     quotaStore: s3.quotaStore,
     close: async () => {
       await Promise.all(builtIn.map(backend => backend.close()))
+      for (const provider of providers)
+        if (provider instanceof BlockLogletProvider) provider.close()
     },
   }
 }

@@ -35,7 +35,11 @@ class RoundTripStore extends SimBlockStore {
   }
 }
 
-const providerOf = (store: RoundTripStore, cacheBytesMax = 64 * mib): BlockLogletProvider<string> =>
+const providerOf = (
+  store: RoundTripStore,
+  cacheBytesMax = 64 * mib,
+  caches = new CachePool(),
+): BlockLogletProvider<string> =>
   new BlockLogletProvider({
     kind: 'blocks',
     scope: 'cluster',
@@ -44,6 +48,7 @@ const providerOf = (store: RoundTripStore, cacheBytesMax = 64 * mib): BlockLogle
     clock: nodeClock,
     random: nodeRandom,
     cacheBytesMax,
+    caches,
   })
 
 /** A sealed loglet whose entries are filled with the low byte of their position. */
@@ -148,3 +153,18 @@ it('counts the overhead of tiny parts toward the size of the cache', () => {
   for (let i = 0; i < 1000; i++) cache.put(String(i), Uint8Array.of(1))
   expect([cache.has('0'), cache.has('999')]).toEqual([false, true])
 })
+
+it.each([0, 64 * mib])(
+  'reads with a pool of %i bytes, and returns them when it closes',
+  async bytes => {
+    const pool = new CachePool(bytes)
+    const provider = providerOf(await write(4, 4, 100_000), undefined, pool)
+    const loglet = await provider.open(id, params)
+    await loglet.checkTail()
+    await readRange(loglet, 0, 16)
+    expect(pool.bytes > 0).toBe(bytes > 0)
+    await loglet.close()
+    provider.close()
+    expect(pool.bytes).toBe(0)
+  },
+)
