@@ -1,6 +1,24 @@
 // The intended differences between the last release's programs and this build. Each needs a line in the changelog.
 
-import type { AcceptedDifference } from './results.ts'
+import type { AcceptedDifference, Check } from './results.ts'
+
+const brokerInternals =
+  'Broker resolveSettings RunningLogServer Settings settingsTable startLogServer StartLogServerOptions'
+const logInternals = `
+  Acceptor AcceptorOptions AppendError Chain ChainConflictError ChainInvalidError Clock decodeChain Disk DiskFile
+  encodeChain extend FileLogletProvider FileLogletProviderOptions FileMetaStore FileMetaStoreOptions firstChain
+  formatSpec headPrefixBytes Hole isStriped lastSegment LeafSpec leavesOf LogletRegistry LogletSpec
+  LogletStalledError Lsn lsn LsnItem LsnSlice MemoryLogletOptions MemoryLogletProvider MemoryMetaStore MetaStore
+  MetaStoreCorruptError MetaStoreProvider MetaStoreUnavailableError modify nodeClock nodeDisk nodeRandom Note
+  NoteStore parseSpec PaxosMetaStore PaxosMetaStoreOptions Random ReconfigureResult Segment segmentAt
+  segmentByIndex startOf StripedLoglet StripedPorts StripedSpec stripesMax truncate validate VirtualLog
+  VirtualLogEvent VirtualLogOptions writeHeadPrefix WriteResult`
+
+const notExported = (specifier: string, names: string): readonly Check[] =>
+  names
+    .trim()
+    .split(/\s+/)
+    .map(name => [`exports: ${specifier} ${name}`, 'it is not exported'])
 
 export const acceptedDifferences: readonly AcceptedDifference[] = [
   {
@@ -8,11 +26,17 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     checks: [['exports: logloom/client Job', 'a symbol was removed']],
   },
   {
-    reason:
-      'They take the state of a group, which the manual does not show, and only the broker can make.',
+    reason: 'The manual does not show them.',
     checks: [
-      ['exports: logloom Broker', 'expiredUnread is not assignable'],
-      ['exports: logloom Broker', 'shareLag is not assignable'],
+      ...notExported('logloom', brokerInternals),
+      ...notExported('logloom/loglets', logInternals),
+    ],
+  },
+  {
+    reason: 'The manual does not show its values `beginning` and `end`.',
+    checks: [
+      ['exports: logloom/client ConsumerOptions', 'autoOffsetReset rejects old values'],
+      ['exports: logloom/client QueueOptions', 'autoOffsetReset rejects old values'],
     ],
   },
   {

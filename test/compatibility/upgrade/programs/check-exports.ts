@@ -32,7 +32,8 @@ export function checkExports(folders: Folders): readonly Result[] {
     const failures = diagnostics
       .filter(({ file }) => file === files[i])
       .flatMap(({ message }) => parseBreaks(message))
-    return toResults(`exports: ${specifier} ${name}`, failures)
+    const isMissing = failures.some(failure => failure.includes('has no exported member'))
+    return toResults(`exports: ${specifier} ${name}`, isMissing ? ['it is not exported'] : failures)
   })
 }
 
