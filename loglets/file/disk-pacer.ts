@@ -1,6 +1,6 @@
 // Paces the background work on one disk: sorting, repair and cleaning. While clients write, their steps together take a
-// third of the time. Unlike a byte rate, this needs no setting: on a slower or busier disk, link or CPU, each step takes
-// longer and so does the pause after it.
+// third of the time. Unlike a byte rate, this needs no setting: on a slower or busier disk, link or CPU, each step
+// takes longer and so does the pause after it.
 //
 //   sorting   ▓▓····▓▓·······▓▓·······▓▓····▓▓
 //   repair          ░········░

@@ -1,4 +1,4 @@
-// Time slicing: long work runs in small steps and yields to the event loop regularly, however much of it is in progress.
+// Time slicing: long work runs in small steps and yields to the event loop regularly, however much is in progress.
 // All callers of one priority share a slice and a queue, so a request never queues behind background work.
 //
 // Requests, such as a batch with many records, have one slice per event loop iteration, which starts with the first

@@ -71,10 +71,12 @@ export interface ApplicationHost {
    * A cache in the broker's memory budget, of at most `bytesMax` without a memory limit. Its contents differ between
    * brokers, so no decision may depend on them.
    */
-  createCache<V>(name: string, bytesMax: number): ByteCache<string, V>
+  createCache<V>(name: string, bytesMax: number): ApplicationCache<V>
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
+
+export type ApplicationCache<V> = ByteCache<string, V>
 
 export interface TopicView {
   /** Includes topics that are being restored. */

@@ -48,7 +48,7 @@ const step = fc.record({
   bytes: fc.oneof(fc.integer({ min: 1, max: 120 }), fc.integer({ min: 1, max: 1200 })),
 })
 
-it('keeps the recently used entries of the smaller caches, within what the work leaves of the budget', () => {
+it('keeps the recently used entries of the smaller caches, within what the work leaves of the budget', async () => {
   const property = fc.property(fc.array(step, { minLength: 40, maxLength: 120 }), steps => {
     const model = new Model()
     const budget = new MemoryBudget(budgetBytes, nodeClock)
@@ -111,7 +111,7 @@ it('keeps the recently used entries of the smaller caches, within what the work 
       expect(sum(holders)).toBe(model.held + model.bytes)
     }
   })
-  fc.assert(property, { seed: 120, numRuns: 200 })
+  await fc.assert(property, { seed: 120, numRuns: 200 })
 })
 
 it('evicts the least recently used entry at its limit of entries', () => {

@@ -3,8 +3,7 @@
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
-import type { ByteCache } from '../../../../loglets/cache/byte-cache.ts'
-import type { ApplicationHost } from '../../../core/state/application.ts'
+import type { ApplicationCache, ApplicationHost } from '../../../core/state/application.ts'
 import { lowerBound } from '../../../core/state/sorted-map.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
@@ -26,7 +25,7 @@ const nameBytes = 48
 const childrenMax = 100_000
 
 export class NodeCache {
-  private readonly entries: ByteCache<string, Entry>
+  private readonly entries: ApplicationCache<Entry>
 
   constructor(host: Pick<ApplicationHost, 'createCache'>) {
     this.entries = host.createCache('znodes', cacheBytesMax)
