@@ -115,13 +115,13 @@ export class CommitTracker {
     const nowMs = this.#options.clock.nowMs()
     const isBlocking = held.blocksEpoch && held.epochEndOffset(true) === undefined
     held.blockedSinceMs = isBlocking ? (held.blockedSinceMs ?? nowMs) : undefined
-    const { rebalanceTimeoutMs: limit } = this.#settings
+    const { groupId, rebalanceTimeoutMs: limit } = this.#settings
     if (held.blockedSinceMs === undefined || nowMs - held.blockedSinceMs <= limit) return
     const { topic, partition } = held
     this.#options.fail(
       new LogloomError(
         'TIMEOUT',
-        `${topic} has more partitions, which group ${this.#settings.groupId} reads once it has committed the earlier records, ` +
+        `${topic} has more partitions, which group ${groupId} reads once it has committed the earlier records, ` +
           `but ${topic}[${partition}] was not committed within ${limit} ms (rebalanceTimeoutMs)`,
         { topic, partition, limit },
         {

@@ -192,7 +192,7 @@ describe('folders', () => {
     const files = imports
       .filter(({ target }) => target === 'broker/broker.ts')
       .map(({ file }) => file)
-    expect(files.filter(file => !file.startsWith('broker/start/'))).toEqual(['broker/index.ts'])
+    expect(files.filter(file => !file.startsWith('broker/start/'))).toEqual([])
   })
 
   /** The parts of applications that the CLI runs without a broker. */
