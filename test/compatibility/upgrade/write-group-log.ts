@@ -18,32 +18,21 @@ import { Rng } from '../../simulation/world.ts'
 import { commandOf } from '../../support/broker/group-commands.ts'
 import { type HashedEntry, packLogs } from './group-log.ts'
 import { runGroupWorkload } from './group-workload.ts'
-import { importFrom, releaseIn } from './release.ts'
+import { releaseIn } from './release.ts'
+import { newStateMachine, stateModulesIn } from './state-modules.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
   throw new Error('usage: write-group-log.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 
-type Modules = typeof import('../../../broker/index.ts') &
-  typeof import('../../../broker/applications/index.ts') &
-  typeof import('../../../broker/core/host/release-level.ts') &
-  typeof import('../../../broker/core/state/entry/entry.ts') &
-  typeof import('../../../broker/core/state/state-machine.ts') &
-  typeof import('../../../broker/core/state/store/memory-store.ts')
-
-const paths = ['index', 'applications/index', 'core/host/release-level'].concat(
-  ['entry/entry', 'state-machine', 'store/memory-store'].map(path => `core/state/${path}`),
-)
-const modules = await Promise.all(paths.map(path => importFrom(folder, `broker/${path}.js`)))
-const release = Object.assign({}, ...modules) as Modules
+const release = await stateModulesIn(folder)
 
 const logs = 12
 const entriesPerLog = 160
 
 /** A state machine of the release, and the entries that it has applied. */
 function recorder() {
-  const states = release.applications.flatMap(({ state }) => state ?? [])
-  const machine = new release.StateMachine(new release.MemoryStore(), states)
+  const machine = newStateMachine(release)
   const written: HashedEntry[] = []
   const apply = (bytes: Uint8Array): void => {
     machine.apply(machine.applied, release.parseEntry(bytes))
