@@ -13,7 +13,7 @@ import type { BalanceRequest } from '../service/balance/balanced-client.ts'
 import type { BrokerAddress, ClusterContext } from '../service/context.ts'
 
 const protocolVersions = [1]
-/** The operations and fields that older brokers lack, and that a client may use only if they are announced. */
+/** Clients of 0.24.0 use these operations and fields only if they are announced. */
 const features = ['produceMany', 'subscribeMany', 'heartbeats', 'filter', 'control', 'extend']
 const clientNameLengthMax = 100
 

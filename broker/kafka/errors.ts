@@ -138,7 +138,7 @@ const codes: Partial<Record<ErrorCode, number>> = {
   THROTTLED: kafkaError.requestTimedOut,
   SHUTTING_DOWN: kafkaError.notLeaderOrFollower,
   LOG_UNAVAILABLE: kafkaError.notLeaderOrFollower,
-  // Retriable, since it lasts only until the feature level supports Kafka batches.
+  // Retriable, since it lasts only until the upgrade has finished.
   UNSUPPORTED_VERSION: kafkaError.notLeaderOrFollower,
   OUTCOME_UNKNOWN: kafkaError.requestTimedOut,
   TIMEOUT: kafkaError.requestTimedOut,

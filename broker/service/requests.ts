@@ -388,7 +388,7 @@ export interface Requests {
   readonly describeRestore: {
     readonly restore?: string | undefined
     readonly from?: number | undefined
-    /** That of a later `finishRestore`. It is checked and echoed, since older brokers ignore it. */
+    /** That of a later `finishRestore`. It is checked and echoed. */
     readonly offsetJump?: number | undefined
     /** For a dry run: an application whose state would be restored, or the page of a `restoreTopic`. */
     readonly application?: string | undefined

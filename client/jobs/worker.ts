@@ -1,7 +1,7 @@
 // Runs a handler for the jobs of a topic: a queue that starts at the first job and has a dead-letter topic.
 //
 // A job without an id costs nothing more than a queue record. The row of one with an id changes in the same entry as
-// its acknowledgment. Below feature level 25 it is also started in the broker first, which reveals a cancellation.
+// its acknowledgment.
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { onAbort } from '../../wire/index.ts'

@@ -1,7 +1,5 @@
 // Attaches a client's pipes to their streams, so that those fail if the client dies (protocol.md 18). One heartbeat
 // covers all pipes. It also restarts the TTLs of their streams, and reports those that are no longer open.
-//
-// Below feature level 26 a pipe is never attached, so it repeats that request, which has the other two effects.
 
 import type { Frame } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'

@@ -24,7 +24,7 @@ describe('pages', () => {
     expect(own.filter(page => !indexed.includes(page))).toEqual([])
   })
 
-  it('of the manual leave earlier releases to UPGRADING.md', () => {
+  it('of the manual leave earlier releases to the changelog', () => {
     // The other internals name the releases that tests and benchmarks run.
     const manual = pages.filter(page => /^docs\/(?!internals\/(?!protocol|loglets))/.test(page))
     const release = /(?<![\w.-]|Version )0\.\d+\.\d+\b(?!\.\d)/

@@ -88,7 +88,7 @@ export const hints = {
   PEER_CERTIFICATE:
     'give the node a certificate with its node id as DNS name, signed by the CA in peerTlsCaFile',
   PEER_CLUSTER: 'correct the cluster id, or the URL that points to another cluster',
-  PEER_PROTOCOL: 'upgrade the older node; adjacent versions are compatible',
+  PEER_PROTOCOL: 'upgrade the older node',
   PEER_UNKNOWN: 'add the node to the peer lists of all the others',
   NODE_REMOVED:
     'stop the node; to rejoin, run `logloom cluster add` on another node, then start with an empty --data and --join',

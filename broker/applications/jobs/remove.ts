@@ -53,7 +53,7 @@ interface ClearRequest {
 interface RemoveFinishedRequest extends ClearRequest {
   readonly jobId: string | undefined
   readonly olderThanMs: number | undefined
-  /** Only in a first request, which an older broker that ignores it answers without removing anything. */
+  /** Only in a first request, which a broker of 0.24.0 answers without removing anything. */
   readonly dryRun: boolean | undefined
 }
 

@@ -140,7 +140,7 @@ async function create(path: string, o: CreateFlags): Promise<void> {
       const seconds = Math.floor(openForMs / 1000)
       const warning =
         `a transaction had been open for ${seconds} s, so later records in its partitions are not in the ` +
-        'snapshot, even committed ones: upgrade all brokers, or see `logloom transaction list`'
+        'snapshot, even committed ones: see `logloom transaction list`'
       warn(warning, o.format)
     }
     if (unreadable > 0) {

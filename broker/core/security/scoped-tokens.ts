@@ -4,9 +4,8 @@
 // outlives that credential or has more permissions. The signing key is never written to the log: brokers in a cluster
 // derive it from the cluster secret (HKDF, RFC 5869), and a standalone broker keeps it in its data directory.
 //
-// Brokers below feature level 23 would ignore a subject or a record key. Tokens with either have version 2, which those
-// brokers reject: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix. Likewise, a token that can read only some
-// keys has version 3, which brokers below level 26 reject.
+// A token's version keeps a broker from ignoring a limit that it does not know. One with a subject or a record key has
+// version 2: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix. One that can read only some keys has version 3.
 
 import { createHash, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { existsSync, readdirSync, rmSync } from 'node:fs'

@@ -324,7 +324,7 @@ function committedPartitions(
   )
 }
 
-/** Resolves an element of `topics`: a name, or `{ topic, partitions }`. Older brokers accept only names. */
+/** Resolves an element of `topics`: a name, or `{ topic, partitions }`. */
 function partitionsOf(
   { broker }: GroupContext & ClusterContext,
   group: string,

@@ -74,10 +74,6 @@ export function resolveValues(
       throw new NewerSchemaError(`${quoteName(relation.name)} ${text}`)
     }
   }
-  if (versions.ids.size > 1 && result.resolutions === undefined)
-    warn(
-      'has several schemas, and each record was read with its own: upgrade the broker to read them with the newest',
-    )
   for (let i = 0; i < records.length; i++) {
     if (typeof result.texts[i] !== 'string') continue
     const record = records[i] as ScannedRecord

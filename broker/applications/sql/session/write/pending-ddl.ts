@@ -175,14 +175,6 @@ async function sendCreate(
     return true
   } catch (error) {
     if (!(error instanceof LogloomError)) throw error
-    // Brokers before 0.8.0 respond with the settings that they know.
-    if (error.details['key'] === sqlColumnsKey && error.details['known'] !== undefined)
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        'CREATE TABLE needs broker 0.8.0',
-        {},
-        { cause: error, hint: 'upgrade the broker, or write to an existing topic or table' },
-      )
     if (!/^(TOPIC_EXISTS|NOT_A_TABLE)$/.test(error.code)) throw error
     if (!ifNotExists) throw alreadyExists(name)
     if (!isWritten) return false

@@ -177,13 +177,6 @@ export class Transaction {
       .commit(committer, { ...conditions, ...rewrites }, signal)
       .catch((error: unknown) => {
         if (!(error instanceof LogloomError)) throw error
-        if (error.code === 'INVALID_REQUEST' && error.details['field'] === 'expect')
-          throw new LogloomError(
-            'UNSUPPORTED_VERSION',
-            'a write that reads more than 1000 rows (commitCheckedRowsMax) needs a broker of 0.8.0 or newer',
-            {},
-            { hint: 'upgrade the broker, select the rows by key, or use bulk mode' },
-          )
         if (error.code !== 'CONFLICT' && error.code !== 'OFFSET_CONFLICT') throw error
         const table = String(error.details['table'] ?? error.details['topic'])
         const message = `could not serialize the transaction: rows that it read from ${table} have changed`
