@@ -25,7 +25,7 @@ const shortTests = [...vitest, '--project=short'] as const
 /** The runner decides how many run at once. Unlike `--maxWorkers`, this also overrides a project's setting. */
 const oneWorker = { VITEST_MAX_WORKERS: '1' }
 
-/** `options.env` is for long tests. */
+/** `options.env` is for long tests and programs. */
 export async function execute(batch: Batch, options: ProcessOptions): Promise<Execution> {
   const [{ name, action }] = batch
   const { env, ...limits } = options
@@ -35,7 +35,7 @@ export async function execute(batch: Batch, options: ProcessOptions): Promise<Ex
   }
   const { exit, counts } =
     action.kind === 'program'
-      ? await runProgram(action.command, limits)
+      ? await runProgram(action.command, options)
       : await runVitestAction(action, { ...limits, env: { ...oneWorker, ...env, ...action.env } })
   return { exit, outcomes: [{ name, seconds: exit.seconds, counts }] }
 }

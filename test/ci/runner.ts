@@ -97,7 +97,8 @@ export class Runner {
   async #run(batch: Batch, signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return false
     const [{ name, action }] = batch
-    const env = action.kind === 'vitest' ? await (this.#longTestEnv ??= prepareLongTests()) : {}
+    const sharesCli = action.kind === 'vitest' || (action.kind === 'program' && action.sharesCli)
+    const env = sharesCli ? await (this.#longTestEnv ??= prepareLongTests()) : {}
     const execution = await execute(batch, { env, signal })
     if (signal.aborted) {
       if (this.#interrupt.aborted) return false

@@ -24,11 +24,15 @@ export interface Target {
   readonly action: Action
 }
 
-export type Action =
-  | { readonly kind: 'short' }
-  | VitestAction
-  /** It exits with 1 if a check fails. */
-  | { readonly kind: 'program'; readonly command: Command }
+export type Action = { readonly kind: 'short' } | VitestAction | ProgramAction
+
+/** It exits with 1 if a check fails. */
+export interface ProgramAction {
+  readonly kind: 'program'
+  readonly command: Command
+  /** It gets the CLI bundle that the long tests share, in `LOGLOOM_TEST_CLI`. */
+  readonly sharesCli?: true
+}
 
 export interface VitestAction {
   readonly kind: 'vitest'
@@ -44,7 +48,7 @@ export interface Run extends Partial<Pick<Target, 'areas' | 'when' | 'load'>> {
 }
 
 /** Runs a module of test/, given without its extension. */
-export function program(module: string, ...args: readonly string[]): Action {
+export function program(module: string, ...args: readonly string[]): ProgramAction {
   return { kind: 'program', command: ['node', `dist/test/${module}.js`, ...args] }
 }
 

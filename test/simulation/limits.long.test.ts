@@ -6,7 +6,9 @@ import { expect, it } from 'vitest'
 import { knobs } from '../../loglets/knob.ts'
 import { limitTable, realTimeKnobs } from './limit-table.ts'
 import { drawLimits } from './lowered-limits.ts'
-import { runSeeds } from './run.ts'
+// The scenarios load each module that defines a knob.
+import './run.ts'
+import { runSeeds } from './seed-tests.ts'
 
 /** Only those that lower the limit run, until one reaches it. */
 const seedsMax = 300

@@ -9,12 +9,14 @@ import { collectWarnings } from '../warnings.ts'
 
 const { broker, client } = useMemoryBroker()
 const options = { groupId: 'g', topics: 't', autoOffsetReset: 'earliest' } as const
+/** A commit fails after the longer of the two. */
+const timeouts = { deliveryTimeoutMs: 200, requestTimeoutMs: 5000 }
 
 /** A consumer whose broker becomes unreachable while it handles the only record. */
 async function cutOff(more: object) {
   await (await client()).producer().send('t', { value: 'v' })
   const proxy = await TcpProxy.start(broker().port)
-  const one = await connect(`ws://127.0.0.1:${proxy.port}`, { deliveryTimeoutMs: 200 })
+  const one = await connect(`ws://127.0.0.1:${proxy.port}`, timeouts)
   onTestFinished(() => one.close({ timeoutMs: 0 }))
   const consumer = one.consumer({ ...options, ...more })
   void consumer.run(() => proxy.close())

@@ -8,7 +8,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { inspect, parseArgs } from 'node:util'
 import { rootDirectory } from '../../repo/sources.ts'
-import { bundleCli } from '../../support/broker/cli/one-file.ts'
+import { ensureCliBundle } from '../../support/broker/cli/one-file.ts'
 import { buildOlderSdk } from './clients/older-sdk.ts'
 import { clients } from './clients.ts'
 import { type Build, loadSdk } from './deployment.ts'
@@ -29,7 +29,7 @@ const { values: options } = parseArgs({
 
 // The bundle of this checkout starts three times as fast as its modules.
 const isOwnBuild = options.checkout === rootDirectory
-if (isOwnBuild) process.once('exit', await bundleCli(process.env))
+if (isOwnBuild) await ensureCliBundle()
 const build: Build = {
   cli:
     (isOwnBuild && process.env['LOGLOOM_TEST_CLI']) ||

@@ -12,7 +12,10 @@ export const runs: readonly Run[] = events.flatMap(({ name, sizes }) =>
       name: `${name}/${size}`,
       areas: size === 1 ? areas : [...areas, 'broker/cluster'],
       load: 'timing',
-      action: program('compatibility/recovery/main', `--events=^${name}/${size}`),
+      action: {
+        ...program('compatibility/recovery/main', `--events=^${name}/${size}`),
+        sharesCli: true,
+      },
     }),
   ),
 )

@@ -7,7 +7,7 @@
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { bundleCli } from '../../support/broker/cli/one-file.ts'
+import { ensureCliBundle } from '../../support/broker/cli/one-file.ts'
 import { run } from '../kafka/process.ts'
 import { isExcluded } from './exclusions.ts'
 import { type Environment, serverKinds } from './server.ts'
@@ -41,7 +41,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.once(signal, () => process.exit(1))
 
 // Curator starts a server for each test, and the bundle starts in a third of the time.
-if (kind === 'logloom') process.once('exit', await bundleCli(process.env))
+if (kind === 'logloom') await ensureCliBundle()
 const cli = process.env['LOGLOOM_TEST_CLI'] ?? ''
 const env: Environment = { kind, tools: resolve(folder), cli }
 const setup = fileURLToPath(

@@ -10,12 +10,15 @@ export const runs: readonly Run[] = Object.keys(suites).flatMap(name =>
       name: `${name} ${shard}`,
       areas: ['broker/applications/zookeeper', 'wire/zookeeper'],
       load: 'light',
-      action: program(
-        'compatibility/zookeeper/run',
-        `${toolsDirectory}/zookeeper`,
-        name,
-        `--shard=${shard}`,
-      ),
+      action: {
+        ...program(
+          'compatibility/zookeeper/run',
+          `${toolsDirectory}/zookeeper`,
+          name,
+          `--shard=${shard}`,
+        ),
+        sharesCli: true,
+      },
     }),
   ),
 )

@@ -8,9 +8,12 @@ import { withDirectory } from '../../support/temp-directory.ts'
 import type { PlantedBug } from './bugs.ts'
 import { root, type Verdict } from './plant.ts'
 
+/** The run of each file without a bug. */
+const controls = new Map<string, Promise<JsonTestResults>>()
+
 /** The bug is found if a test in `file` fails with it, and all of them pass without it. */
 export async function runTest(bug: PlantedBug, file: string): Promise<Verdict> {
-  if (!(await runVitest(file)).success)
+  if (!(await controls.getOrInsertComputed(file, () => runVitest(file))).success)
     return { outcome: 'broken', seeds: 0, message: 'also fails without the bug' }
   const { success, testResults } = await runVitest(file, bug)
   const failed = testResults

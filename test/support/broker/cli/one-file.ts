@@ -31,6 +31,12 @@ const external = [
 /** Vitest's global setup. */
 export const setup = (): Promise<() => void> => bundleCli(process.env)
 
+/** For a program: builds a bundle that lasts until it exits, unless CI's runner has passed it one. */
+export async function ensureCliBundle(): Promise<void> {
+  if (process.env['LOGLOOM_TEST_PREPARED'] === undefined)
+    process.once('exit', await bundleCli(process.env))
+}
+
 /** Builds the bundle, and puts its path in `env`. @returns the teardown function */
 export async function bundleCli(env: NodeJS.ProcessEnv): Promise<() => void> {
   execFileSync(process.execPath, [join(root, 'scripts/bundle.mjs')])
