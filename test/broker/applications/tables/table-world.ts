@@ -19,6 +19,7 @@ import { encodeEntry, parseEntry } from '../../../../broker/core/state/entry/ent
 import type { ProducerIdentity } from '../../../../broker/core/state/producers/producer-identity.ts'
 import { StateMachine } from '../../../../broker/core/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
+import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../../wire/tables.ts'
@@ -33,6 +34,7 @@ export interface TestWrite {
 }
 
 export class TableWorld {
+  readonly caches = new CachePool()
   store = new MemoryStore()
   machine: StateMachine
   /** The broker's clock, ms. */
@@ -45,7 +47,7 @@ export class TableWorld {
     level = applyFlagLevels.runsTopicHooks,
   ) {
     this.applications = applications
-    this.machine = new StateMachine(this.store, applications)
+    this.machine = new StateMachine(this.store, applications, this.caches)
     this.apply(-1, 0, { type: 'open', node: 'n', incarnation: 'i' })
     this.run({ type: 'finalizeLevel', level })
   }
@@ -96,7 +98,7 @@ export class TableWorld {
       this.store = new MemoryStore()
       await restoreCheckpoint(disk, 'c', this.store)
     }
-    this.machine = new StateMachine(this.store, this.applications)
+    this.machine = new StateMachine(this.store, this.applications, this.caches)
   }
 
   /** Overwrites the entry afterwards, as a socket does with its buffer. */

@@ -85,11 +85,13 @@ const step = fc.record({
   sweeps: fc.boolean(),
 })
 
-it('has the same hash with and without restarts, and totals that match its rows', async () => {
+it('has the same hash with and without restarts and evictions, and totals that match its rows', async () => {
   const property = fc.property(fc.array(step, { minLength: 5 }), async steps => {
-    const [running, restarted] = [new World(), new World()]
+    const [running, restarted, evicting] = [new World(), new World(), new World()]
+    // It holds two or three nodes.
+    evicting.state.caches.resize(1500)
     for (const { session, requests, sweeps } of steps) {
-      for (const world of [running, restarted]) {
+      for (const world of [running, restarted, evicting]) {
         world.attach(session)
         world.write(session, requests)
         if (sweeps) world.run({ type: 'zkSweep' })
@@ -97,6 +99,7 @@ it('has the same hash with and without restarts, and totals that match its rows'
       await restarted.state.restart()
     }
     expect(restarted.state.machine.digest()).toBe(running.state.machine.digest())
+    expect(evicting.state.machine.digest()).toBe(running.state.machine.digest())
     const { nodes, sessions } = running.zk
     const all = running.paths().map(each => [each, nodes.load(each)] as const)
     for (const [each, node] of all) {
