@@ -22,7 +22,7 @@ import {
   untilMirrored,
 } from '../../../../support/broker/start/mirrored.ts'
 import { errorResponse } from '../../../../support/loglets/s3/fake-s3.ts'
-import { lowerKnobs } from '../../../../support/lower-knobs.ts'
+import { lowerKnobs, shortenDeletionGrace } from '../../../../support/lower-knobs.ts'
 import { until } from '../../../../support/until.ts'
 
 const value = 'the only record'
@@ -43,6 +43,7 @@ function retire(broker: RunningBroker, spec: string): Promise<unknown> {
 }
 
 it('retiring keeps the fence and the objects of others, and resumes after each interrupted deletion', async () => {
+  shortenDeletionGrace()
   const { local, primary, s3, spec, start, startLocal } = await failBack()
   await moveAll(local)
   for (const prefix of ['log/staging', 'log/removed', 'log-2'])
@@ -80,6 +81,7 @@ it('retiring keeps the fence and the objects of others, and resumes after each i
 })
 
 it('retires nothing unless this log has left the prefix, is complete, and is its only user', async () => {
+  shortenDeletionGrace()
   const { local, root, s3, spec, start, startLocal } = await failBack()
   await expect(retire(local, spec())).rejects.toThrow('is still there')
   await moveAll(local)
@@ -118,6 +120,7 @@ it('retires nothing unless this log has left the prefix, is complete, and is its
 })
 
 it('on a cluster, any node finds a loss in the mirror, and retires the prefix once no node needs it', async () => {
+  shortenDeletionGrace()
   const { local, root, s3, secretFile, spec, startLocal } = await failBack()
   await moveAll(local)
   await local.close()
@@ -221,6 +224,7 @@ it('a bucket with 750 ms per request holds a mirror, which is notified of a paus
 })
 
 it('retiring deletes only the loglets that its scan has proved dead', async () => {
+  shortenDeletionGrace()
   const { local, s3, spec } = await failBack()
   await moveAll(local)
   const unmarked = blockKey('log/000007-abc', 0)
@@ -264,6 +268,7 @@ it.each(['deleted', 'promoted'])(
 )
 
 it('retires a prefix whose loss was accepted', async () => {
+  shortenDeletionGrace()
   const { primary, s3, spec, startLocal } = await mirrored('both', {}, broker =>
     send(broker, value),
   )
@@ -279,6 +284,7 @@ it('retires a prefix whose loss was accepted', async () => {
 })
 
 it('accepts a new mirror inside a retired prefix', async () => {
+  shortenDeletionGrace()
   const { local, spec } = await failBack()
   await moveAll(local)
   await retire(local, spec())
