@@ -13,7 +13,7 @@ import { enterSandbox } from '../../harness/lab/sandbox.ts'
 import { Writer } from '../../harness/load/writer.ts'
 import { thisCheckout } from '../../harness/processes.ts'
 import { type FaultContext, faults, isOverload } from './faults.ts'
-import { type System, startLogloom } from './system.ts'
+import { startLogloom } from './system.ts'
 import type { ClientResult, FinalState, Trial, TrialResult } from './trial.ts'
 
 const specs = { native: 'native', striped: 'striped:auto:native' }
