@@ -5,9 +5,10 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
-import { type Client, type ReadOptions } from '../../../client/index.ts'
+import type { Client, ReadOptions } from '../../../client/index.ts'
 import { connectToAnyRelease } from '../../compatibility/upgrade/connect-any-release.ts'
 import type { Release } from '../../compatibility/upgrade/release.ts'
+import { withClient } from '../../support/broker/cluster/storage-brokers.ts'
 import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { cutPower, type StoredBroker, storedBroker } from '../../support/broker/data-copies.ts'
 import { temporaryDirectory } from '../../support/test-directory.ts'
@@ -66,7 +67,7 @@ export async function afterPowerCut(release?: Release): Promise<StoredBroker> {
 export async function afterMemoryLoss(release?: Release): Promise<StoredBroker> {
   const first = await storedBroker({ loglet: 'file', release })
   await write(first, 'before')
-  await connected(first.url, connection => connection.call('switchLog', { spec: 'memory' }))
+  await withClient(first, client => client.admin().switchLog('memory'))
   await write(first, 'gone')
   await first.close()
   const second = await storedBroker({ data: first.data, loglet: 'file', release })
