@@ -30,13 +30,13 @@ interface Endpoint {
   readonly process: Process
   readonly handlers: Map<string, Handler>
   readonly streamHandlers: Map<string, StreamHandler>
-  /** False for a process that stands for an older release. */
+  /** False sends each verb as a call, as while a node is not connected. */
   readonly hasStreams: boolean
 }
 
 /** The delay when there are no faults. */
 const calmDelayMs = 0.5
-const olderReleaseChance = 0.2
+const withoutStreamsChance = 0.2
 /** The longest that a side takes to notice a cut connection. */
 const peerTimeoutMs = 2000
 
@@ -59,7 +59,7 @@ export class SimNet {
   endpoint(
     self: NodeId,
     process: Process,
-    hasStreams = !this.world.rng.chance(olderReleaseChance),
+    hasStreams = !this.world.rng.chance(withoutStreamsChance),
   ): Net {
     const own: Endpoint = { process, handlers: new Map(), streamHandlers: new Map(), hasStreams }
     this.endpoints.set(self, own)

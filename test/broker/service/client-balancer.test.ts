@@ -173,7 +173,7 @@ it('backs off from a broker that its clients cannot reach', () =>
     expect(model.requests).toBe(20)
   }))
 
-it('offers no member that is stalled, withdrawn, impaired or of an older release', () => {
+it('offers no member that is stalled, withdrawn, impaired or without a client count', () => {
   const base = { node: 'n', incarnation: 'bad', version: '', level: 0, finalized: 0 }
   const serving = { ...base, url: 'ws://n', clients: 0 }
   const targets = balanceTargets([

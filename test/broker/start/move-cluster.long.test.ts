@@ -9,12 +9,10 @@ import { DirectoryOrigin } from '../../../broker/core/host/directory-origin.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import { contentsOf } from '../../compatibility/upgrade/contents.ts'
 import { logDirNames } from '../../compatibility/upgrade/layouts.ts'
-import { withRelease } from '../../compatibility/upgrade/releases.ts'
 import { freePort, freePorts } from '../../harness/free-port.ts'
 import { storageBrokers } from '../../support/broker/cluster/storage-brokers.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import { read, write } from '../../support/broker/start/bucket.ts'
-import { startBrokerProcess } from '../../support/broker-process.ts'
 import { FakeEtcd } from '../../support/loglets/etcd/fake-etcd.ts'
 import { errorResponse } from '../../support/loglets/s3/fake-s3.ts'
 import { until } from '../../support/until.ts'
@@ -139,29 +137,6 @@ describe('a cluster', () => {
     await nodes.stopAll()
     await restart('n1')
     expect(await read(await running('n1'))).toEqual(['a', 'b'])
-  })
-
-  it('is left unchanged while a node runs release 0.4.0', async () => {
-    const { spec, s3 } = await storageBrokers()
-    const storage = spec()
-    const nodes = await ThreeNodes.prepare()
-    onTestFinished(() => nodes.close())
-    const peers = nodes.peersOf('n1', 'n2')
-    const args = [
-      '--node=n2',
-      `--peers=${peers.join()}`,
-      '--cluster-secret=a secret that the tests share',
-    ]
-    const cli = await withRelease('0.4.0', async release => release.cli)
-    const [old] = await Promise.all([
-      startBrokerProcess({ data: nodes.data('n2'), args: [...args, '--loglet', storage], cli }),
-      nodes.start('n1', { peers, loglet: storage }),
-    ])
-    onTestFinished(() => old.kill('SIGKILL').then(() => {}))
-    await nodes.stop('n1')
-    const tooOld = { code: 'UNSUPPORTED_VERSION', details: { nodes: ['n2'] } }
-    await expect(nodes.start('n1', { peers, storage })).rejects.toMatchObject(tooOld)
-    expect(s3.objects.has('log/metastore')).toBe(false)
   })
 
   it('moves the data of an earlier release, and needs its log directories no more', async () => {

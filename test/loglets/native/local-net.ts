@@ -17,7 +17,7 @@ import { SimStream, type StreamSide } from '../../simulation/sim-stream.ts'
 export class LocalNet {
   /** Awaited before each request is delivered. */
   latency: (() => Promise<void>) | undefined
-  /** False stands for an older release. */
+  /** False sends each verb as a call, as while a node is not connected. */
   hasStreams = true
   private readonly streamHandlers = new Map<string, StreamHandler>()
   private readonly handlers = new Map<NodeId, Map<string, Handler>>()

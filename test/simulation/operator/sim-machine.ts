@@ -14,6 +14,7 @@ import {
   type ClockStore,
 } from '../../../broker/core/host/boot-clock.ts'
 import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
+import { previousRelease } from '../../../broker/core/host/release-level.ts'
 import { featureLevel } from '../../../broker/core/state/feature-level.ts'
 import { openNode } from '../../../broker/start/core-steps.ts'
 import { clusterOptionsOf } from '../../../broker/start/open-core.ts'
@@ -227,7 +228,7 @@ export class SimMachine {
       },
       directory: { store: directory.store, level: () => directory.level, raiseLevel },
       logDirs,
-      version: '0.0.0',
+      version: previousRelease,
     })
     const older = releaseLevel < featureLevel && { members: announceLevel(cluster, releaseLevel) }
     const observer = { synced: () => {}, replicated: () => {}, event: () => {} }

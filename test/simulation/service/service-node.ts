@@ -3,6 +3,7 @@
 import type { Broker } from '../../../broker/broker.ts'
 import type { Settings } from '../../../broker/core/config/settings.ts'
 import type { BrokerLogger } from '../../../broker/core/host/logger.ts'
+import { previousRelease } from '../../../broker/core/host/release-level.ts'
 import { Authenticator } from '../../../broker/core/security/authenticator.ts'
 import { ScopedTokens } from '../../../broker/core/security/scoped-tokens.ts'
 import { GatewayStats } from '../../../broker/core/stats/stats.ts'
@@ -49,7 +50,7 @@ export class ServiceNode {
     const matches = (token: string): boolean => token === adminToken
     this.gateway = new Gateway({
       ...options,
-      version: '0.0.0',
+      version: previousRelease,
       serverId: `${name}-${broker.random.hex(4)}`,
       stats: new GatewayStats(settings.metricsTopicsMax),
       metrics: () => Promise.reject(new Error('HTTP is not simulated')),

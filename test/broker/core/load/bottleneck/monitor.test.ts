@@ -66,10 +66,10 @@ it('does not guess while a running node sends no reports', async () => {
   const cluster = new Cluster()
   await cluster.run(5)
   cluster.respond = () => {
-    throw new RemoteError('n2', 'UNKNOWN_OP', 'no such verb')
+    throw new RemoteError('n2', 'SHUTTING_DOWN', 'it is shutting down')
   }
   expect(await cluster.run(1)).toMatch(/^cpu/)
-  expect(await cluster.run(3)).toMatch(/^unknown: .*n2.*older release/)
+  expect(await cluster.run(3)).toMatch(/^unknown: .*n2/)
   cluster.others = []
   expect(await cluster.run(1)).toMatch(/^producers/)
 })

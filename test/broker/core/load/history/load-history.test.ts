@@ -292,14 +292,4 @@ describe('in a cluster', () => {
       switches: [{ missing: [], after: { seconds: 8, recordsPerSecond: 100 } }],
     })
   })
-
-  it('a broker of an older release is named', async () => {
-    const cluster = new Cluster({ a: 0, b: 0 })
-    cluster.handlers.delete('b')
-    await cluster.run(2, load)
-    expect(cluster.history().describe()).toMatchObject({
-      points: [{ records: 98 }, { records: 98 }],
-      missing: [{ node: 'b', reason: expect.stringContaining('older release') }],
-    })
-  })
 })
