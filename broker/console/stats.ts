@@ -96,7 +96,7 @@ export class Stats {
   }
 
   private async pollCluster(): Promise<void> {
-    const [broker, log] = await Promise.all([this.pollBroker(), this.admin.describeLog()])
+    const [, log] = await Promise.all([this.pollBroker(), this.admin.describeLog()])
     this.log = log
     const since = this.timeline.since
     const history = await this.admin.describeLoad({ since })

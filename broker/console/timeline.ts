@@ -28,7 +28,7 @@ export class Timeline {
   }
 
   /** Adds the response to `describeLoad({ since })`. */
-  add({ points, switches, events = [] }: LoadDescription): void {
+  add({ points, switches, events }: LoadDescription): void {
     const [first] = points
     if (this.since === 0) {
       if (first === undefined) return

@@ -214,7 +214,7 @@ const failures: Readonly<Record<string, Failure>> = {
       // Otherwise a topic keeps its unfinished jobs.
       await admin.alterTopic('t', {}, { unset: ['logloom.jobs'] })
       await admin.deleteRecords('t', 0, 2)
-      const { findings = [] } = await admin.health()
+      const { findings } = await admin.health()
       expect(findings.find(({ code }) => code === 'GROUP_RECORDS_EXPIRED')?.text).toMatch(
         new RegExp(`(group|queue) ${subject.group}\\b.* 1 unread record, from t\\[0\\] 1 on$`),
       )

@@ -35,7 +35,10 @@ export interface RowOptions {
 
 export function recordRow(record: FoundRecord, options: RowOptions): HTMLElement {
   const { offset, partition, timestamp, truncated } = record
-  const escaped = options.text.split(/":\s*/).map(RegExp.escape).join('": ?')
+  const escaped = options.text
+    .split(/":\s*/)
+    .map(part => RegExp.escape(part))
+    .join('": ?')
   const pattern = escaped === '' ? undefined : new RegExp(`(${escaped})`, 'iu')
   let details: HTMLElement | undefined
   const toggle = (event: Event): void => {

@@ -48,7 +48,7 @@ function processAllocator(): Allocator {
 export function loadMallocTrim(): (() => number) | undefined {
   if (process.platform !== 'linux' || !process.arch.endsWith('64')) return undefined
   try {
-    const ffi = process.getBuiltinModule('node:ffi') as typeof import('node:ffi')
+    const ffi = process.getBuiltinModule('node:ffi')
     const library = ffi.dlopen(null, { malloc_trim: { arguments: ['u64'], return: 'i32' } })
     return () => library.functions.malloc_trim(0n)
   } catch (error) {

@@ -177,7 +177,7 @@ async function settled(client: Client, bound: number): Promise<void> {
   for (;;) {
     const { segments } = await client.admin().describeLog()
     const own = segments.filter(({ spec }) => !spec.startsWith('s3:'))
-    if (own.reduce((sum, { bytes = 0 }) => sum + bytes, 0) <= bound * mib) return
+    if (own.reduce((sum, { bytes }) => sum + bytes, 0) <= bound * mib) return
     await sleep(200)
   }
 }
@@ -185,7 +185,7 @@ async function settled(client: Client, bound: number): Promise<void> {
 async function storedMib(client: Client): Promise<number> {
   const { segments } = await client.admin().describeLog()
   const moved = segments.filter(({ spec }) => spec.startsWith('s3:'))
-  return Math.round(moved.reduce((sum, { bytes = 0 }) => sum + bytes, 0) / mib)
+  return Math.round(moved.reduce((sum, { bytes }) => sum + bytes, 0) / mib)
 }
 
 async function freed(client: Client, msMax: number): Promise<void> {

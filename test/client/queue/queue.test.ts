@@ -483,7 +483,7 @@ async function delayAll(group = 'g'): Promise<void> {
   const { broker: state } = broker()
   const who = { group, memberId: 'slow' }
   const lease = { maxRecords: 1999, maxBytes: 1 << 30, lockMs: 60_000 }
-  const { unfinishedMax = 0 } = state
+  const { unfinishedMax } = state
   for (;;) {
     const left = delayedRecordsMax - (share(group)?.delayed ?? 0)
     if (left === 0) return

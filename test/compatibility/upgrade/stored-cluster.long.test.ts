@@ -30,7 +30,7 @@ it.each(formats.filter(format => existsSync(archiveOf(format))))(
     for (const url of cluster.urls) expect(await contentsOf(url)).toEqual(expected)
 
     await using client = await connect(cluster.urls)
-    const { findings = [] } = await client.admin().health()
+    const { findings } = await client.admin().health()
     const kept = findings.filter(({ code }) => code === 'UNFINISHED_WORK_KEPT')
     for (const name of ['group billing', 'queue invoices'])
       expect(kept.map(({ text }) => text)).toContainEqual(expect.stringContaining(name))

@@ -26,7 +26,7 @@ await withDirectory(async root => {
   try {
     await using sdk = await client.connect(cluster.urls)
     await until(async () => {
-      const { findings = [] } = await sdk.admin().health()
+      const { findings } = await sdk.admin().health()
       return findings.every(({ code }) => code !== 'UPGRADE_PENDING')
     })
     await runGroupWorkload(sdk)

@@ -47,7 +47,7 @@ const groupNames = async (client: Client) =>
   (await client.admin().listGroups()).map(({ group }) => group)
 
 async function keptWork(client: Client): Promise<readonly string[]> {
-  const { findings = [] } = await client.admin().health()
+  const { findings } = await client.admin().health()
   return findings.filter(({ code }) => code === 'UNFINISHED_WORK_KEPT').map(({ text }) => text)
 }
 

@@ -243,7 +243,7 @@ describe('events', () => {
         reason: 'failure: x',
         createdAt: i,
       })
-    const { events = [] } = new LoadHistory(new LoadMeter(), { chain }, nodeClock).describe()
+    const { events } = new LoadHistory(new LoadMeter(), { chain }, nodeClock).describe()
     expect([events.length, events[0]]).toEqual([eventsKept, { at: 2, type: 'failover' }])
   })
 
