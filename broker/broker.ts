@@ -1,6 +1,5 @@
-// The exported facade of the broker core. Its members are public API, and are documented in `core/`. Only `start/`
-// imports it; the other layers use the interfaces of core/api.ts. It extends `StateView` instead of forwarding 45
-// accessors to it.
+// The facade of the broker core, whose members are documented in `core/`. Only `start/` imports it; the other layers
+// use the interfaces of core/api.ts. It extends `StateView` instead of forwarding 45 accessors to it.
 
 import type { SpecProperties } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
@@ -25,7 +24,6 @@ import type { TieringState } from './core/maintenance/tiering/tiering.ts'
 import type { SnapshotImage } from './core/snapshot/image.ts'
 import type { BatchCommand, Command } from './core/state/commands.ts'
 import { recordLocksMax, unfinishedRecordsMax } from './core/state/share/share-partition.ts'
-import type { TopicState } from './core/state/topics/topics.ts'
 import { StateView } from './core/state-view.ts'
 
 export class Broker extends StateView implements BrokerCore {
@@ -61,11 +59,6 @@ export class Broker extends StateView implements BrokerCore {
     this.lifecycle.startTask(task)
   }
 
-  /** The earlier name of {@link startTask}. */
-  startJob(task: Task): void {
-    this.startTask(task)
-  }
-
   setWithdrawal(reason: 'stalled' | 'removed' | undefined): void {
     this.lifecycle.setWithdrawal(reason)
   }
@@ -92,11 +85,6 @@ export class Broker extends StateView implements BrokerCore {
 
   get isLeader(): boolean {
     return this.engine.isLeader
-  }
-
-  /** The earlier name of {@link isLeader}. */
-  get isOldest(): boolean {
-    return this.isLeader
   }
 
   get logBytes(): { readonly live: number; readonly total: number } {
@@ -176,11 +164,6 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.tasks.failures
   }
 
-  /** The earlier name of {@link taskFailures}. */
-  get jobFailures(): ReadonlyMap<string, number> {
-    return this.taskFailures
-  }
-
   get tieringState(): TieringState | undefined {
     return this.engine.maintenance.tiering?.state
   }
@@ -226,16 +209,6 @@ export class Broker extends StateView implements BrokerCore {
     }
   }
 
-  /** The same as `managedTopic`. */
-  streamByName(name: string): TopicState | undefined {
-    return this.managedTopic(name)
-  }
-
-  /** The same as `managedTopics`. */
-  get streams(): StateView['managedTopics'] {
-    return this.managedTopics
-  }
-
   describeLog(): LogDescription {
     return this.admin.describeLog()
   }
@@ -256,12 +229,8 @@ export class Broker extends StateView implements BrokerCore {
     return this.admin.describeLoglet(spec, placement)
   }
 
-  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
-    return this.admin.switchLog(spec, expectedIndex)
-  }
-
-  switchLogAt(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
-    return this.admin.switchLogAt(spec, expectedIndex, sequencer)
+  switchLog(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
+    return this.admin.switchLog(spec, expectedIndex, sequencer)
   }
 
   checkSwitch(spec: string): Promise<SwitchCheck> {

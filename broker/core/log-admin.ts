@@ -90,12 +90,8 @@ export class LogAdmin {
     }
   }
 
-  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
-    return this.switchLogAt(spec, expectedIndex)
-  }
-
   /** `sequencer` is the preferred node for it, instead of this one. */
-  switchLogAt(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
+  switchLog(spec: string, expectedIndex?: number, sequencer?: string): Promise<SwitchResult> {
     return this.ifWritable(() => this.engine.logOperations.switchTo(spec, expectedIndex, sequencer))
   }
 

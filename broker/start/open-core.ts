@@ -150,7 +150,7 @@ export async function openCore(steps: CoreSteps, options: CoreOptions): Promise<
   await options.beforeLog?.(cluster)
   const opened = await openCheckedLog(steps, host, options)
   const { log } = opened
-  if (opened.readOnly === undefined) await prepareForWrites(opened, host, options)
+  if (opened.readOnly === undefined) await prepareForWrites(opened, options)
   await steps.beforeBroker?.(log, options)
   // A node that has run before keeps a token that it had to regenerate.
   if (sharedToken?.created === true) {
@@ -300,7 +300,6 @@ async function openCheckedLog(
 
 async function prepareForWrites(
   { log }: OpenLog,
-  { cluster }: Host,
   { settings, directory, logger, onFlagChecked }: CoreOptions,
 ): Promise<void> {
   if (directory !== undefined) await establishOwnership(log, directory, settings.tierTo, logger)

@@ -72,8 +72,8 @@ export interface Net {
   /** Registers the one handler for a verb, named `service.verb`. Returns a function that unregisters it. */
   handle(verb: string, handler: Handler): () => void
   /**
-   * Opens a stream to another node, which can be used immediately. Returns undefined if the node is not connected, or
-   * runs a release without streams; `call` works in both cases.
+   * Opens a stream to another node, which can be used immediately. Returns undefined if the node is this one, or is not
+   * connected; `call` works in both cases.
    */
   openStream(
     to: NodeId,
@@ -85,8 +85,8 @@ export interface Net {
   handleStream(verb: string, handler: StreamHandler): () => void
 }
 
-/** A {@link Net} for code that uses no streams. Applications implement it for the Paxos metastore. */
-export type RpcNet = Pick<Net, 'self' | 'call' | 'handle'> & Partial<Net>
+/** A {@link Net} for code that uses no streams. */
+export type RpcNet = Pick<Net, 'self' | 'call' | 'handle'>
 
 /**
  * No reply arrived. UNREACHABLE: the request was not sent. TIMEOUT and BROKEN: it may have been executed, or may be

@@ -228,7 +228,7 @@ export class Appender {
     this.written += count
     this.groups.push(group)
     if (bytes > partBytes) return this.sendLarge(group)
-    const { layout, options } = this.store
+    const { layout } = this.store
     const creations = entries.map(({ entry, length }, i) => ({
       type: 'create' as const,
       path: layout.nextEntry,

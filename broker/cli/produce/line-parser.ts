@@ -54,7 +54,7 @@ class DelimitedParser implements LineParser {
   #state: 'no line' | 'none found' | 'found' = 'no line'
 
   constructor(delimiter: string, clean: (line: Buffer) => Buffer) {
-    // For backward compatibility, unknown escapes are literal text: `-K '\\'`.
+    // Unknown escapes are literal text: `-K '\\'`.
     this.#delimiter = delimiterBytes(delimiter, '-K', true)
     this.#clean = clean
   }

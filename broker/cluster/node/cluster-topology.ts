@@ -1,8 +1,7 @@
 // The racks and labels of all nodes, up or not. A running node announces its own, and the broker that monitors the
 // placement copies them into the chain. So they outlast a restart of the other nodes, and the loss of their disks.
 //
-// Earlier releases keep the chain's field without reading it, so it needs no feature level. Brokers with `storage` have
-// no replicas, and store nothing.
+// Brokers with `storage` have no replicas, and store nothing.
 
 import type { Chain } from '../../../loglets/chain.ts'
 import { annotationOf, replaceList } from '../../../loglets/chain-annotation.ts'

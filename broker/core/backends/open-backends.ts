@@ -73,7 +73,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   }
   const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy, aws })
   const builtIn = [
-    zookeeperBackend(settings, logger, policy),
+    zookeeperBackend(settings, logger),
     etcdBackend(settings, policy),
     kafkaBackend(settings, caches, logger),
     s3,

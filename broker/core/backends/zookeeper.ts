@@ -16,17 +16,13 @@ import {
 import type { Settings } from '../config/settings.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import type { Backend, StorePolicy } from './backend.ts'
+import type { Backend } from './backend.ts'
 import { BackendMonitor } from './backend-monitor.ts'
 import { readAuth, readTls } from './credentials.ts'
 
 const metastoreNode = 'register'
 
-export function zookeeperBackend(
-  settings: Settings,
-  logger: BrokerLogger,
-  policy: StorePolicy,
-): Backend {
+export function zookeeperBackend(settings: Settings, logger: BrokerLogger): Backend {
   const logThrottle = new LogThrottle(nodeClock)
   const sessions = new Map<ZooKeeperSession, BackendMonitor>()
   const connect = (address: BackendAddress): ZooKeeperSession => {

@@ -12,23 +12,12 @@ export function levelOf(command: Command): number {
 }
 
 function newFieldsOf(command: Command): readonly unknown[] {
-  switch (command.type) {
-    case 'retain':
-      return [command.chosen, ...command.partitions.map(([, , unfinishedFrom]) => unfinishedFrom)]
-    case 'joinGroup':
-      return [command.start]
-    case 'openShareGroup':
-      return [command.subscription]
-    case 'restoreState': {
-      const { groups = [], shares = [] } = command
-      return [
-        ...groups.map(({ history }) => history),
-        ...shares.map(({ subscribed }) => subscribed),
-      ]
-    }
-    case 'finishRestore':
-      return [command.jumps, command.isPartial]
-    default:
-      return []
-  }
+  if (command.type === 'joinGroup') return [command.start]
+  if (command.type === 'openShareGroup') return [command.subscription]
+  if (command.type === 'finishRestore') return [command.jumps, command.isPartial]
+  if (command.type === 'retain')
+    return [command.chosen, ...command.partitions.map(([, , unfinishedFrom]) => unfinishedFrom)]
+  if (command.type !== 'restoreState') return []
+  const { groups = [], shares = [] } = command
+  return [...groups.map(({ history }) => history), ...shares.map(({ subscribed }) => subscribed)]
 }

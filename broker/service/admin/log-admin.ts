@@ -80,7 +80,7 @@ export const switchLog: OpHandler<'switchLog', ClusterContext & AdminContext> = 
   } catch (error) {
     throw operatorError(error)
   }
-  return { ...(await broker.switchLogAt(spec, expectedIndex, sequencer)) }
+  return { ...(await broker.switchLog(spec, expectedIndex, sequencer)) }
 }
 
 export const checkSwitch: OpHandler<'checkSwitch', ClusterContext & AdminContext> = async (

@@ -9,7 +9,6 @@ import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { storageBrokers, withClient } from '../../support/broker/cluster/storage-brokers.ts'
 import { ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
-import { until } from '../../support/until.ts'
 
 /** The cleaner would fetch the table's batches. */
 const options = { drainMs: 100, entryBytesMax: 4 << 20, logCleanerBackoffMs: 3_600_000 }

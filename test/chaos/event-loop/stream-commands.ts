@@ -37,7 +37,7 @@ function createAll(world: World, count: number, options: Record<string, string>)
 function fill(world: World): Promise<void> {
   return createAll(
     world,
-    Math.max(0, world.sizes.streams - world.running.broker.streams.byName.size),
+    Math.max(0, world.sizes.streams - world.running.broker.managedTopics.byName.size),
     {
       [streamKeys.state]: 'failed',
       [streamKeys.reason]: '€'.repeat(streamTextLengthMax),
@@ -108,7 +108,7 @@ export const streamCommands: Readonly<Record<string, readonly Case[]>> = {
       what: 'the most streams',
       fields: async world => {
         await createAll(world, valuesMax, { [streamKeys.ttlMs]: '60000' })
-        const topicIds = [...world.running.broker.streams.byName.values()].map(({ id }) => id)
+        const topicIds = [...world.running.broker.managedTopics.byName.values()].map(({ id }) => id)
         return { pipe: 'p', topicIds: topicIds.slice(-valuesMax) }
       },
     },
@@ -121,7 +121,7 @@ export const streamCommands: Readonly<Record<string, readonly Case[]>> = {
 export const streamLoads: Readonly<Record<string, Load>> = {
   'the expiry of many streams at once': async world => {
     await fill(world)
-    const { streams } = world.running.broker
+    const streams = world.running.broker.managedTopics
     const before = streams.byName.size
     // Nothing expires during a snapshot.
     await world.snapshot()

@@ -252,7 +252,7 @@ class Streams implements Workload {
       )
       checkEqual(
         `the streams that count toward quotas on ${name}`,
-        broker.streams.countOf(undefined),
+        broker.managedTopics.countOf(undefined),
         0,
       )
     }

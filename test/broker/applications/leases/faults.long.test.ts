@@ -104,7 +104,7 @@ it('after the loss of the maintenance leader, a renewed lease keeps its lock and
   await nodes.startAll(() => ({ drainMs: 100 }))
   const jobLeader = (): [NodeName, RunningBroker] | undefined =>
     [...nodes.running].find(([, { broker }]) => broker.isLeader)
-  for (const { broker, url } of nodes.running.values()) {
+  for (const { url } of nodes.running.values()) {
     // The client learns the other brokers from the one that it connects to.
     const client = await connectForTest(url)
     await until(async () => (await client.admin().describeCluster()).nodes.every(n => n.url))

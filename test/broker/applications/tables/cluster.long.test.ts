@@ -31,7 +31,7 @@ it('every broker sees the tables, rows and deletions that another has acknowledg
 
 it('a read-only broker answers lookups and checks, and rejects changes', async () => {
   const { start } = await storageBrokers()
-  const { broker, url } = await start({ drainMs: 100 })
+  const { url } = await start({ drainMs: 100 })
   const writer = await RawClient.connect(url)
   const put = { tables: [{ table: 't', writes: [{ key: 'k', value: 'v' }] }] }
   await writer.call('createTable', { table: 't' })

@@ -48,7 +48,7 @@ it('a read-only broker hides expired rows from reads and checks, and grants no l
 
 it('a watch on a read-only broker loses the rows that expire', async () => {
   const { start } = await storageBrokers()
-  const { broker, url } = await start({ drainMs: 100 })
+  const { url } = await start({ drainMs: 100 })
   const writer = await openClient(url)
   await writer.admin().createTable('t')
   await writer.table('t').put('kept', '')
