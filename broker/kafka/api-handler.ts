@@ -6,7 +6,7 @@ import type { Api } from '../../wire/kafka/codec/api.ts'
 import { isTransient } from '../core/engine/unavailable.ts'
 import type { Api as Counted } from '../core/load/apis.ts'
 import type { Call } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { HandlerContext, ServiceContext } from '../service/context.ts'
 import type { GeneralOperation } from '../service/operations.ts'
 import type { Requests } from '../service/requests.ts'
 import type { KafkaCaller } from './caller.ts'
@@ -18,9 +18,9 @@ import type { LargeRequest } from './large-request.ts'
 import type { ShareSessions } from './share/sessions.ts'
 import type { TopicResolver } from './topic-resolver.ts'
 
-/** Everything that a handler may need besides the request body. */
-export interface RequestContext {
-  readonly context: ServiceContext
+/** What a handler has besides the request body. `Context` is the part of the service that it needs. */
+export interface RequestContext<Context = HandlerContext> {
+  readonly context: Context
   readonly caller: KafkaCaller
   readonly call: Call
   readonly metadata: ClusterMetadata
@@ -40,14 +40,17 @@ export interface RequestContext {
   readonly clientId: string
 }
 
-export interface ApiHandler<Q, R> {
+export interface ApiHandler<Q, R, Context> {
   readonly api: Api<Q, R>
   /** First and last version advertised to clients. */
   readonly versions: readonly [first: number, last: number]
   /** The metrics category, for handlers that do not run service operations. Only `produce` is shed under load. */
   readonly category?: Counted
   /** Returns undefined if there is no response. */
-  handle(ctx: RequestContext, request: Q): R | undefined | Promise<R | undefined>
+  readonly handle: (
+    ctx: RequestContext<Context>,
+    request: Q,
+  ) => R | undefined | Promise<R | undefined>
   /** Builds the response for a request that failed as a whole. */
   errorResponse(request: NoInfer<Q>, code: number): R
   /** Called before {@link errorResponse}, also for a request that was shed and never handled. */
@@ -76,9 +79,11 @@ export function groupErrors({ groupIds }: { groupIds: readonly string[] }, error
 }
 
 // Type-erased, for the API registry.
-export type AnyApiHandler = ApiHandler<never, never>
+export type AnyApiHandler = ApiHandler<never, never, ServiceContext>
 
-export function defineHandler<Q, R>(handler: ApiHandler<Q, R>): AnyApiHandler {
+export function defineHandler<Q, R, Context extends Partial<ServiceContext> = HandlerContext>(
+  handler: ApiHandler<Q, R, Context>,
+): AnyApiHandler {
   return handler as unknown as AnyApiHandler
 }
 

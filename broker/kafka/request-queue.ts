@@ -282,7 +282,7 @@ export class RequestQueue {
       if (handler.category === 'fetch') this.limitToClientQuota(call, header.clientId ?? '')
       const { fetchSessions, groups, metadata, shareSessions } = this.shared
       const { caller, connection, context } = this
-      const ctx: RequestContext = {
+      const ctx: RequestContext<ServiceContext> = {
         context,
         caller,
         call,

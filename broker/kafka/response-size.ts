@@ -142,7 +142,7 @@ function requestedRows(topics: readonly { readonly partitions: readonly unknown[
  * @throws LIMIT_EXCEEDED, TIMEOUT, CONNECTION_CLOSED
  */
 export async function reserveResponse<Q>(
-  ctx: RequestContext,
+  ctx: RequestContext<AdminContext>,
   { api, category }: AnyApiHandler,
   received: Q,
 ): Promise<Q> {

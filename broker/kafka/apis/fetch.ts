@@ -9,6 +9,7 @@ import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
 import { visibleEnd } from '../../core/engine/read/read-plan.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import { lastStableOffset, type PartitionState } from '../../core/state/topics/topics.ts'
+import type { ReadContext } from '../../service/context.ts'
 import { appendOrTimeout } from '../../service/read/fetch.ts'
 import { remainingBytes, smallReadBytes } from '../../service/read/read-size.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
@@ -42,7 +43,7 @@ export const fetch = defineHandler({
   api,
   versions: [4, 18],
   category: 'fetch',
-  async handle(ctx, request) {
+  async handle(ctx: RequestContext<ReadContext>, request) {
     const { caller, fetchSessions, version } = ctx
     const startedAt = ctx.context.broker.clock.now()
     const session = await fetchSessions.acquire(caller, request, version)
@@ -73,7 +74,7 @@ export const fetch = defineHandler({
 
 /** One request. */
 class Fetch {
-  private readonly ctx: RequestContext
+  private readonly ctx: RequestContext<ReadContext>
   private readonly clock: Clock
   private readonly session: FetchSession
   private readonly isFull: boolean
@@ -85,7 +86,12 @@ class Fetch {
   /** Until when the request waits for reads from the log. */
   private readonly readDeadline: number
 
-  constructor(ctx: RequestContext, request: FetchRequest, session: FetchSession, now: number) {
+  constructor(
+    ctx: RequestContext<ReadContext>,
+    request: FetchRequest,
+    session: FetchSession,
+    now: number,
+  ) {
     const { fetchBytesMax, fetchWaitMsMax } = ctx.context.settings
     const maxBytes = withinQuota(ctx.call.quota, request.maxBytes, fetchBytesMax)
     const waitMs = Math.min(request.maxWaitMs, fetchWaitMsMax)

@@ -4,6 +4,7 @@
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import { initProducerId as api } from '../../../wire/kafka/messages/transactions.ts'
 import { initProducer } from '../../service/admin/topic-admin.ts'
+import type { ClusterContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import {
   idsToInitialize,
@@ -20,7 +21,7 @@ export const initProducerId = defineHandler({
   api,
   versions: [0, 5],
   category: 'admin',
-  async handle(ctx, request) {
+  async handle(ctx: RequestContext<ClusterContext>, request) {
     const { producerEpoch, producerId, transactionalId } = request
     if (transactionalId !== null)
       ctx.caller.access?.require('transactionalId', transactionalId, 'write')

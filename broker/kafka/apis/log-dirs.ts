@@ -8,7 +8,8 @@ import { describeLogDirs as describeLogDirsApi } from '../../../wire/kafka/messa
 import type { LogDirStatus } from '../../../wire/responses/log.ts'
 import { diskSpace } from '../../core/host/disk-space.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
-import { defineHandler } from '../api-handler.ts'
+import type { AdminContext } from '../../service/context.ts'
+import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { firstSlot } from '../partition-placement.ts'
 
@@ -23,7 +24,10 @@ interface Share {
 export const describeLogDirs = defineHandler({
   api: describeLogDirsApi,
   versions: [1, 5],
-  async handle({ caller, context, localEndpoint, metadata }, { topics }) {
+  async handle(
+    { caller, context, localEndpoint, metadata }: RequestContext<AdminContext>,
+    { topics },
+  ) {
     caller.access?.requireCluster('describe')
     await context.broker.fresh()
     const requested = new Map(topics?.map(({ name, partitions }) => [name, new Set(partitions)]))

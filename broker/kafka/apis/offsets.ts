@@ -11,6 +11,7 @@ import { offsetMetadataLengthMax, offsetsPerCommitMax } from '../../core/state/g
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed, type Group, isConsumerGroup } from '../../core/state/groups/group.ts'
 import { epochFloorOf, groupEpochOf } from '../../core/state/groups/member-epoch.ts'
+import type { ClusterContext, GroupContext } from '../../service/context.ts'
 import { watchSkippedRecords } from '../../service/groups/failure-reports.ts'
 import { countCommit } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
@@ -31,7 +32,7 @@ export const offsetCommit = defineHandler({
   api: commitApi,
   versions: [2, 9],
   category: 'group',
-  async handle(ctx, request) {
+  async handle(ctx: RequestContext<GroupContext & ClusterContext>, request) {
     const member = ctx.context.broker.group(request.groupId)?.members.get(request.memberId)
     const isConsumer = member !== undefined && member.isClassic !== true
     // Kafka resets offsets with a commit from outside the group. Only its default client id tells it from a consumer's.
@@ -61,7 +62,7 @@ interface CommitOptions {
 
 /** Validates and commits offsets. Shared by OffsetCommit and TxnOffsetCommit. */
 export async function handleCommit(
-  ctx: RequestContext,
+  ctx: RequestContext<GroupContext & ClusterContext>,
   request: OffsetRequest,
   { codeOf, isTransactional = false, propose }: CommitOptions,
 ): Promise<ResponseOf<typeof commitApi>> {

@@ -3,6 +3,7 @@
 // that role. The epoch changes whenever a broker's session begins or ends.
 
 import { describeQuorum as api } from '../../../wire/kafka/messages/brokers.ts'
+import type { ClusterContext } from '../../service/context.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
 import { kafkaError } from '../errors.ts'
@@ -13,7 +14,7 @@ export const describeQuorum = defineHandler({
   api,
   versions: [0, 2],
   category: 'admin',
-  async handle(ctx, { topics }) {
+  async handle(ctx: RequestContext<ClusterContext>, { topics }) {
     const { caller, context, metadata } = ctx
     caller.access?.requireCluster('describe')
     const [topic] = topics
@@ -47,7 +48,10 @@ export const describeQuorum = defineHandler({
 })
 
 /** A broker that does not respond has the position -1, like a voter that has never fetched. */
-async function describeLog({ context: { broker, cluster }, metadata }: RequestContext) {
+async function describeLog({
+  context: { broker, cluster },
+  metadata,
+}: RequestContext<ClusterContext>) {
   await broker.fresh()
   const { applied: highWatermark } = broker
   const now = broker.clock.wall()

@@ -9,6 +9,7 @@ import {
   electLeaders as electApi,
   listPartitionReassignments as listApi,
 } from '../../../wire/kafka/messages/topics.ts'
+import type { AdminContext } from '../../service/context.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import { mapPartitionsAsync } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
@@ -115,7 +116,7 @@ export const alterReplicaLogDirs = defineHandler({
   api: alterDirsApi,
   versions: [1, 2],
   category: 'admin',
-  async handle(ctx, { dirs }) {
+  async handle(ctx: RequestContext<AdminContext>, { dirs }) {
     ctx.caller.access?.requireCluster('alter')
     const known = ctx.context.logDirs().map(({ path }) => path)
     if (known.length === 0) known.push(ctx.context.settings.data)

@@ -11,6 +11,7 @@ import {
 import { offsetsPerCommitMax } from '../../core/state/group-limits.ts'
 import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { ClusterContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { requireNoShareConsumers } from '../../service/share/share-members.ts'
 import { eventBy } from '../../service/undo/event-note.ts'
@@ -82,7 +83,7 @@ export const alterShareGroupOffsets = defineHandler({
   api: alterApi,
   versions: [0, 0],
   category: 'admin',
-  async handle(ctx, { groupId: group, topics }) {
+  async handle(ctx: RequestContext<ClusterContext>, { groupId: group, topics }) {
     try {
       // Kafka asks for `read`, which all workers have. A reset through the SDK needs `alter`.
       ctx.caller.access?.require('group', group, ctx.context.settings.strictAcls ? 'read' : 'alter')
@@ -151,7 +152,7 @@ export const deleteShareGroupOffsets = defineHandler({
   api: deleteApi,
   versions: [0, 0],
   category: 'admin',
-  async handle(ctx, { groupId: group, topics }) {
+  async handle(ctx: RequestContext<ClusterContext>, { groupId: group, topics }) {
     try {
       ctx.caller.access?.require('group', group, 'delete')
       await ctx.topics.fresh()

@@ -7,6 +7,7 @@ import {
   shareFetch as fetchApi,
   shareGroupHeartbeat as heartbeatApi,
 } from '../../../wire/kafka/messages/share.ts'
+import type { ReadContext, ShareContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { appendOrTimeout } from '../../service/read/fetch.ts'
 import { checkGroupName, checkMemberId } from '../../service/validation.ts'
@@ -47,7 +48,7 @@ export const shareFetch = defineHandler({
   api: fetchApi,
   versions: [1, 2],
   category: 'fetch',
-  async handle(ctx, request) {
+  async handle(ctx: RequestContext<ReadContext & ShareContext>, request) {
     const { caller, context, large } = ctx
     const waitMs = Math.min(request.maxWaitMs, context.settings.fetchWaitMsMax)
     try {
@@ -64,7 +65,7 @@ export const shareFetch = defineHandler({
 })
 
 async function fetch(
-  ctx: RequestContext,
+  ctx: RequestContext<ReadContext & ShareContext>,
   request: FetchRequest,
   waitMs: number,
 ): Promise<ResponseOf<typeof fetchApi>> {
@@ -121,7 +122,7 @@ export const shareAcknowledge = defineHandler({
   api: acknowledgeApi,
   versions: [1, 2],
   category: 'group',
-  async handle(ctx, request) {
+  async handle(ctx: RequestContext<ReadContext & ShareContext>, request) {
     try {
       const holder = authorize(ctx, request)
       const session = ctx.shareSessions.resume(holder, request.sessionEpoch)

@@ -1,8 +1,9 @@
 // TxnOffsetCommit: commits a group's offsets as part of a transaction.
 
 import { txnOffsetCommit as api } from '../../../wire/kafka/messages/transactions.ts'
+import type { ClusterContext, GroupContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { defineHandler } from '../api-handler.ts'
+import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { partitionErrors } from '../by-topic.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
 import { handleCommit } from './offsets.ts'
@@ -14,7 +15,7 @@ export const txnOffsetCommit = defineHandler({
   api,
   versions: [0, 5],
   category: 'group',
-  handle(ctx, request) {
+  handle(ctx: RequestContext<GroupContext & ClusterContext>, request) {
     const producer = producerOf(ctx, request)
     return handleCommit(ctx, request, {
       isTransactional: true,

@@ -13,6 +13,7 @@ import { type AckRun, ackTypes, internalAckTypes } from '../../core/state/share/
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { shareRecordsPerFetchMax } from '../../core/state/share-limits.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { ReadContext, ShareContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/groups/group-config.ts'
 import { appendOrTimeout } from '../../service/read/fetch.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
@@ -54,12 +55,12 @@ const errorBackoffMs = 100
 export class ShareExchange {
   /** By Kafka's topic id and partition. */
   readonly results = new Map<string, Map<number, PartitionResult>>()
-  private readonly ctx: RequestContext
+  private readonly ctx: RequestContext<ReadContext & ShareContext>
   private readonly session: ShareSession
   private readonly named: NamedPartition[] = []
   private hasFetchErrors = false
 
-  constructor(ctx: RequestContext, session: ShareSession) {
+  constructor(ctx: RequestContext<ReadContext & ShareContext>, session: ShareSession) {
     this.ctx = ctx
     this.session = session
   }

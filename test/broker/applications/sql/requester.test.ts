@@ -32,11 +32,12 @@ it('returns batches that stay intact when the tail cache reuses its memory', asy
     () => {},
     () => {},
   )
+  await request('createTopic', { topic: 't', partitions: 1 })
   const partition = { topic: 't', partition: 0 }
-  await request('produce', { ...partition, batch: rawBatch([{ value: 'first' }]) })
+  await request('publish', { batches: [{ ...partition, batch: rawBatch([{ value: 'first' }]) }] })
   const { items } = await request('fetch', { ...partition, from: 0 })
   const batch = rawBatch([{ value: 'x'.repeat(1_000_000) }])
-  for (let i = 0; i < 24; i++) await request('produce', { ...partition, batch })
+  for (let i = 0; i < 24; i++) await request('publish', { batches: [{ ...partition, batch }] })
   expect(valuesOf((items as Frame[])[0]?.['batch'])).toEqual(['first'])
   expect(context.load.budget.heldBytes).toBe(0)
 })
