@@ -151,7 +151,7 @@ export class StateMachine {
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, statusOf)
     this.history = new History(store)
-    const producers = new Producers(store, this.history)
+    const producers = new Producers(store, this.history, caches)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, flags, () =>
       this.history.findRecoveryId(topics.restores.size > 0),
     )

@@ -1,10 +1,11 @@
 // The produce lanes of all producers: a write-back cache over the state store.
 //
 // Guarantees: a lookup gives the same lane whenever commits happen and whatever was evicted, so all brokers decide
-// alike. Memory holds the lanes with uncommitted changes, and evicts others beyond `cachedLanesMax`.
+// alike. Memory holds the lanes with uncommitted changes, and as many others as the pool of caches has granted. It is
+// not a ByteCache, because a lookup must not allocate a key, and a changed lane must stay until its commit.
 
+import type { CacheAccount, CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { Knob } from '../../../../loglets/knob.ts'
-import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { viewOf } from '../../../../wire/bytes/view.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { laneKey } from '../store/keys.ts'
@@ -12,9 +13,8 @@ import type { StateStore, StoreOp } from '../store/store.ts'
 import { Lane } from './lane.ts'
 import { loadLane, packLane } from './lane-rows.ts'
 
-/** A cached lane takes about 450 bytes. */
-const unscaledLanesMax = 100_000
-export const cachedLanesMax = new Knob('producers.cachedLanes', unscaledLanesMax)
+export const laneBytes = 450
+export const cachedLanesMax = new Knob('producers.cachedLanes', 100_000)
 /** Lanes considered for eviction when one is added to a full cache. More than one, so that the cache can shrink. */
 const evictionChecks = 4
 
@@ -36,13 +36,20 @@ export class PartitionLanes {
   private dirty: Lane[] = []
   /** Producers whose deleted lanes may still be in the store, with the number of the commit that deletes them. */
   private readonly deleted = new Map<number, number>()
-  private readonly lanesMax = scaleToMemoryLimit(unscaledLanesMax)
+  /** The memory that the pool has granted. Only changed lanes exceed it. */
+  private readonly account: CacheAccount
+  /** The result of the last {@link get}, which its caller may be about to change. */
+  private latest: Lane | undefined
   private nextCommit = 1
   private finishedCommit = 0
   private snapshot: Snapshot | undefined
 
-  constructor(store: StateStore) {
+  constructor(store: StateStore, pool: CachePool) {
     this.store = store
+    this.account = pool.open('producers', () => {
+      this.account.add(-laneBytes)
+      this.shrinkTo(this.granted)
+    })
   }
 
   /** Number of lanes in memory. */
@@ -58,10 +65,12 @@ export class PartitionLanes {
     const known = this.findCached(producerId, topicId, partition)
     if (known !== undefined) {
       this.preserve(known)
+      this.latest = known
       return known
     }
     const lane = this.load(producerId, epoch, topicId, partition)
-    this.evictIfFull()
+    this.latest = lane
+    this.makeSpace()
     childOf(childOf(this.index, producerId), topicId).set(partition, lane)
     this.cached.add(lane)
     return lane
@@ -120,6 +129,7 @@ export class PartitionLanes {
         lane.commit = 0
       }
     this.index.delete(producerId)
+    this.account.add(laneBytes * Math.min(0, this.cached.size - this.granted))
     this.deleted.set(producerId, this.nextCommit)
   }
 
@@ -160,18 +170,28 @@ export class PartitionLanes {
       snapshot.rows.set(lane, packLane(lane))
   }
 
-  private get isFull(): boolean {
-    return cachedLanesMax.isReachedBy(this.cached.size) || this.cached.size >= this.lanesMax
+  private get granted(): number {
+    return this.account.bytes / laneBytes
   }
 
-  private evictIfFull(): void {
+  /** Makes space for one more lane: from the pool, or else by eviction. */
+  private makeSpace(): void {
+    const { account, granted } = this
+    if (!cachedLanesMax.isReachedBy(granted) && account.hasCapacity(laneBytes)) {
+      account.makeSpace(laneBytes)
+      account.add(laneBytes)
+    }
+    this.shrinkTo(this.granted - 1)
+  }
+
+  private shrinkTo(size: number): void {
     // An idle iterator would retain each table that the set has outgrown.
-    if (!this.isFull) this.evictionCursor = undefined
-    for (let i = 0; i < evictionChecks && this.isFull; i++) {
+    if (this.cached.size <= size) this.evictionCursor = undefined
+    for (let i = 0; i < evictionChecks && this.cached.size > size; i++) {
       this.evictionCursor ??= this.cached.values()
       const lane = this.evictionCursor.next().value
       if (lane === undefined) this.evictionCursor = undefined
-      else if (lane.commit <= this.finishedCommit) this.evict(lane)
+      else if (lane.commit <= this.finishedCommit && lane !== this.latest) this.evict(lane)
     }
   }
 

@@ -4,6 +4,7 @@
 // `produce`, and one command lane for publish and admin requests. A lane keeps its next sequence number and its last
 // five decisions, so a retry gets the original decision before any condition is checked.
 
+import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
 import type { Decision } from '../commands.ts'
 import { type Rejection, rejectedUnstored } from '../decisions.ts'
@@ -97,10 +98,10 @@ export class Producers {
   private deletions: StoreOp[] = []
   private readonly history: History
 
-  constructor(store: StateStore, history = new History(store)) {
+  constructor(store: StateStore, history = new History(store), caches = new CachePool()) {
     this.history = history
     this.store = store
-    this.lanes = new PartitionLanes(store)
+    this.lanes = new PartitionLanes(store, caches)
   }
 
   load(): void {

@@ -8,10 +8,12 @@ import { decisionsPerLane, Lane } from '../../../../broker/core/state/producers/
 import { loadLane, packLane } from '../../../../broker/core/state/producers/lane-rows.ts'
 import {
   cachedLanesMax,
+  laneBytes,
   PartitionLanes,
 } from '../../../../broker/core/state/producers/partition-lanes.ts'
 import { laneKey } from '../../../../broker/core/state/store/keys.ts'
 import type { StateStore, StoreOp } from '../../../../broker/core/state/store/store.ts'
+import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
@@ -123,7 +125,7 @@ it('lists each lane once, whether it is cached, stored or both', async () => {
 it('the cache evicts only lanes whose changes are stored', () => {
   const rows = new Map<string, Uint8Array>()
   const store = { get: (key: Uint8Array) => (rows.size === 0 ? undefined : rows.get(key.join())) }
-  const lanes = new PartitionLanes(store as StateStore)
+  const lanes = new PartitionLanes(store as StateStore, new CachePool())
   const changed = [0, 1, 2].map(partition => lanes.get(1, 0, 1, partition))
   for (const lane of changed) {
     lane.next = 5
@@ -148,8 +150,31 @@ it('the cache evicts only lanes whose changes are stored', () => {
   expect(lanes.get(1, 0, 1, 0).next).toBe(5)
 })
 
+it('the cache returns its memory to the pool, but keeps the changed lanes and the one in use', () => {
+  const pool = new CachePool()
+  const lanes = new PartitionLanes({ get: () => undefined } as unknown as StateStore, pool)
+  const changed = lanes.get(1, 0, 1, 0)
+  lanes.markDirty(changed)
+  for (let partition = 0; partition < 98; partition++) lanes.get(2, 0, 1, partition)
+  const inUse = lanes.get(3, 0, 1, 0)
+  expect(pool.bytes).toBe(100 * laneBytes)
+  pool.resize(10 * laneBytes)
+  expect(lanes.size).toBe(10)
+  pool.resize(0)
+  expect(lanes.size).toBe(2)
+  expect(lanes.get(3, 0, 1, 0)).toBe(inUse)
+  expect(lanes.get(1, 0, 1, 0)).toBe(changed)
+  pool.resize(Infinity)
+  for (let partition = 0; partition < 50; partition++) lanes.get(2, 0, 1, partition)
+  for (const producerId of [1, 2, 3]) lanes.delete(producerId)
+  expect(pool.bytes).toBe(0)
+})
+
 it('a commit stores lanes as they were when it began', () => {
-  const lanes = new PartitionLanes({ get: () => undefined } as unknown as StateStore)
+  const lanes = new PartitionLanes(
+    { get: () => undefined } as unknown as StateStore,
+    new CachePool(),
+  )
   const set = (producerId: number, next: number): void => {
     const lane = lanes.get(producerId, 0, 1, 0)
     lane.next = next
