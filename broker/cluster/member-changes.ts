@@ -38,7 +38,7 @@ export function findPromotionBlocker(
   { members, up }: Pick<MemberView, 'members' | 'up'>,
   learner: NodeDescription,
 ): string | undefined {
-  const { node, level, broker, hasReplayed = false } = learner
+  const { node, level, broker, url, hasReplayed = url !== undefined } = learner
   const others = up.filter(each => each !== learner)
   const finalized = Math.max(0, ...others.map(each => each.finalized))
   if (level < finalized) {
