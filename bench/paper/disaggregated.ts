@@ -173,9 +173,9 @@ function section({ stages }: Result, p: Params): Section {
   return {
     body: blocks(
       `One cluster of ${nodesOf(p).length} nodes switches from \`${specOf(0)}\` to
-      \`${specOf(Math.max(...p.stripes))}\`, while one producer keeps ${p.inFlight} batches of 64 KiB in flight. No
+      \`${specOf(Math.max(...p.stripes))}\` in steps, and back, while one producer keeps ${p.inFlight} batches of 64 KiB in flight. No
       request fails. The figures are from the broker's \`/metrics\`, scraped every ${step} s; the table leaves out the
-      first ${step * p.warmScrapes} s of each stage.`,
+      first ${step * p.warmScrapes} s of each stage. The latency leaves out the time before the broker reads a request.`,
       `**The disks and the database are emulated.** All nodes share this machine's cores and its one disk, and each is
       throttled to ${p.disk} MB/s. The ${replicas} *converged* nodes run the brokers, and lose half of that to an
       emulated database. The other nodes are only log servers, and each ${replicas} of them form a stripe. The setup
@@ -193,8 +193,8 @@ function section({ stages }: Result, p: Params): Section {
         [
           'stage',
           'reconfigurations',
-          'their ms',
-          'disk limit',
+          'switch ms',
+          'disk limit, MB/s',
           'MB/s',
           'gain',
           'mean ms in the broker',

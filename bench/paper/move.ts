@@ -146,10 +146,11 @@ function section(
   return {
     body: blocks(
       `Under ${count(p.rate)} records/s of ${count(p.bytes)} B, the log moves to a three-server ZooKeeper ensemble, to
-      \`native\` and back, with ${errors} errors in ${count(acked)} records. Restarting the broker as a cluster node
+      \`native\`, to stripes and back, with ${errors} errors in ${count(acked)} records. Restarting the broker as a cluster node
       stalled clients for ${number(restartMs)} ms. Each pause is one sample; ranges are over one-second windows.`,
-      `Delos made this switch in production, at about 150 puts/s with a median of 500 B (figure 8). Its gain is largely
-      due to a ZooKeeper loglet that was never optimized. Here, ZooKeeper and the brokers share one machine.`,
+      `Delos made this switch in production, at about 150 puts/s with a median of 500 B. Its gain is largely
+      due to a ZooKeeper loglet that was never optimized. Here, ZooKeeper and the brokers share one machine. The ratios
+      compare the two stages around the switch to \`native\`.`,
       paperTable([
         ['p99 write latency, ZooKeeper divided by native', '5×', gainOf('p99')],
         ['the same for p50', '–', gainOf('p50')],

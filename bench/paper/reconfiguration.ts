@@ -91,8 +91,8 @@ function section({ sides }: Result, p: Params): Section {
   return {
     body: blocks(
       `Time from the operator's request to its response, over ${count(p.switches)} switches while a producer
-      sends one-byte records sequentially. It pauses for only part of this time. The figure for Delos
-      is from one month of production, with its machines in one data center (figure 12). Neither includes the time to
+      sends one-byte records sequentially. The producer pauses for only part of this time. The figure for Delos
+      is from one month of production, with its machines in one data center. Neither includes the time to
       detect a failure.`,
       paperTable([
         [

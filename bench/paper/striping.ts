@@ -73,19 +73,25 @@ async function measureUnlimited(p: Params, context: BenchContext): Promise<reado
 
 function section({ limited, unlimited }: Result, p: Params): Section {
   const [three = 0, five = 0, striped = 0] = limited.stages.map(each => each.megabytesPerSecond)
+  const [freeThree = 0, , freeStriped = 0] = unlimited.map(each => each.median)
   return {
     body: blocks(
       `In Delos, striping doubles the number of tolerated failures without a loss of throughput. That matters where the
       sequencer's network is the bottleneck. So the kernel limits the links of ${nodes} nodes to ${p.link} MB/s, with the load and the method of
-      [\`scale-nodes\`](scale.md#more-nodes-scale-nodes). Without a limit, the nodes share this machine's cores and disk,
-      and a single broker has ${inFlight} batches in flight.`,
+      [\`scale-nodes\`](scale.md#more-nodes-scale-nodes). Without that limit, the bottleneck is this machine's cores and
+      disk, which all nodes share, so stripes only add work. In that run, one broker has ${inFlight} batches in flight.`,
       paperTable([
         [
           'throughput at twice the failures tolerated, striped',
           'no loss',
           `${number(striped / three)}× (limited links)`,
         ],
-        ['the same without striping', '–', `${number(five / three)}× (limited links)`],
+        ['the same with unlimited links', '–', `${number(freeStriped / freeThree)}×`],
+        [
+          'the same without striping, on five replicas',
+          '–',
+          `${number(five / three)}× (limited links)`,
+        ],
       ]),
       table(
         ['loglet', 'failures tolerated', 'MB/s, limited links', 'MB/s, unlimited'],

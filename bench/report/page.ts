@@ -28,7 +28,8 @@ const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: s
     title: 'Comparison with Delos',
     intro: `These scenarios repeat four experiments of "Virtual Consensus in Delos" (OSDI 2020). The paper measures a database
       on clusters of several machines, and these a broker on one machine, so compare the ratios and not the absolute
-      figures. The paper's figures are taken from its abstract and from published summaries.`,
+      figures. The paper's figures are quoted from its abstract and from summaries of it, and were not checked against its
+      full text.`,
   },
 }
 
