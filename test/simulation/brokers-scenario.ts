@@ -61,7 +61,7 @@ export function brokersIntervalScenario(seed: number): Promise<RunResult> {
   return runBrokers(new World(seed), { specs: intervalSpecs, isVolatile: true })
 }
 
-/** The same while the feature level rises from the first to the current one. */
+/** The same while the feature level rises to the current one. */
 export function upgradeScenario(seed: number): Promise<RunResult> {
   return runBrokers(new World(seed), { isUpgrading: true })
 }
@@ -206,6 +206,7 @@ export class BrokersRun {
       await this.driver.sleep(50 + rng.next() * 300)
       await this.cluster.injectFault()
     }
+    if (this.isVolatile && rng.chance(0.5)) this.cluster.cutPower()
     this.chaotic = false
     this.cluster.heal()
     const finish = async (): Promise<void> => {

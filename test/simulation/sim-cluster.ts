@@ -218,6 +218,17 @@ export class SimCluster {
     }
   }
 
+  /** All nodes lose power and their unsynced writes at once, which single faults rarely achieve. */
+  cutPower(): void {
+    this.options.reached('fault: power failure')
+    for (const node of this.nodes) {
+      this.crash(node)
+      node.disk.crash(() => 'none')
+      node.boot++
+    }
+    for (const node of this.nodes) this.start(node)
+  }
+
   /** Crashes a node and starts it again. */
   restart(node: SimNode): void {
     this.crash(node)
