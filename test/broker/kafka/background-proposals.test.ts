@@ -199,9 +199,11 @@ describe.each(['STORAGE_FULL', 'THROTTLED'] as const)('after %s', code => {
   })
 
   it('logs why a canary probe failed', async () => {
-    const { reject, warnings } = await start({ canaryIntervalMs: 20 })
-    await reject('produce', code)
-    expect(warnings).toContainEqual({ operation: 'canary probe', code, error: 'injected' })
+    const { broker, warnings } = await start({ canaryIntervalMs: 20 })
+    vi.spyOn(broker, 'proposeBatches').mockResolvedValue([new LogloomError(code, 'injected')])
+    await expect
+      .poll(() => warnings)
+      .toContainEqual({ operation: 'canary probe', code, error: 'injected' })
   })
 
   it('gives group members and transactional producers an error that they retry', async () => {

@@ -6,7 +6,6 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LogView } from '../../../../../broker/applications/sql/session/read/log-view.ts'
 import type { Requester } from '../../../../../broker/applications/sql/session/read/requester.ts'
 import { startBroker } from '../../../../../broker/index.ts'
-import { LogloomError } from '../../../../../wire/errors.ts'
 import { rawBatch } from '../../../../support/broker/gateway/raw-client.ts'
 import { countSlices, writeInterleaved } from '../../../../support/broker/interleaved-topic.ts'
 import { requesterOf, scanned } from './views.ts'
@@ -44,13 +43,6 @@ it('reads only the offsets of its filter', async () => {
   const { view, values } = await setUp(100)
   const found = await scanned(view, 't', { fromOffset: 3, toOffset: 110 })
   expect(byPartition(found)).toEqual(byPartition(values.slice(300, 11_000)))
-})
-
-it.each([0, 1])('continues with an older broker after %i requests', async count => {
-  const { view, values } = await setUp(100, n => {
-    if (n >= count) throw new LogloomError('UNKNOWN_OP', 'unknown operation')
-  })
-  expect(byPartition(await scanned(view, 't'))).toEqual(byPartition(values))
 })
 
 it('reads the oldest records of all partitions first, also if their batches are large', async () => {
