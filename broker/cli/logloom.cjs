@@ -38,7 +38,9 @@ const url = require('node:url')
 // An older Node may not even parse the modules, so `startBroker`'s check would come too late.
 const [major, minor] = process.versions.node.split('.').map(Number)
 if (major < 26 || (major === 26 && minor < 15)) {
-  process.stderr.write(`logloom: Node ${process.versions.node} is too old; install Node 26.15 or newer\n`)
+  process.stderr.write(
+    `logloom: Node ${process.versions.node} is too old; install Node 26.15 or newer\n`,
+  )
   process.exit(1)
 }
 

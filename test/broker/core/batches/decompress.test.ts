@@ -93,9 +93,6 @@ const zstd = (blocks: number, times: number, window = 64 * mib): Buffer =>
 /** A length-prefixed empty block. */
 const emptyBlock = Uint8Array.of(0, 0, 0, 1, 0)
 
-/** A single frame is decompressed in the thread pool, which may be done before the event loop's next iteration. */
-const withSecondFrame = (body: Uint8Array): Uint8Array => Buffer.concat([body, zstd(1, 1)])
-
 /** Each body is smaller than 1 MiB. */
 const bombs: readonly (readonly [name: string, codec: KafkaCodec, body: () => Uint8Array])[] = [
   ['one match of 60 MiB', 'lz4', () => lz4Frame([lz4Block([long(60 * mib)])])],
@@ -107,8 +104,6 @@ const bombs: readonly (readonly [name: string, codec: KafkaCodec, body: () => Ui
     () => Buffer.concat([xerialHead, Buffer.alloc(1_000_000, emptyBlock)]),
   ],
   ['15 MiB of short matches', 'snappy', () => snappyBlock([long(15 * mib)], 15 * mib + 1)],
-  ['50,000 tiny blocks', 'zstd', () => withSecondFrame(zstd(50_000, 1))],
-  ['60 MiB in 480 blocks', 'zstd', () => withSecondFrame(zstd(480, 128 << 10, 8 * mib))],
 ]
 
 describe('decompression bombs', () => {
@@ -128,6 +123,17 @@ describe('decompression bombs', () => {
     )
     isOver = true
     expect(ticks).toBeGreaterThan(1)
+  })
+
+  // The thread pool may be done before the event loop's next iteration, so this cannot count iterations.
+  it.each([
+    ['50,000 tiny blocks', () => zstd(50_000, 1), 50_001],
+    ['60 MiB in 480 blocks', () => zstd(480, 128 << 10, 8 * mib), 60 * mib + 1],
+  ])('leave the main thread: %s and a second frame (zstd)', async (_, body, length) => {
+    const result = decompress('zstd', Buffer.concat([body(), zstd(1, 1)]))
+    const afterMicrotasks = new Promise(resolve => process.nextTick(resolve, 'pending'))
+    expect(await Promise.race([result, afterMicrotasks])).toBe('pending')
+    expect((await result).length).toBe(length)
   })
 
   it.each([

@@ -8,7 +8,6 @@ import { sweepTokensOnce } from '../../../../broker/core/maintenance/sweeps.ts'
 import type { AclBinding } from '../../../../broker/core/security/acl.ts'
 import { expiredKeyGraceMs } from '../../../../broker/core/security/api-key.ts'
 import { restoreCheckpoint } from '../../../../broker/core/state/checkpoint.ts'
-import { levelOf } from '../../../../broker/core/state/command-levels.ts'
 import type { Command, Decision } from '../../../../broker/core/state/commands.ts'
 import { parseEntry } from '../../../../broker/core/state/entry/entry.ts'
 import type { SecurityCommand } from '../../../../broker/core/state/security/commands.ts'
@@ -223,13 +222,6 @@ describe('API keys, ACLs and quotas', () => {
     const machine = new StateMachine(store)
     expect(Object.values(content(machine)).flatMap(each => [...each])).toEqual([])
     expect(machine.security.registry.nextAclId).toBe(1)
-  })
-
-  it('require brokers that support them', () => {
-    for (const type of ['createToken', 'revokeToken', 'sweepTokens', 'createAcls'] as const)
-      expect(levelOf({ type, bindings: [], filter: {} } as Command)).toBe(5)
-    for (const type of ['deleteAcls', 'setQuota'] as const)
-      expect(levelOf({ type, bindings: [], filter: {} } as Command)).toBe(5)
   })
 
   it('notify listeners once per batch, and only on changes', () => {

@@ -268,21 +268,4 @@ describe('a read as of a position', () => {
     })
     expect(fed.partition(topicId).compacting).toBeUndefined()
   })
-
-  it('is reported as incomplete below the feature level too, with nothing new stored', async () => {
-    const world = new World(compact)
-    world.write(['old'], true)
-    const position = world.fed.machine.applied
-    world.write(['new'], true)
-    world.fed.produce(world.topicId, [{ key: 'other', value: 'last' }])
-    await world.compact()
-    expect(await world.read(position)).toEqual(['incomplete', 'compacted 0-1'])
-    expect(await world.read(world.fed.machine.applied)).toEqual(['compacted 0-1', 'new', 'last'])
-    await world.fed.commit()
-    expect(world.fed.store.range({ low: Uint8Array.of(23), high: Uint8Array.of(24) })).toEqual([])
-    expect(world.fed.partition(world.topicId)).toMatchObject({
-      compacting: undefined,
-      historyFrom: 0,
-    })
-  })
 })

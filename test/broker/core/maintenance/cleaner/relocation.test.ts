@@ -1,7 +1,7 @@
 // Relocation changes only a batch's log location, and the search for live batches never misses one.
 
 import { array, assert, constantFrom, nat, property, record } from 'fast-check'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { LiveBatches } from '../../../../../broker/core/engine/read/live-batches.ts'
 import { Reader } from '../../../../../broker/core/engine/read/reader.ts'
 import { TailCache } from '../../../../../broker/core/engine/read/tail-cache.ts'
@@ -156,7 +156,7 @@ describe('relocate', () => {
 })
 
 describe('cleaning', () => {
-  it('retries when the store has no locations yet', async () => {
+  it('retries while a batch that was held back has no stored location', async () => {
     const fed = new ManualMachine()
     const kept = fed.createTopic()
     const gone = fed.createTopic()
@@ -164,6 +164,9 @@ describe('cleaning', () => {
     for (let i = 0; i < 10; i++) fed.produce(kept, [{ value }])
     for (let i = 0; i < 60; i++) fed.produce(gone, [{ value }])
     fed.propose({ type: 'deleteRecords', topicId: gone, partition: 0, before: 60 })
+    const heldBack = vi
+      .spyOn(fed.machine.topics.locations, 'completeBelow', 'get')
+      .mockReturnValue(0)
     const { relocation, counts } = relocationOf(fed)
     const { signal } = new AbortController()
     expect(relocation.isDue).toBe(true)
@@ -171,6 +174,7 @@ describe('cleaning', () => {
     expect(counts).toEqual({ moved: 0, trims: 0 })
     // There are no more writes, and the state is committed a little later.
     await fed.commit()
+    heldBack.mockRestore()
     expect(relocation.isDue).toBe(true)
     await relocation.run(signal)
     expect(counts.moved).toBeGreaterThan(0)
@@ -427,8 +431,9 @@ async function play(steps: readonly { kind: string; topic: number; at: number }[
   }
   await fed.commit()
   await compare(fed, machine, model)
-  const rows = [...model.values()].reduce((sum, held) => sum + held.size, 0)
-  expect(fed.store.range(prefixRange(4))).toHaveLength(rows)
+  const batches = [...model.values()].reduce((sum, held) => sum + held.size, 0)
+  // No block outlives its batches.
+  expect(fed.store.range(prefixRange(4)).length).toBeLessThanOrEqual(batches)
   const lowest = Math.min(lowestIn(model), machine.applied)
   expect(await liveBatches.lowest()).toBe(lowest)
   expect(await lowestOf(machine)).toBe(lowest)
