@@ -26,6 +26,9 @@ const virtualModules = {
     exports.react = () => require(${JSON.stringify(`${dist}/client/react/index.js`)})`,
   // That environment also resolves `ws` to its stub for browsers.
   ws: "module.exports = require(require.resolve('ws/package.json').replace(/package.json$/, 'index.js'))",
+  // The import of an external module would move to the top of the bundle, and load it for each user.
+  react: "module.exports = require('react')",
+  fzstd: "module.exports = require('fzstd')",
 }
 
 await build({
@@ -34,7 +37,7 @@ await build({
   tsconfig: false,
   // Without `module`, so that `ws` stays a dependency.
   resolve: { conditionNames: ['node', 'import'] },
-  external: ['fzstd', 'react'],
+  external: (id, importer) => importer === `\0${id}.cjs`,
   plugins: [
     {
       name: 'virtual-modules',
