@@ -48,7 +48,6 @@ export const historyBugs: readonly PlantedBug[] = [
     find: 'await window.cut(before)',
     replace: '',
     scenario: 'history',
-    failure: 'erasure',
   },
   {
     name: 'history: a lack of space does not shorten the window',
