@@ -48,6 +48,7 @@ export const historyBugs: readonly PlantedBug[] = [
     find: 'await window.cut(before)',
     replace: '',
     scenario: 'history',
+    failure: 'erasure',
   },
   {
     name: 'history: a lack of space does not shorten the window',
