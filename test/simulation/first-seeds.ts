@@ -230,7 +230,7 @@ export const otherSeeds: SeedTable = {
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
   procedures: {
-    seeds: 12,
+    seeds: 19,
     states: [
       'a node has joined',
       'a node was wiped',
