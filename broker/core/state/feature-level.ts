@@ -14,6 +14,8 @@ export { featureLevel, minimumLevel }
 
 /** Defaults that lose nothing: UPGRADING.md lists what it adds. */
 export const safeDefaultsLevel = 35
+/** Restores that the broker runs, in place (docs/internals/design/history.md). */
+export const undoInPlaceLevel = 36
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
