@@ -43,6 +43,7 @@ import type { ClockGuard } from './engine/time/clock-guard.ts'
 import { clockTask } from './engine/time/clock-task.ts'
 import type { TimelineStarter } from './engine/timeline-starter.ts'
 import type { HistoryWindow } from './engine/undo/history-window.ts'
+import type { TrimGuard } from './engine/undo/trim-guard.ts'
 import { BackgroundTasks } from './host/background-tasks.ts'
 import { LogThrottle } from './host/log-throttle.ts'
 import type { Maintenance } from './maintenance/maintenance.ts'
@@ -77,6 +78,7 @@ export class Engine {
   readonly uploader: CheckpointUploader
   readonly trimmer: LogTrimmer
   readonly window: HistoryWindow
+  readonly trimGuard: TrimGuard
   readonly maintenance: Maintenance
   readonly mirrorContext: MirrorContext
   readonly mirroring: Mirroring
@@ -162,6 +164,7 @@ export class Engine {
       propose,
       isLeader: () => this.isLeader,
       logBytes: () => this.logBytes,
+      lastCorruption: () => Math.max(-1, ...this.corruptRanges.keys()),
       onFatal,
       signal,
     })
@@ -169,6 +172,7 @@ export class Engine {
     this.heapGate = parts.heapGate
     this.liveBatches = parts.liveBatches
     this.window = parts.window
+    this.trimGuard = parts.guard
     this.mirrorContext = parts.mirrorContext
     this.mirroring = parts.mirroring
     this.uploader = parts.uploader

@@ -10,6 +10,7 @@ import {
 } from './engine/health-findings.ts'
 import { chainLimitFindings, stateLimitFindings } from './engine/limit-findings.ts'
 import { clockFindings } from './engine/time/clock-findings.ts'
+import { restoreFindings } from './engine/undo/restore-findings.ts'
 import type { Engine } from './engine.ts'
 import { type Finding, finding } from './host/health.ts'
 import { findUnfinished } from './maintenance/unfinished-findings.ts'
@@ -38,7 +39,7 @@ export function quickFindingsOf(engine: Engine): readonly Finding[] {
     ...(problem === undefined ? [] : [finding('LOG_UNAVAILABLE', problem)]),
     ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
     ...engine.maintenance.tierFindings(),
-    ...(options.readOnly ? [] : engine.window.findings()),
+    ...(options.readOnly ? [] : [...engine.window.findings(), ...restoreFindings(machine)]),
     ...transactionFindings(machine, clockGuard.now),
     ...corruptionFindings(engine.corruptRanges),
     ...(options.findings?.() ?? []),

@@ -1,41 +1,29 @@
-// The operator's commands on the history window, and the snapshot of the past that this broker is serving
-// (docs/internals/design/history.md). There is one at a time, because it holds a second state.
+// The operator's commands on the history window, and the one past state that this broker can hold, for a snapshot or
+// for a restore (docs/internals/design/history.md).
 
-import { LogletLostError } from '../../loglets/contract.ts'
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { hasCode, LogloomError } from '../../wire/errors.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import type { HistoryDescription } from '../../wire/responses/history.ts'
 import { formatDuration } from '../../wire/text/units.ts'
 import type { AsOf } from './config/as-of.ts'
-import { type MirrorReader, openMirrorReader } from './engine/mirror/mirror-reader.ts'
 import { proposeOne } from './engine/proposal.ts'
-import { heapUsageOf } from './engine/space/heap-usage.ts'
-import { asUnavailable } from './engine/unavailable.ts'
 import { windowMsMax } from './engine/undo/history-window.ts'
-import { findBases } from './engine/undo/past-bases.ts'
-import { unavailable } from './engine/undo/past-log.ts'
-import { checkWithinFork, describeOldest, resolveTarget } from './engine/undo/past-target.ts'
-import {
-  describeTarget,
-  type PastState,
-  type PastTarget,
-  type RebuildOptions,
-  rebuildPast,
-} from './engine/undo/rebuild-past.ts'
+import type { PastTarget } from './engine/undo/rebuild-past.ts'
 import type { Engine } from './engine.ts'
+import { PastBuilder, type ReplayProgress } from './past-builder.ts'
+import { RestoreChecks } from './restore-checks.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
-import { type PastSelection, PastSnapshot } from './snapshot/past-snapshot.ts'
+import { PastSnapshot } from './snapshot/past-snapshot.ts'
 import { copySecurity } from './snapshot/state-copy.ts'
-import type { StateMachine } from './state/state-machine.ts'
 import { MemoryStore } from './state/store/memory-store.ts'
-import type { StateStore } from './state/store/store.ts'
 import type { EventNote } from './state/undo/commands.ts'
 import type { StoredEvent } from './state/undo/event-list.ts'
+import type { RestoreOperations } from './state/undo/operations.ts'
 import type { Moment } from './state/undo/undo-machine.ts'
 
 export type { AsOf }
 
-export interface PastRequest extends PastSelection {
+export interface PastRequest {
   readonly asOf: AsOf
   /** Adds today's API keys, ACLs and quotas to the image. */
   readonly security: boolean
@@ -47,21 +35,14 @@ export interface OpenPast {
   readonly image: SnapshotImage
 }
 
-interface PastSource extends Pick<RebuildOptions, 'log' | 'tail' | 'bases'> {
-  /** Whether it lacks the latest writes. */
-  readonly isBehind?: boolean
-}
-
+/** A snapshot of the past. */
 interface Session {
   readonly id: string
   readonly stopping: AbortController
+  readonly builder: Promise<PastBuilder>
   readonly opening: Promise<OpenPast>
-  readonly store: Promise<StateStore>
+  started?: PastBuilder
   opened?: OpenPast
-  /** Present if the past is read from the mirror. */
-  mirror?: MirrorReader
-  /** Bytes of the log. */
-  progress: { readonly done: number; readonly total: number }
   /** On the monotonic clock. */
   usedAt: number
 }
@@ -71,15 +52,22 @@ const pastSnapshotsMax = 1
 /** A client that has sent no request for this long loses its turn to the next one. It has probably been killed. */
 const replaceAfterMs = 5000
 const closeAfterMs = 60_000
-const heapCheckEntries = 1000
+const noProgress: ReplayProgress = { done: 0, total: 0 }
 
 export class UndoAdmin {
+  readonly checks: RestoreChecks
   private readonly engine: Engine
+  private isRestoring = false
   private session: Session | undefined
   private closing: Promise<void> = Promise.resolve()
 
   constructor(engine: Engine) {
     this.engine = engine
+    this.checks = new RestoreChecks(engine)
+  }
+
+  get operations(): Pick<RestoreOperations, 'byId' | 'running' | 'fence'> {
+    return this.engine.machine.undo.operations
   }
 
   /** Oldest first, with their corrected times. */
@@ -136,34 +124,41 @@ export class UndoAdmin {
 
   /** Starts to rebuild the past, after the caller has caught up. @throws LIMIT_EXCEEDED, INVALID_REQUEST, … */
   open(id: string, request: PastRequest): void {
-    const { clock, openScratchStore = async () => new MemoryStore() } = this.engine.options
-    const { clockGuard, machine, options } = this.engine
-    const target = resolveTarget(request.asOf, machine, Math.max(clockGuard.now, clockGuard.time))
-    if (options.readOnly !== undefined) checkWithinFork(target, options.readOnly)
-    if (this.session !== undefined && clock.now() - this.session.usedAt < replaceAfterMs) {
-      throw new LogloomError(
-        'LIMIT_EXCEEDED',
-        `this broker already serves a snapshot of the past, and the limit is ${pastSnapshotsMax} (pastSnapshotsMax)`,
-        { limit: pastSnapshotsMax, actual: pastSnapshotsMax + 1 },
-        { retriable: true, hint: 'try again when that has ended, or on another broker' },
-      )
-    }
+    const target = this.checks.resolve(request.asOf)
+    this.requireIdle()
     const stopping = new AbortController()
-    const store = this.close().then(openScratchStore)
-    const opening = store.then(each => this.build(session, each, target, request))
+    const builder = this.createBuilder(stopping.signal)
+    const opening = builder.then(each => this.build(session, each, target, request))
     // Its next request gets the error.
     opening.catch(() => {})
-    const progress = { done: 0, total: 0 }
-    const session: Session = { id, stopping, opening, store, progress, usedAt: clock.now() }
+    const usedAt = this.engine.options.clock.now()
+    const session: Session = { id, stopping, opening, builder, usedAt }
     this.session = session
   }
 
+  /** For a restore. @throws LIMIT_EXCEEDED, which is retriable, while this broker serves a snapshot of the past */
+  async withPast<T>(signal: AbortSignal, use: (builder: PastBuilder) => Promise<T>): Promise<T> {
+    this.requireIdle()
+    this.isRestoring = true
+    try {
+      const builder = await this.createBuilder(signal)
+      return await use(builder).finally(() => builder.close())
+    } finally {
+      this.isRestoring = false
+    }
+  }
+
   /** Waits for the snapshot for up to `ms`. @returns the progress if it is not ready @throws its error */
-  async poll(id: string, ms: number): Promise<OpenPast | Session['progress']> {
+  async poll(id: string, ms: number): Promise<OpenPast | ReplayProgress> {
     const session = this.use(id)
     const { clock } = this.engine.options
     try {
-      return await withTimeout(clock, ms, session.opening, () => session.progress)
+      return await withTimeout(
+        clock,
+        ms,
+        session.opening,
+        () => session.started?.progress ?? noProgress,
+      )
     } finally {
       session.usedAt = clock.now()
     }
@@ -188,11 +183,8 @@ export class UndoAdmin {
     this.session = undefined
     session.stopping.abort(expired(session.id))
     const release = async (): Promise<void> => {
-      const [store] = await Promise.allSettled([session.store, session.opening])
-      await Promise.all([
-        session.mirror?.close(),
-        store.status === 'fulfilled' && store.value.close(),
-      ])
+      const [builder] = await Promise.allSettled([session.builder, session.opening])
+      if (builder.status === 'fulfilled') await builder.value.close()
     }
     this.closing = release().catch(this.engine.tasks.reporterOf('history').failed)
     return this.closing
@@ -210,113 +202,39 @@ export class UndoAdmin {
     return this.session
   }
 
-  private async build(
-    session: Session,
-    store: StateStore,
-    target: PastTarget,
-    request: PastRequest,
-  ): Promise<OpenPast> {
-    const { checkpointer, machine, options, window } = this.engine
-    const { log } = options
-    const build = async (source: PastSource): Promise<OpenPast> => {
-      const past = new PastSnapshot(
-        source.log,
-        await this.rebuild(session, store, source, target),
-        request.force,
-      )
-      const rights = request.security ? copySecurity(machine) : undefined
-      return { past, image: await past.capture(request, rights) }
-    }
-    const tail = machine.applied
-    try {
-      session.opened = await build({
-        log,
-        tail,
-        bases: await findBases(log, window.points, checkpointer),
-      })
-    } catch (error) {
-      if (!hasCode(error, ['HISTORY_UNAVAILABLE']) || log.chain.mirror === undefined) throw error
-      session.opened = await this.buildFromMirror(session, build, error)
-    }
-    return session.opened
-  }
-
-  /** `cause` is why the broker's own log has failed. */
-  private async buildFromMirror(
-    session: Session,
-    build: (source: PastSource) => Promise<OpenPast>,
-    cause: LogloomError,
-  ): Promise<OpenPast> {
-    const { machine, mirrorContext, mirroring, window } = this.engine
-    const needed = machine.visiblePosition
-    await mirroring.catchUp()
-    try {
-      session.mirror = await openMirrorReader(mirrorContext)
-      const { log, tail } = session.mirror
-      const points = window.points.filter(({ stored: [, end] }) => end <= tail)
-      return await build({
-        log,
-        tail,
-        bases: await findBases(log, points),
-        isBehind: tail < needed,
-      })
-    } catch (error) {
-      if (!(error instanceof LogletLostError) && !hasCode(error, ['HISTORY_UNAVAILABLE']))
-        throw asUnavailable(error) ?? error
-      const oldest = window.describeMirror()?.oldest
-      const reach = oldest === undefined ? '' : `; ${describeOldest(oldest)}`
-      throw unavailable(
-        `${cause.message}, and the mirror cannot supply that either (${error.message})${reach}`,
-        error instanceof LogloomError ? error.hint : undefined,
-      )
-    }
-  }
-
-  private async rebuild(
-    session: Session,
-    store: StateStore,
-    { isBehind = false, ...source }: PastSource,
-    target: PastTarget,
-  ): Promise<PastState> {
-    const { machine, options, window } = this.engine
-    const { bases, tail } = source
-    const next = bases.findLast(({ time = 0 }) => 'time' in target && time > target.time)
-    const to = window.bytesBelow('time' in target ? (next?.position ?? tail) : target.position)
-    let from: number | undefined
-    const onProgress = (past: StateMachine): void => {
-      const at = past.meter.total
-      from ??= at
-      session.progress = { done: at - from, total: Math.max(at, to) - from }
-      if (past.entryCount % heapCheckEntries === 1) this.checkHeap(past)
-    }
-    const correctTime = (time: number, position: number): number =>
-      machine.time.corrections.correct(time, position)
-    const { applications } = options
-    const { signal } = session.stopping
-    const state = await rebuildPast(
-      { ...source, store, applications, correctTime, onProgress, signal },
-      target,
-    )
-    const isAtTail = 'position' in target && target.position === tail && target.index === 0
-    if (!isBehind || state.moment.position < tail || isAtTail) return state
-    throw unavailable(
-      `it ends at position ${tail}, which may be before ${describeTarget(target)}`,
-      'try again once the mirror has caught up',
-    )
-  }
-
-  /** @throws LIMIT_EXCEEDED */
-  private checkHeap(past: StateMachine): void {
-    const { usage, limit } = this.engine.heapGate
-    const parts = [...Object.values(usage), ...Object.values(heapUsageOf(past))]
-    const actual = parts.reduce((sum, bytes) => sum + bytes, 0)
-    if (actual <= limit.bytes) return
+  private requireIdle(): void {
+    const idleMs = this.engine.options.clock.now() - (this.session?.usedAt ?? -Infinity)
+    if (!this.isRestoring && idleMs >= replaceAfterMs) return
+    const user = this.isRestoring ? 'runs a restore' : 'serves a snapshot of the past'
     throw new LogloomError(
       'LIMIT_EXCEEDED',
-      `the present and the past state need ${actual} bytes of memory together, and the limit is ${limit.bytes}`,
-      { limit: limit.bytes, actual },
-      { hint: 'restart the broker with more memory' },
+      `this broker already ${user}, and the limit is ${pastSnapshotsMax} (pastSnapshotsMax)`,
+      { limit: pastSnapshotsMax, actual: pastSnapshotsMax + 1 },
+      { retriable: true, hint: 'try again when that has ended, or on another broker' },
     )
+  }
+
+  /** Closes an abandoned snapshot first. */
+  private async createBuilder(signal: AbortSignal): Promise<PastBuilder> {
+    const { openScratchStore = async () => new MemoryStore() } = this.engine.options
+    await this.close()
+    return new PastBuilder(this.engine, await openScratchStore(), signal)
+  }
+
+  private async build(
+    session: Session,
+    builder: PastBuilder,
+    target: PastTarget,
+    { security, force }: PastRequest,
+  ): Promise<OpenPast> {
+    session.started = builder
+    session.opened = await builder.build(async source => {
+      const past = new PastSnapshot(source.log, await builder.replay(source, target), force)
+      await past.checkBatches()
+      const rights = security ? copySecurity(this.engine.machine) : undefined
+      return { past, image: await past.capture(rights) }
+    })
+    return session.opened
   }
 }
 

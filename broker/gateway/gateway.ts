@@ -44,6 +44,7 @@ import { LockExtensions } from '../service/share/lock-extensions.ts'
 import { proposerTimeField } from '../service/share/share-poll.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
+import { RestoreRunner } from '../service/undo/restore-runner.ts'
 import { IdempotencyMarkers } from '../service/write/idempotency-markers.ts'
 import {
   type Application,
@@ -106,6 +107,7 @@ export class Gateway {
   readonly services: Services
   readonly handover: Handover
   readonly keyIndexes: KeyIndexes
+  private readonly restores = new RestoreRunner(() => this.context)
   private readonly stopServingFailures: () => void
   /** The bound ports of the applications' listeners, by setting. */
   readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
@@ -219,6 +221,7 @@ export class Gateway {
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),
       crashLoops: new CrashLoops(),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
+      restores: this.restores,
       load: this.load,
       brokers: options.brokers ?? (() => []),
       cordon: options.cordon,
@@ -340,7 +343,7 @@ export class Gateway {
 
   /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
-    for (const task of [...this.services.tasks, this.keyIndexes.task])
+    for (const task of [...this.services.tasks, this.keyIndexes.task, this.restores.task])
       this.options.broker.startTask(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     const check = (): void => this.checkConnections()

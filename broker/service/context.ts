@@ -42,6 +42,8 @@ import type { LockExtensions } from './share/lock-extensions.ts'
 import type { ShareWorkers } from './share/share-workers.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
+import type { RestoreAttempt, RestoreResult } from './undo/restore-attempt.ts'
+import type { InPlacePlan } from './undo/restore-plan.ts'
 import type { IdempotencyMarkers } from './write/idempotency-markers.ts'
 
 export interface BrokerAddress {
@@ -126,6 +128,8 @@ export interface Restorer {
   restorePage?(restore: string, page: Frame): Promise<void>
   /** For a dry run. @throws what the first page of the restore would, given the current state */
   checkRestore?(restore: string): void
+  /** Undoes the statement of the plan's event. */
+  undoRows?(attempt: RestoreAttempt, plan: InPlacePlan): Promise<RestoreResult>
 }
 
 /** What each handler has. One that needs more takes one of the contexts below. */
@@ -206,6 +210,7 @@ export interface AdminContext extends HandlerContext {
   /** This node's log directories; empty for a broker that keeps nothing on disk. */
   readonly logDirs: () => readonly LogDirStatus[]
   readonly snapshots: SnapshotImageCache
+  readonly restores: { readonly scheduleCheck: () => void }
   /** Monotonic time in ms. */
   readonly startedAt: number
   /** Oldest first. */

@@ -48,7 +48,7 @@ import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share/share
 import { shareFetch } from './share/share-fetch.ts'
 import { describeHistory, setHistory } from './undo/history.ts'
 import { openPastSnapshot, readPastBatches } from './undo/past-snapshots.ts'
-import { restoreOffsets } from './undo/restore-offsets.ts'
+import { cancelRestore, listRestores, startRestore } from './undo/restores.ts'
 import { publishIdempotent } from './write/idempotent-publisher.ts'
 import { publish } from './write/publish.ts'
 import { abortTransaction, listTransactions } from './write/transactions.ts'
@@ -186,7 +186,10 @@ export const operations: Operations = {
   openSnapshot: clusterAdmin('alter', snapshots.openSnapshot),
   openPastSnapshot: clusterAdmin('alter', openPastSnapshot),
   readPastBatches: { ...clusterAdmin('alter', readPastBatches), api: 'fetch' },
-  restoreOffsets: clusterAdmin('alter', restoreOffsets),
+  startRestore: clusterAdmin('alter', startRestore),
+  // A report may name the keys of rows.
+  listRestores: clusterAdmin('alter', listRestores),
+  cancelRestore: clusterAdmin('alter', cancelRestore),
   describeHistory: clusterAdmin('describe', describeHistory),
   // Not `delete` on a topic, so that whoever can make a mistake cannot also destroy its history.
   setHistory: clusterAdmin('alter', setHistory),

@@ -3,6 +3,7 @@
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { FailureCount } from '../../wire/responses/group-failures.ts'
+import type { RestoreSelection } from '../../wire/responses/history.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
 import type { DecodeOutput, EncodedRecord, SchemaId } from '../../wire/schemas.ts'
@@ -14,7 +15,6 @@ import type { ClientQuota } from '../core/security/client-quota.ts'
 import type { Quota } from '../core/security/quota.ts'
 import type { SaltedPassword } from '../core/security/scram.ts'
 import type { ScramMechanism } from '../core/security/scram-credential.ts'
-import type { PastOffset, PastSelection } from '../core/snapshot/past-snapshot.ts'
 import type { ProducerIdentity } from '../core/state/producers/producer-identity.ts'
 import type { AsOf } from '../core/undo-admin.ts'
 import type { RecordFilter } from './read/filter/record-filter.ts'
@@ -320,7 +320,7 @@ export interface Requests {
     /** Takes the snapshot even if it lacks rows of a table. */
     readonly force?: boolean | undefined
   }
-  readonly openPastSnapshot: PastSelection & {
+  readonly openPastSnapshot: {
     readonly asOf: AsOf
     /** That of the previous response, if it had only the progress. */
     readonly snapshot?: string | undefined
@@ -329,15 +329,16 @@ export interface Requests {
     readonly force?: boolean | undefined
   }
   readonly readPastBatches: Omit<FetchManyRequest, 'asOf'> & { readonly snapshot: string }
-  readonly restoreOffsets: {
-    readonly group: string
-    readonly isShare?: boolean | undefined
-    readonly offsets: readonly PastOffset[]
-    /** That of the moment. The group loses its other offsets in the topics that existed then. */
-    readonly position?: number | undefined
-    readonly replace?: boolean | undefined
+  readonly startRestore: RestoreSelection & {
+    readonly asOf: AsOf
     readonly dryRun?: boolean | undefined
   }
+  readonly listRestores: {
+    readonly restoreId?: number | undefined
+    /** With `restoreId`: waits for at most this long until a running restore has news. */
+    readonly waitMs?: number | undefined
+  }
+  readonly cancelRestore: { readonly restoreId: number }
   readonly describeHistory: {
     readonly limit?: number | undefined
     readonly topic?: string | undefined

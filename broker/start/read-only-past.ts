@@ -54,7 +54,7 @@ export async function loadPast(options: LoadPastOptions, asOf: AsOf): Promise<Pa
     const { applied } = past.machine
     if (resumePosition(log.chain, applied) > applied)
       throw unavailable(`position ${applied} is in a part of the log that was lost`)
-    await new PastSnapshot(log, past, false).checkAll()
+    await new PastSnapshot(log, past, false).checkBatches()
     await store.commit(security)
     if ('time' in target && past.moment.position === tail) {
       logger.warn(

@@ -41,6 +41,25 @@ export interface ListedEvent extends HistoryEvent {
   readonly summary: string
   /** The commands that undo it, in order. Empty if nothing can. */
   readonly undo: readonly string[]
+  /** Present if `startRestore` can undo it: the fields of that request, besides `asOf`. */
+  readonly restore?: RestoreSelection
+  /** Why the undo fails, may fail, or is only a copy. */
+  readonly obstacle?: string
+  /** Whether a restore has undone it. */
+  readonly isUndone?: true
+  /** The id of the restore that is undoing it. */
+  readonly restoring?: number
+}
+
+/** Without topics and groups, a restore selects those of its event. */
+export interface RestoreSelection {
+  /** Topics, tables and queues, and streams as `/NAME`. */
+  readonly topics?: readonly string[] | undefined
+  readonly groups?: readonly string[] | undefined
+  /** The new names of the topics and groups that are restored as copies. */
+  readonly rename?: Readonly<Record<string, string>> | undefined
+  /** Lets a group lose the offsets that it has now. */
+  readonly replaceOffsets?: boolean | undefined
 }
 
 /** The history on one log: the broker's own, or its mirror. */

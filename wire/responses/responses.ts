@@ -40,6 +40,7 @@ import type {
   SwitchCheck,
 } from './log.ts'
 import type { Lsn, Offset, PartitionOffset } from './positions.ts'
+import type { RestoreDescription } from './restores.ts'
 import type {
   AclBinding,
   ClientQuota,
@@ -61,6 +62,9 @@ import type {
 } from './topics.ts'
 
 export interface Responses {
+  startRestore: { restore: RestoreDescription }
+  listRestores: { restores: readonly RestoreDescription[] }
+  cancelRestore: { restore: RestoreDescription }
   produce: Appended & { offset: Offset; duplicate?: true }
   publish: Appended & { offsets: readonly PartitionOffset[] }
   /** A replayed record has a position only if this broker process wrote it. */

@@ -40,7 +40,7 @@ export function tableBatch(
 
 /** A write that appends the batch only if none of the rows has changed, even if they are overdue. */
 export function replaceRows(
-  rows: readonly Pick<Row, 'key' | 'revision'>[],
+  rows: readonly { readonly key: Uint8Array; readonly revision: number | null }[],
   batch: PartitionBatch,
 ): AtomicWrite {
   const checks = rows.map(({ key, revision }) => ({ key, revision }))

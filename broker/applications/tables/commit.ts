@@ -5,6 +5,7 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { compareKeys } from '../../../wire/tables.ts'
 import { conditionsOf } from '../../core/state/application.ts'
 import type { PartitionBatch, PartitionOffset } from '../../core/state/commands.ts'
+import { undoInPlaceLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { EventNote } from '../../core/state/undo/commands.ts'
 import type {
@@ -111,7 +112,7 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
 /** Lists a statement in the history if it changes much of a table that the commit writes. */
 function rewriteEvent(
   { broker }: ApplicationContext,
-  { rewrites, batches = [] }: TableCommitRequest & TransactionRequest,
+  { rewrites, statement, batches = [] }: TableCommitRequest & TransactionRequest,
   caller: Caller,
 ): EventNote | undefined {
   if (rewrites === undefined) return undefined
@@ -121,7 +122,11 @@ function rewriteEvent(
     const total = id === undefined ? 0 : broker.machineOf(tableState).stats(id).rows
     return id !== undefined && total > 0 && rows >= Math.min(rewrittenRowsMin, total / 2) ? id : []
   })
-  return topicIds.length === 0 ? undefined : eventBy(caller, 'rewriteRows', { topicIds })
+  // The principal is part of the id, so that no client can add its writes to another one's statement.
+  const request = statement !== undefined &&
+    broker.levels.has(undoInPlaceLevel) && { request: `${statement} ${caller.principal.name}` }
+  if (topicIds.length > 0) return eventBy(caller, 'rewriteRows', { topicIds, ...request })
+  return request ? eventBy(caller, 'rewriteRows', { ...request, isMinor: true }) : undefined
 }
 
 /** If not, the local state may be stale. */

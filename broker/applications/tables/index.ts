@@ -13,6 +13,7 @@ import { tableMetrics } from './metrics.ts'
 import { repairFindings, repairTask } from './repair.ts'
 import { tableState } from './state/table-machine.ts'
 import { tableTopicHooks } from './topic-hooks.ts'
+import { undoRows } from './undo/undo-rows.ts'
 import { streamRows } from './watch/event-stream.ts'
 import { watchOperation } from './watch/operation.ts'
 import { Watchers } from './watch/watchers.ts'
@@ -42,6 +43,7 @@ export const tables: Application<ServiceContext> = {
         },
       },
       topics: tableTopicHooks(context),
+      undoRows,
       tasks: [rowExpiryTask, expiryCorrectionTask, repairTask].map(task => task(context.broker)),
       metrics: registry => tableMetrics(registry, context, watchers),
       findings: () => repairFindings(context.broker),

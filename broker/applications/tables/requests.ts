@@ -51,6 +51,8 @@ export interface TableCommitRequest {
   readonly leases?: readonly string[] | undefined
   /** The tables whose rows were selected by a scan, and how many of those are replaced or deleted. */
   readonly rewrites?: readonly { readonly table: string; readonly rows: number }[] | undefined
+  /** The same in all commits of a statement that has several, so that they are one event. */
+  readonly statement?: string | undefined
 }
 
 export const allKeys: KeyRange = { from: new Uint8Array(0) }
@@ -90,13 +92,16 @@ function parseRange(frame: Frame): KeyRange | undefined {
   return intersectRanges(rangeOfPrefix(prefix), { from, to })
 }
 
+const statementLengthMax = 64
+
 export function parseCommit(frame: Frame, isRequired: boolean): TableCommitRequest {
   const tables = (isRequired ? rows : optRows)(frame, 'tables', parseTableCommit) ?? []
   const rewrites = optRows(frame, 'rewrites', row => ({
     table: str(row, 'table'),
     rows: uint(row, 'rows'),
   }))
-  return { tables, leases: optStrings(frame, 'leases'), rewrites }
+  const statement = optStr(frame, 'statement')?.slice(0, statementLengthMax)
+  return { tables, leases: optStrings(frame, 'leases'), rewrites, statement }
 }
 
 function parseTableCommit(row: Frame): TableCommit {

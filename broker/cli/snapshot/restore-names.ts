@@ -1,19 +1,11 @@
 // Which topics of an archive a restore selects, and their new names. What is named after a topic follows it: its
-// internal topics and, for a job queue, the topic of failed jobs and the workers' group.
+// internal topics and, for a job queue, the topic of failed jobs.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
-import { checkStreamName, isStreamTopic, streamNameOf } from '../../../wire/streams.ts'
-import { checkNewTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
-import type { ChunkType } from '../../core/snapshot/format.ts'
-import {
-  groupConfigRow,
-  packPage,
-  parseGroupConfigs,
-  parseShareGroups,
-  shareGroupRow,
-  type TopicRow,
-} from '../../core/snapshot/rows.ts'
+import { failedTopicName } from '../../../wire/jobs.ts'
+import { sourceTopicName } from '../../../wire/topic-name.ts'
+import { checkTarget, queueOf } from '../../core/snapshot/renames.ts'
+import type { TopicRow } from '../../core/snapshot/rows.ts'
 import { canaryTopic } from '../../metrics/canary.ts'
 
 export interface TopicSelection {
@@ -64,13 +56,6 @@ export function selectTopics(
   return selected
 }
 
-/** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */
-export function checkTarget(source: string, target: string): void {
-  if (!isStreamTopic(source)) return checkNewTopicName(target)
-  if (isStreamTopic(target)) return checkStreamName(streamNameOf(target))
-  throw new LogloomError('INVALID_REQUEST', `${source} is a stream: rename it to /${target}`)
-}
-
 /**
  * Returns a predicate for the topics in archive order. It skips the canary topic unless it is named, since the broker
  * creates its own, and the topics in `kept`.
@@ -86,47 +71,4 @@ export function topicFilter(
     if (topics.includes(queueOf(row) ?? '') && !kept.includes(row.topic)) names.add(row.topic)
     return names.has(sourceTopicName(row.topic))
   }
-}
-
-/** The new names of the workers' groups of renamed job queues. */
-export function renamedGroups(
-  topics: readonly TopicRow[],
-  selected: ReadonlyMap<number, string>,
-): ReadonlyMap<string, string> {
-  // A worker creates the topic of failed jobs, but leaves the settings of an existing queue as they are.
-  const queues = new Set(
-    topics.map(row => (row.config[jobsConfigKey] === 'true' ? row.topic : queueOf(row))),
-  )
-  const groups = new Map<string, string>()
-  for (const [index, target] of selected) {
-    const { topic } = topics[index] as TopicRow
-    if (target !== topic && queues.has(topic))
-      groups.set(workersGroupName(topic), workersGroupName(target))
-  }
-  return groups
-}
-
-/** Applies the result of {@link renamedGroups} to a page of any type. */
-export function renameGroups(
-  type: ChunkType,
-  page: Uint8Array,
-  names: ReadonlyMap<string, string>,
-): Uint8Array {
-  if (names.size === 0) return page
-  const rename = (group: string): string => names.get(group) ?? group
-  if (type === 'shares') {
-    return packPage(
-      parseShareGroups(page).map(row => shareGroupRow({ ...row, group: rename(row.group) })),
-    )
-  }
-  if (type !== 'groupConfigs') return page
-  return packPage(
-    parseGroupConfigs(page).map(([group, config]) => groupConfigRow([rename(group), config])),
-  )
-}
-
-/** The job queue whose failed jobs the topic holds, if any. */
-function queueOf({ topic, config }: TopicRow): string | undefined {
-  const queue = topic.slice(0, topic.lastIndexOf('.'))
-  return config[jobsConfigKey] === 'failed' && failedTopicName(queue) === topic ? queue : undefined
 }

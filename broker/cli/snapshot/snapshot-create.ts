@@ -27,7 +27,6 @@ import {
   partialSuffix,
   spoolSuffix,
 } from '../../core/snapshot/format.ts'
-import type { PastSelection } from '../../core/snapshot/past-snapshot.ts'
 import { parseTopics, type TopicRow } from '../../core/snapshot/rows.ts'
 import type { AsOf } from '../../core/undo-admin.ts'
 import { BatchCopier, requestTimeoutMs } from './batch-copier.ts'
@@ -39,10 +38,8 @@ export interface CreateOptions {
   readonly holdMs?: number
   /** Writes the snapshot even if it lacks rows of a table. */
   readonly force?: boolean
-  /** The file need not survive a crash. */
-  readonly isTemporary?: boolean
   /** Takes the snapshot as of a past moment. */
-  readonly past?: PastSelection & { readonly asOf: AsOf }
+  readonly past?: { readonly asOf: AsOf }
   /** The bytes of the log that the broker has replayed to reach that moment. */
   readonly onReplay?: (completed: number, total: number) => void
   readonly onProgress?: (completed: number, total: number) => void
@@ -162,7 +159,7 @@ export async function writeSnapshot(
     const unreadable = await new BatchCopier(source, writer, copier.totals, o).copy(topics)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
-    const { bytes, sha256 } = await writer.finish({ ...copier.totals }, o.isTemporary)
+    const { bytes, sha256 } = await writer.finish({ ...copier.totals })
     const { position, time } = head
     const openForMs = optUint(opened, 'openForMs') ?? 0
     const { totals, applications } = copier

@@ -23,6 +23,7 @@ import {
 } from '../../core/snapshot/check-archive.ts'
 import { type ChunkType, chunkBytesMax, corrupt } from '../../core/snapshot/format.ts'
 import { parseItems } from '../../core/snapshot/items.ts'
+import { renamedGroups, renameGroups } from '../../core/snapshot/renames.ts'
 import {
   packPage,
   parseTopicStatePage,
@@ -33,13 +34,7 @@ import {
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { lostOffsets } from '../../core/state/topics/topics.ts'
 import { RequestWindow } from '../base/request-window.ts'
-import {
-  renamedGroups,
-  renameGroups,
-  selectTopics,
-  type TopicSelection,
-  topicFilter,
-} from './restore-names.ts'
+import { selectTopics, type TopicSelection, topicFilter } from './restore-names.ts'
 
 export interface RestoreOptions extends TopicSelection {
   /** Checks everything but writes nothing. */

@@ -107,8 +107,10 @@ function formatEvents(history: HistoryDescription): string {
     ['EVENT', 'TIME', 'POSITION', 'PRINCIPAL', 'CHANGE'],
     rows,
   ).split('\n')
-  const blocks = events.map(({ undo }, i) => [
+  const blocks = events.map(({ undo, obstacle, restoring }, i) => [
     lines[i],
+    ...(restoring === undefined ? [] : [`    restore ${restoring} is running`]),
+    ...(obstacle === undefined ? [] : [`    note: ${printableLine(obstacle)}`]),
     ...undo.map(command => `    undo: ${printableLine(command)}`),
   ])
   return `${[header, ...blocks.flat()].join('\n')}\n`

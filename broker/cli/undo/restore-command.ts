@@ -1,21 +1,20 @@
-// `logloom restore`: brings topics, tables, queues or a group's offsets back as of a past moment
-// (docs/operate/undo.md).
+// `logloom restore`: starts a restore of the past on the broker, and follows it (docs/operate/undo.md).
 
-import type { Command } from 'commander'
-import { pausedConfigKey } from '../../../wire/jobs.ts'
-import { pluralize } from '../../../wire/text/plural.ts'
-import { shellCommand } from '../../../wire/text/shell-quote.ts'
-import { formatBytes } from '../../../wire/text/units.ts'
+import { type Command, Option } from 'commander'
+import { followRestore } from '../../../client/admin/restores.ts'
+import type { Connection } from '../../../client/connection/connection.ts'
+import type { RestoreDescription, RestoreProgress } from '../../../wire/responses/restores.ts'
+import { restoreWarnings } from '../../../wire/text/restores.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { exitCodes, UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { collect, examples, type GlobalOptions, keyValue } from '../base/options.ts'
+import { collect, examples, type GlobalOptions, integer, keyValue } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
-import { formatFields, formatTable } from '../base/table.ts'
 import { type AsOfFlags, addAsOfOptions, asOfFrom } from './as-of.ts'
-import type { PastRestoreResult, RestoredPastGroup } from './restore-past.ts'
+import { formatRestore, formatRestores, withIsoTimes } from './format-restore.ts'
 
 interface RestoreFlags extends GlobalOptions, AsOfFlags {
   readonly topic?: readonly string[]
@@ -25,14 +24,17 @@ interface RestoreFlags extends GlobalOptions, AsOfFlags {
   readonly rename?: Readonly<Record<string, string>>
   readonly replaceOffsets?: boolean
   readonly dryRun?: boolean
-  readonly tempDir?: string
+  readonly list?: boolean
+  readonly cancel?: number
 }
+
+const selectingFlags = ['topic', 'table', 'queue', 'group', 'asOf', 'before', 'rename', 'dryRun']
 
 export function addRestoreCommand(program: Command): void {
   const command = program
     .command('restore')
     .description(
-      'bring back (undelete) topics, tables, queues or offsets as they were at a past moment',
+      'undo a mistake, or bring back topics, tables, queues or offsets as of a past moment',
     )
     .option(
       '--topic <name>',
@@ -40,25 +42,38 @@ export function addRestoreCommand(program: Command): void {
       collect,
     )
     .option('--table <name>', 'restore this table; repeatable', collect)
-    .option('--queue <name>', 'restore this queue, paused; repeatable', collect)
+    .option('--queue <name>', 'restore this queue; repeatable', collect)
     .option('--group <name>', "restore this group's offsets; repeatable", collect)
   addAsOfOptions(command)
-    .option('--rename <old=new>', 'restore under another name; repeatable', keyValue)
+    .option('--rename <old=new>', 'restore a copy under another name; repeatable', keyValue)
     .option('--replace-offsets', 'replace the offsets that a group has now')
     .option('--dry-run', 'show what would be restored, and check that it can be')
-    .option(
-      '--temp-dir <dir>',
-      "where the records are kept meanwhile; default: the system's temporary directory",
+    .addOption(
+      new Option('--list', 'list the restores of the last hour').conflicts([
+        ...selectingFlags,
+        'cancel',
+      ]),
     )
+    .addOption(
+      new Option('--cancel <id>', 'stop a running restore')
+        .argParser(integer(1))
+        .conflicts(selectingFlags),
+    )
+    .addOption(new Option('--temp-dir <dir>').hideHelp())
     .addHelpText(
       'after',
       examples(
         'logloom restore --topic orders --before 17',
         'logloom restore --table users --as-of -10m --rename users=users_old',
         'logloom restore --group billing --as-of 2026-01-31T08:00:00Z --replace-offsets',
+        'logloom restore --cancel 3',
       ),
     )
-    .action((_, self: Command) => restore(self.optsWithGlobals()))
+    .action((_, self: Command) => {
+      const o: RestoreFlags = self.optsWithGlobals()
+      if (o.cancel !== undefined) return cancel(o, o.cancel)
+      return o.list === true ? list(o) : restore(o)
+    })
 }
 
 async function restore(o: RestoreFlags): Promise<void> {
@@ -66,83 +81,81 @@ async function restore(o: RestoreFlags): Promise<void> {
   const topics = [...new Set([...(o.topic ?? []), ...(o.table ?? []), ...(o.queue ?? [])])]
   const groups = [...new Set(o.group)]
   const hint = '`logloom history` lists recent changes, each with its command'
-  if (topics.length + groups.length === 0)
+  if (topics.length + groups.length === 0 && asOf?.event === undefined)
     throw new UsageError('restore: specify --topic, --table, --queue or --group', hint)
   if (asOf === undefined) throw new UsageError('restore: specify --as-of or --before', hint)
-  const unknown = Object.keys(o.rename ?? {}).find(name => ![...topics, ...groups].includes(name))
-  if (unknown !== undefined)
+  const selected = [...topics, ...groups]
+  const unknown = Object.keys(o.rename ?? {}).find(name => !selected.includes(name))
+  if (unknown !== undefined && selected.length > 0)
     throw new UsageError(
       `restore: --rename names ${unknown}, which is not restored`,
       'use --rename OLD=NEW',
     )
-  const { restorePast } = await import('./restore-past.ts')
-  const bar = progressLine(o)
-  // An exit removes the temporary file, unlike a signal's default action.
-  const release = onInterrupt(signal => process.exit(exitCodes.stoppedBy[signal]))
+  const { rename, replaceOffsets, dryRun } = o
+  const fields = withoutUndefined({
+    asOf: withoutUndefined(asOf),
+    topics,
+    groups,
+    rename,
+    replaceOffsets,
+    dryRun,
+  })
   await withConnection(o.url, async connection => {
-    const result = await restorePast(connection, {
-      asOf,
-      topics,
-      groups,
-      rename: o.rename ?? {},
-      replaceOffsets: o.replaceOffsets === true,
-      dryRun: o.dryRun === true,
-      tempDir: o.tempDir,
-      onProgress: (stage, progress) => bar.show(stage, progress),
-    }).finally(() => bar.end())
-    for (const topic of result.kept) warn(`${topic} already exists and is kept`, o.format)
-    for (const warning of result.groups.flatMap(groupWarnings)) warn(warning, o.format)
-    const time = new Date(result.time).toISOString()
-    return writeResult(o.format, { ...result, time }, formatResult(result, time))
-  }).finally(release)
+    const started = await connection.call('startRestore', fields)
+    const result = await follow(connection, started['restore'] as unknown as RestoreDescription, o)
+    for (const warning of restoreWarnings(result)) warn(warning, o.format)
+    return writeResult(o.format, withIsoTimes(result), formatRestore(result))
+  })
 }
 
-function groupWarnings({ group, deleted, skipped }: RestoredPastGroup): readonly string[] {
-  const missed = `group ${group} will miss up to ${pluralize(deleted, 'record')}, which have been deleted since`
-  return [
-    ...(deleted > 0 ? [missed] : []),
-    ...skipped.map(
-      topic => `group ${group} gets no offsets in ${topic}, which has been deleted since`,
-    ),
-  ]
-}
-
-function formatResult(
-  { outcome, position, topics, groups }: PastRestoreResult,
-  time: string,
-): string {
-  const parts = [formatFields({ OUTCOME: outcome, POSITION: position, TIME: time })]
-  if (topics.length > 0) {
-    const rows = topics.map(({ topic, from, kind, partitions, records, bytes }) => [
-      topic,
-      from === topic ? null : from,
-      kind,
-      partitions,
-      records,
-      formatBytes(bytes),
-    ])
-    parts.push(formatTable(['NAME', 'FROM', 'KIND', 'PARTITIONS', 'RECORDS', 'SIZE'], rows))
-  }
-  if (groups.length > 0) {
-    const rows = groups.map(({ group, from, partitions }) => [
-      group,
-      from === group ? null : from,
-      partitions,
-    ])
-    parts.push(formatTable(['GROUP', 'FROM', 'PARTITIONS'], rows))
-  }
-  if (outcome === 'already restored' && topics.length > 0)
-    parts.push('Nothing was written. For another copy, add --rename OLD=NEW.\n')
-  const paused = outcome === 'restored' ? topics.filter(each => each.paused) : []
-  for (const { topic, kind } of paused) {
-    const words =
-      kind === 'queue'
-        ? ['job', 'resume', topic]
-        : ['topic', 'alter', topic, '--unset', pausedConfigKey]
-    parts.push(
-      `${topic} is paused, because work that was finished since then would run again.\n` +
-        `Resume it with: ${shellCommand(['logloom', ...words])}\n`,
+/** @throws the restore's error */
+function follow(
+  connection: Connection,
+  started: RestoreDescription,
+  o: RestoreFlags,
+): Promise<RestoreDescription> {
+  const bar = progressLine(o)
+  const release = onInterrupt(signal => {
+    bar.end()
+    const { id } = started
+    warn(
+      `restore ${id} continues on the broker; \`logloom restore --cancel ${id}\` stops it`,
+      o.format,
     )
+    process.exit(exitCodes.stoppedBy[signal])
+  })
+  let lastReason: string | undefined
+  const onProgress = ({ stage, done, total, reason }: RestoreProgress): void => {
+    if (reason !== undefined && reason !== lastReason) {
+      bar.end()
+      warn(`restore ${started.id} is waiting, because ${reason}`, o.format)
+    }
+    lastReason = reason
+    if (total > 0 && reason === undefined) bar.show(stage, { done, total, unit: 'bytes' })
   }
-  return parts.join('\n')
+  return followRestore(connection, started, { onProgress }).finally(() => {
+    bar.end()
+    release()
+  })
+}
+
+function list({ url, format }: RestoreFlags): Promise<void> {
+  return withConnection(url, async connection => {
+    const response = await connection.call('listRestores', {})
+    const restores = response['restores'] as unknown as readonly RestoreDescription[]
+    return writeResult(format, { restores: restores.map(withIsoTimes) }, formatRestores(restores))
+  })
+}
+
+function cancel({ url, format }: RestoreFlags, restoreId: number): Promise<void> {
+  return withConnection(url, async connection => {
+    const response = await connection.call('cancelRestore', { restoreId })
+    const result = response['restore'] as unknown as RestoreDescription
+    const { outcome } = result
+    const text =
+      outcome === 'cancelled'
+        ? `cancelled restore ${restoreId}`
+        : `restore ${restoreId} had already ended: ${outcome}`
+    return writeResult(format, withIsoTimes(result), `${text}\n`)
+  })
 }

@@ -16,6 +16,7 @@ import { HeapGate } from '../engine/space/heap-gate.ts'
 import type { SpaceGate } from '../engine/space/space-gate.ts'
 import { SpaceMonitor, type SpaceMonitorOptions } from '../engine/space/space-monitor.ts'
 import { HistoryWindow } from '../engine/undo/history-window.ts'
+import { TrimGuard } from '../engine/undo/trim-guard.ts'
 import type { BackgroundTasks } from '../host/background-tasks.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
 import type { Command } from '../state/commands.ts'
@@ -34,6 +35,8 @@ export interface MaintenanceArguments {
   readonly propose: (command: Command) => Promise<ProposalResult>
   readonly isLeader: () => boolean
   readonly logBytes: SpaceMonitorOptions['logBytes']
+  /** The highest position that is known to be unreadable, or -1. */
+  readonly lastCorruption: () => number
   readonly onFatal: (error: Error) => void
   /** Aborted when the broker stops. */
   readonly signal: AbortSignal
@@ -46,6 +49,7 @@ interface TrimParts {
   readonly mirroring: Mirroring
   readonly uploader: CheckpointUploader
   readonly trimmer: LogTrimmer
+  readonly guard: TrimGuard
 }
 
 export interface MaintenanceParts extends TrimParts {
@@ -94,6 +98,7 @@ export function assembleMaintenance(args: MaintenanceArguments): MaintenancePart
     liveBatches: trim.liveBatches,
     trimmer: trim.trimmer,
     window: trim.window,
+    guard: trim.guard,
     sync: () => barrier.sync(),
     backlogBytes: () => proposer.backlogBytes,
     now: () => clockGuard.now,
@@ -124,6 +129,7 @@ function assembleTrim(args: MaintenanceArguments, gate: SpaceGate): TrimParts {
     gate,
     propose,
     isLeader: args.isLeader,
+    lastCorruption: args.lastCorruption,
     mirrorReport: () => mirrorContext.progress.report,
     signal,
   })
@@ -141,6 +147,9 @@ function assembleTrim(args: MaintenanceArguments, gate: SpaceGate): TrimParts {
     sync,
     sessionId: () => apply.proposer.sessionId,
   })
+  // A broker that has taken a bucket over may run beside this one for a moment.
+  const isShared = settings.shared || options.fence !== undefined
+  const guard = new TrimGuard({ machine, isShared, propose, sync })
   const trimmer = new LogTrimmer({
     log,
     clock,
@@ -151,6 +160,7 @@ function assembleTrim(args: MaintenanceArguments, gate: SpaceGate): TrimParts {
     persister: storage.persister,
     uploader,
     window,
+    guard,
     propose,
     sync,
     isFull: () => gate.isFull,
@@ -159,7 +169,7 @@ function assembleTrim(args: MaintenanceArguments, gate: SpaceGate): TrimParts {
       limit: (before, isRequired) => limitTrim(mirrorContext, before, () => gate.space, isRequired),
     },
   })
-  return { liveBatches, window, mirrorContext, mirroring, uploader, trimmer }
+  return { liveBatches, window, mirrorContext, mirroring, uploader, trimmer, guard }
 }
 
 function assembleMirror(

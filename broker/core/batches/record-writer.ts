@@ -59,6 +59,18 @@ export class RecordWriter {
     this.addEncoded(timestampDelta, rest.bytes.subarray(0, rest.at + encoded.length))
   }
 
+  /** Adds a record of which all that follows the offset is already encoded. */
+  addAt(offsetDelta: number, timestampDelta: number, fields: Uint8Array): void {
+    const length = 1 + varintBytes(timestampDelta) + varintBytes(offsetDelta) + fields.length
+    this.reserve(length + 5)
+    this.varint(length)
+    this.bytes[this.at++] = 0
+    this.varint(timestampDelta)
+    this.varint(offsetDelta)
+    this.bytes.set(fields, this.at)
+    this.at += fields.length
+  }
+
   /** Adds a record of which all that follows the timestamp is already encoded. */
   addEncoded(timestampDelta: number, rest: Uint8Array): void {
     const length = 1 + varintBytes(timestampDelta) + rest.length

@@ -77,12 +77,23 @@ async function retainKafkaRecords(
     })
     return copy.subarray(0, length)
   })
+  return rebuildKafkaBatch(stored, plain, { count: kept.size, span: header.span, maxTimestamp })
+}
+
+/** A stored Kafka batch with other records, which are given uncompressed. */
+export async function rebuildKafkaBatch(
+  stored: Uint8Array,
+  plain: Uint8Array,
+  { count, span, maxTimestamp }: Pick<StoredHeader, 'count' | 'span' | 'maxTimestamp'>,
+): Promise<Uint8Array> {
+  const header = readStoredHeader(stored)
   // The broker can decompress all of Kafka's codecs, but gzip is the only one that it can compress on every runtime.
   const compressed = header.codec === 'none' ? plain : await compress('gzip', plain)
   const isCompressed = compressed.length < plain.length
   const result = isCompressed
     ? withKafkaRecords(stored, compressed, 'gzip')
     : withKafkaRecords(stored, plain, 'none')
-  result.writeInt32BE(kept.size, wrapperBytes + at.count)
+  result.writeInt32BE(count, wrapperBytes + at.count)
+  result.writeInt32BE(span - 1, wrapperBytes + at.lastOffsetDelta)
   return setMaxTimestamp(result, maxTimestamp)
 }

@@ -11,6 +11,7 @@ const batchCommands: ReadonlySet<Command['type']> = new Set([
   'publish',
   'relocate',
   'restoreBatches',
+  'indexBatches',
 ])
 export const storeRetryAfterMs = 250
 

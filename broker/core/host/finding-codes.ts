@@ -200,6 +200,19 @@ export const findingCodes = {
       'short, because of erasure, or because [the mirror has lost history](../operate/mirror.md#history). Add space, ' +
       'or set a shorter window. The finding ends once the window is whole again.',
   },
+  RESTORE_RUNNING: {
+    level: 'note',
+    runbook:
+      'A [restore](../operate/undo.md#restoring) is running or queued, and keeps the part of the log that it needs. ' +
+      'It continues after a restart, and without the command that started it.',
+  },
+  RESTORE_BLOCKED: {
+    level: 'degraded',
+    runbook:
+      'A [restore](../operate/undo.md#restoring) cannot continue, usually for lack of space or because the mirror ' +
+      'is unreachable. It keeps its part of the log until it ends. Remove the cause, or cancel it. After a ' +
+      'cancellation, a full disk may give up the history that it needed.',
+  },
   TIERING_DELAYED: {
     level: 'note',
     runbook:

@@ -13,6 +13,7 @@ import { isDiskFull } from '../engine/persister.ts'
 import type { LiveBatches } from '../engine/read/live-batches.ts'
 import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
 import type { HistoryWindow } from '../engine/undo/history-window.ts'
+import type { TrimGuard } from '../engine/undo/trim-guard.ts'
 import type { BackgroundTasks } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
@@ -38,6 +39,7 @@ export interface MaintenanceDependencies extends TaskContext {
   readonly sync: () => Promise<void>
   readonly trimmer: LogTrimmer
   readonly window: HistoryWindow
+  readonly guard: TrimGuard
   readonly logOperations: LogOperations
   readonly backlogBytes: () => number
 }

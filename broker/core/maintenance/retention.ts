@@ -118,7 +118,7 @@ export class Retention {
       for (const partition of topic.partitions)
         for (let hasMore = true; hasMore; ) {
           if (slicer.step(partition.bytes === 0 ? 1 : partitionScanCost)) await slicer.next()
-          if (partition.bytes === 0) break
+          if (partition.bytes === 0 || machine.undo.operations.isLocked(topic.id)) break
           if (signal.aborted || machine.restores.holds.isActive(time)) return
           const { start } = partition
           const limit = machine.applications.trimLimit(topic, partition.partition)

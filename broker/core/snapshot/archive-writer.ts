@@ -69,23 +69,20 @@ export class ArchiveWriter {
   }
 
   /**
-   * Adds the footer, syncs and renames. A temporary archive is not synced, which would delay a log on the same disk.
+   * Adds the footer, syncs and renames.
    * @returns the file size, and the SHA-256 of everything before the footer
    */
-  async finish(
-    totals: Frame,
-    isTemporary = false,
-  ): Promise<{ readonly bytes: number; readonly sha256: string }> {
+  async finish(totals: Frame): Promise<{ readonly bytes: number; readonly sha256: string }> {
     const digest = this.sha.copy().digest()
     const footerAt = this.bytes
     const footer = packFrame({ ...totals, sha256: digest })
     this.put([chunkHeader('footer', this.number++, [footer]), footer, trailer(footerAt)])
     await this.flush(0)
-    if (!isTemporary) await syncFile(this.file)
+    await syncFile(this.file)
     await this.file.close()
     await rejectExisting(this.path)
     await rename(this.partial, this.path)
-    if (!isTemporary) await syncDirectory(dirname(this.path))
+    await syncDirectory(dirname(this.path))
     return { bytes: this.bytes, sha256: digest.toString('hex') }
   }
 

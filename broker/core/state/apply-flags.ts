@@ -74,6 +74,8 @@ export const applyFlagLevels = {
   marksKafkaShareGroups: 35,
   /** The state has the position of the last deletion, and the retention times that brokers have chosen. */
   storesDeletionState: 35,
+  /** An event has what an undo in place needs, and a second trim of a partition is an event of its own. */
+  recordsUndoDetails: 36,
 }
 
 export type ApplyFlag = keyof typeof applyFlagLevels

@@ -3,12 +3,29 @@
 // Only proposals are checked against these levels. Apply never uses them, so they do not affect replay.
 
 import type { Command } from './commands.ts'
-import { minimumLevel, safeDefaultsLevel } from './feature-level.ts'
+import { minimumLevel, safeDefaultsLevel, undoInPlaceLevel } from './feature-level.ts'
+
+const operationCommands: ReadonlySet<Command['type']> = new Set([
+  'startRestore',
+  'updateRestore',
+  'indexBatches',
+  'revealTopics',
+  'endRestore',
+  'forgetRestores',
+  'reserveTrim',
+])
 
 /** The level that a broker needs to read the command. Applications state the levels of their own commands. */
 export function levelOf(command: Command): number {
+  if (isForUndoInPlace(command)) return undoInPlaceLevel
   const isNew = newFieldsOf(command).some(field => field !== undefined)
   return isNew ? safeDefaultsLevel : minimumLevel
+}
+
+function isForUndoInPlace(command: Command): boolean {
+  if (command.type === 'addRestorePoint') return command.epoch !== undefined
+  if (command.type === 'restoreTopic') return command.operation !== undefined
+  return operationCommands.has(command.type) || command.event?.request !== undefined
 }
 
 function newFieldsOf(command: Command): readonly unknown[] {

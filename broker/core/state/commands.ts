@@ -17,7 +17,7 @@ import type { ShareAck, ShareCommand } from './share/commands.ts'
 import type { CorrectTime, Downtime, ReportClock } from './time/commands.ts'
 import type { TopicIdPartition } from './topics/topics.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
-import type { EventNote, UndoCommand } from './undo/commands.ts'
+import type { EventNote, OperationCommand, UndoCommand } from './undo/commands.ts'
 
 export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> extends TopicIdPartition {
   readonly batch: B['batch']
@@ -186,7 +186,7 @@ type CommandFields<B extends SummarizedBatch> =
   | { readonly type: 'expireProducers'; readonly ids: readonly number[]; readonly idleMs: number }
   /** With `clean`, no live batches are below `before`, so only bookkeeping rows are dropped. */
   | { readonly type: 'trim'; readonly before: number; readonly clean?: boolean }
-  /** Relocates batches. Each moves only if it is still at its expected location. */
+  /** Relocates batches. Each moves only if it is still at its expected location. The result has the new ones. */
   | { readonly type: 'relocate'; readonly moves: readonly Move<B>[] }
   | Compacting
   | Compacted
@@ -222,6 +222,7 @@ type CommandFields<B extends SummarizedBatch> =
   | SnapshotCommand<B>
   | TransactionCommand
   | UndoCommand
+  | OperationCommand
   /** Opens a broker session. `level` is the broker's feature level (feature-level.ts). */
   | {
       readonly type: 'open'

@@ -14,7 +14,7 @@ export { featureLevel, minimumLevel }
 
 /** Defaults that lose nothing: UPGRADING.md lists what it adds. */
 export const safeDefaultsLevel = 35
-/** Restores that the broker runs, in place (docs/internals/design/history.md). */
+/** Restores that the broker runs, in place (docs/internals/design/restore.md). */
 export const undoInPlaceLevel = 36
 
 /** A node and the feature level that it supports. */

@@ -13,7 +13,7 @@ import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { StateApplication, TopicRules } from './application.ts'
 import { Applications } from './applications.ts'
 import { type ApplyFlags, applyFlagsAt, baseLevel } from './apply-flags.ts'
-import type { Command, Decision, LocatedCommand, ParsedEntry } from './commands.ts'
+import type { Command, Decision, LocatedCommand, ParsedCommand, ParsedEntry } from './commands.ts'
 import { coordinatorOf } from './coordinator.ts'
 import {
   type ApplyContext,
@@ -57,7 +57,9 @@ import { lostOffsets } from './topics/topics.ts'
 import { TouchedPartitions } from './topics/touched-partitions.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { unpackTrusted } from './trusted-frame.ts'
+import { OperationMachine } from './undo/operation-machine.ts'
 import { entryTime, type Moment, UndoMachine } from './undo/undo-machine.ts'
+import { checkFence, type FenceDependencies } from './undo/write-fence.ts'
 
 /** An entry that has just taken effect. */
 export interface AppliedEntry {
@@ -116,7 +118,7 @@ export class StateMachine {
   /** Called with each state hash sample in the log. It must not affect the state. */
   onHashSample: ((sample: HashSample, session: number) => void) | undefined
   /** For a replay of the past: called before each command, which has no effect if the result is true. */
-  isExcluded: ((moment: Readonly<Moment>) => boolean) | undefined
+  isExcluded: ((moment: Readonly<Moment>, command: ParsedCommand) => boolean) | undefined
   /** The end of the last applied entry that clients can notice. A synchronous mirror may lack later heartbeats. */
   visiblePosition = 0
   /** Entries applied since the state was loaded. Unlike `applied`, it leaves out empty and lost positions. */
@@ -124,7 +126,9 @@ export class StateMachine {
   private readonly appendMachine: AppendMachine
   private readonly topicMachine: TopicMachine
   private readonly producerMachine: ProducerMachine
+  private readonly operationMachine: OperationMachine
   private readonly recoveryParts: RecoveryParts
+  private readonly fenceParts: FenceDependencies
   private readonly hash = new StateHash()
   private appliedLsn = 0
   /** That of the command that is being applied. */
@@ -177,7 +181,8 @@ export class StateMachine {
     this.groups = groups
     this.shares = shares
     this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
-    this.undo = new UndoMachine({ topics, groupConfigs: this.groupConfigs, hash })
+    this.undo = new UndoMachine({ ...common, groupConfigs: this.groupConfigs, flags })
+    const { operations } = this.undo
     this.meter = new LogMeter(store)
     this.sessions = new Sessions(store)
     this.time = new LogTime(this.sessions, topics.timeCorrections)
@@ -187,8 +192,9 @@ export class StateMachine {
       ...common,
       groupConfigs: this.groupConfigs,
       security: this.security.registry,
+      operations,
     })
-    this.producerMachine = new ProducerMachine(producers, hash)
+    this.producerMachine = new ProducerMachine(producers, hash, topics.laneTopics)
     const { meter, producerMachine, restores } = this
     const transactions = new TransactionMachine(store, {
       ...common,
@@ -203,7 +209,12 @@ export class StateMachine {
       restores,
       meter,
       history: this.history,
+      operations,
     })
+    const { topicMachine, undo } = this
+    const parts = { ...common, transactions, restores, topicMachine, undo }
+    this.operationMachine = new OperationMachine(parts)
+    this.fenceParts = { topics, transactions, operations }
     this.recoveryParts = { ...common, transactions, history: this.history, security: this.security }
     const meta = store.get(metaKey)
     if (meta !== undefined) this.load(unpackTrusted(meta))
@@ -481,7 +492,7 @@ export class StateMachine {
   private decide(located: LocatedCommand, context: ApplyContext): Decision {
     const { command } = located
     this.moment.index++
-    if (this.isExcluded?.(this.moment) === true) return accepted(context)
+    if (this.isExcluded?.(this.moment, command) === true) return accepted(context)
     const decision = this.producerMachine.once(command, this.time.now, () => {
       const first =
         command.event === undefined
@@ -502,7 +513,7 @@ export class StateMachine {
 
   private perform(located: LocatedCommand, context: ApplyContext): Decision {
     const { command, batchStarts } = located
-    const vetoed = this.applications.checkChange(command)
+    const vetoed = checkFence(this.fenceParts, command) ?? this.applications.checkChange(command)
     if (vetoed !== undefined) return vetoed
     if (this.time.isStaleDeletion(command.type, context.session)) return accepted(context)
     switch (command.type) {
@@ -530,7 +541,10 @@ export class StateMachine {
       case 'addToTransaction':
       case 'endTransaction':
       case 'abortTransaction':
+        return this.transactions.apply(command, context)
       case 'abortedRemoved':
+        // A restore may be about to put batches of these transactions back.
+        if (this.undo.operations.isLocked(command.topicId)) break
         return this.transactions.apply(command, context)
       case 'addOffsetsToTransaction': {
         const rejection = this.checkCoordinator(command, context)
@@ -588,6 +602,14 @@ export class StateMachine {
       case 'finishRestore':
       case 'dropRestore':
         return toDecision(this.restores.apply(command, batchStarts, context), context)
+      case 'startRestore':
+      case 'updateRestore':
+      case 'indexBatches':
+      case 'revealTopics':
+      case 'endRestore':
+      case 'forgetRestores':
+      case 'reserveTrim':
+        return toDecision(this.operationMachine.apply(command, context), context)
       case 'open':
         throw new Error('a session can only be opened by a dedicated entry')
       case 'stamp':

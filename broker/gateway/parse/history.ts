@@ -1,9 +1,9 @@
-// Parses the requests of the history window, and of snapshots of the past (protocol.md 13.5, 13.6).
+// Parses the requests of the history window, of snapshots of the past and of restores (protocol.md 13.5 to 13.7).
 
-import { map, optBool, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { map, optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { AsOf } from '../../core/undo-admin.ts'
-import { invalid, optStrings, type Parsers, rows, topicPartitionOf } from './fields.ts'
+import { invalid, optStrings, type Parsers } from './fields.ts'
 import { sweptRanges } from './records.ts'
 
 export const historyParsers = {
@@ -18,8 +18,6 @@ export const historyParsers = {
   }),
   openPastSnapshot: frame => ({
     asOf: parseAsOf(frame),
-    topics: optStrings(frame, 'topics'),
-    groups: optStrings(frame, 'groups'),
     snapshot: optStr(frame, 'snapshot'),
     holdMs: optUint(frame, 'holdMs'),
     security: optBool(frame, 'security'),
@@ -31,23 +29,28 @@ export const historyParsers = {
     partitions: sweptRanges(frame),
     maxBytes: optUint(frame, 'maxBytes'),
   }),
-  restoreOffsets: frame => ({
-    group: str(frame, 'group'),
-    isShare: optBool(frame, 'isShare'),
-    offsets: rows(frame, 'offsets', row => ({
-      ...topicPartitionOf(row),
-      topicId: uint(row, 'topicId'),
-      createdAt: uint(row, 'createdAt'),
-      offset: uint(row, 'offset'),
-    })),
-    position: optUint(frame, 'position'),
-    replace: optBool(frame, 'replace'),
+  startRestore: frame => ({
+    asOf: parseAsOf(frame),
+    topics: optStrings(frame, 'topics'),
+    groups: optStrings(frame, 'groups'),
+    rename: parseRename(frame),
+    replaceOffsets: optBool(frame, 'replaceOffsets'),
     dryRun: optBool(frame, 'dryRun'),
   }),
+  listRestores: frame => ({
+    restoreId: optUint(frame, 'restoreId'),
+    waitMs: optUint(frame, 'waitMs'),
+  }),
+  cancelRestore: frame => ({ restoreId: uint(frame, 'restoreId') }),
 } satisfies Partial<Parsers>
 
 /** The last time that a `Date` can hold. */
 const timeMax = 8.64e15
+
+function parseRename(frame: Frame): Readonly<Record<string, string>> {
+  const names = optMap(frame, 'rename') ?? {}
+  return Object.fromEntries(Object.keys(names).map(name => [name, str(names, name)]))
+}
 
 function parseAsOf(frame: Frame): AsOf {
   const fields = map(frame, 'asOf')

@@ -30,10 +30,11 @@ import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/co
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { isHidden, lostOffsets, type TopicState } from '../../core/state/topics/topics.ts'
+import { operationKeyPrefix } from '../../core/state/undo/operations.ts'
 import type { AdminContext, ClusterContext, OpHandler } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
-import type { RestoreBatchesRequest, RestoreTopicRequest } from '../requests.ts'
+import type { Requests, RestoreBatchesRequest, RestoreTopicRequest } from '../requests.ts'
 import { checkTopicChange, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
 import { checkPartitions } from '../write/produce.ts'
 import { restoreCompactedEnds } from './restore-compaction.ts'
@@ -274,10 +275,10 @@ async function restoreOwned(
   return { ...decisions.at(-1)?.result, taken }
 }
 
-export const restoreState: OpHandler<'restoreState', ClusterContext & AdminContext> = async (
-  context,
-  { restore, kind = '', page, nextProducerId },
-) => {
+export async function restoreState(
+  context: ClusterContext & AdminContext,
+  { restore, kind = '', page, nextProducerId }: Requests['restoreState'],
+): Promise<Frame> {
   checkId(restore, 'restore')
   if ((kind === 'application' || kind === 'topicState') && page !== undefined) {
     const parsed =
@@ -407,6 +408,7 @@ async function listUnfinished({ broker }: ClusterContext & AdminContext): Promis
   const restores = new Map<string, { topics: number; bytes: number }>()
   for (const { partitions, restore } of broker.hiddenTopics()) {
     const id = restore?.id ?? ''
+    if (id.startsWith(operationKeyPrefix)) continue
     const { topics, bytes } = restores.get(id) ?? { topics: 0, bytes: 0 }
     const more = partitions.reduce((sum, partition) => sum + partition.bytes, 0)
     restores.set(id, { topics: topics + 1, bytes: bytes + more })

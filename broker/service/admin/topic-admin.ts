@@ -32,7 +32,7 @@ import type {
 } from '../requests.ts'
 import type { HandlerResponse } from '../responses.ts'
 import { checkTopicChange, defaultConfigOf, hooksOf } from '../topic-hooks.ts'
-import { eventBy } from '../undo/event-note.ts'
+import { eventBy, requestIdOf } from '../undo/event-note.ts'
 import { checkMemberId } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { checkPartitions } from '../write/produce.ts'
@@ -207,7 +207,7 @@ export const deleteRecords: OpHandler<'deleteRecords', ClusterContext> = async (
     topicId: topic.id,
     partition,
     ...(forced && { forced }),
-    event: eventBy(caller, 'trimTopic'),
+    event: eventBy(caller, 'trimTopic', requestIdOf(context.broker)),
   } as const
   checkTopicChange(context, { ...command, before: request.before }, topic)
   const policy = cleanupPolicy(topic)

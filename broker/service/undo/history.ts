@@ -12,12 +12,13 @@ const eventsDefault = 50
 export const describeHistory: OpHandler<'describeHistory'> = async ({ broker }, request) => {
   const { limit = eventsDefault, topic, group } = request
   await broker.fresh()
+  const checkReach = await broker.undo.checks.prepareReachCheck()
   const events = broker.undo.events
     .filter(event => topic === undefined || event.topics?.some(({ name }) => name === topic))
     .filter(event => group === undefined || event.group === group)
     .toReversed()
     .slice(0, limit)
-    .map(event => listEvent(broker, event))
+    .map(event => listEvent(broker, event, checkReach))
   return { ...broker.undo.describe(), events } satisfies HistoryDescription
 }
 

@@ -37,22 +37,18 @@ export const openPastSnapshot: OpHandler<'openPastSnapshot', ServiceContext> = a
 async function continueOpening(
   context: ServiceContext,
   hold: string,
-  { snapshot, holdMs, groups = [], security = false, force = false, ...request }: OpenRequest,
+  { snapshot, holdMs, security = false, force = false, asOf }: OpenRequest,
 ): Promise<Frame> {
   const { broker, settings, snapshots } = context
   const [ms, maxMs] = [boundedHold(holdMs), settings.snapshotHoldMsMax]
   const begins = snapshot === undefined
   await proposeOrThrow(context, { type: 'holdSnapshot', hold, ms, maxMs, begins })
-  if (begins) broker.undo.open(hold, { ...request, security, force })
+  if (begins) broker.undo.open(hold, { asOf, security, force })
   const result = await broker.undo.poll(hold, Math.min(pollMs, ms / 4))
   if (!('image' in result)) return { snapshot: hold, progress: { ...result } }
   const { past, image } = result
-  const described = {
-    topics: past.describeTopics(),
-    groups: groups.map(name => past.describeGroup(name)),
-  }
   snapshots.add(hold, image, ms)
-  return { ...describeImage(context, hold, image, ms), index: past.moment.index, ...described }
+  return { ...describeImage(context, hold, image, ms), index: past.moment.index }
 }
 
 export const readPastBatches: OpHandler<'readPastBatches', ServiceContext> = (

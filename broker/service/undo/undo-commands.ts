@@ -1,40 +1,72 @@
-// Describes an event of the history, and builds the commands that undo it, given what exists now.
+// Describes an event of the history, and builds the commands that undo it. It asks what a restore would ask before its
+// replay, so that it lists no command that is bound to fail.
 
-import type { HistoryEvent, ListedEvent, SettingChange } from '../../../wire/responses/history.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import type {
+  HistoryEvent,
+  ListedEvent,
+  RestoreSelection,
+  SettingChange,
+} from '../../../wire/responses/history.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatExactDuration } from '../../../wire/text/units.ts'
 import { describeKind } from '../../../wire/topic-kind.ts'
-import type { StateView } from '../../core/api.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
+import type { BrokerCore } from '../../core/api.ts'
+import { undoInPlaceLevel } from '../../core/state/feature-level.ts'
+import { memberCount } from '../../core/state/groups/classic.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
+import type { PastTarget } from '../../core/state/undo/commands.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
+import { findTopic, planRestore, requestOf, subjectsOf } from './restore-plan.ts'
+import { mayDelete } from './undo-removals.ts'
 
-type View = Pick<StateView, 'topicByName' | 'managedTopic' | 'group' | 'shareGroup'>
 type Words = readonly string[]
+
+interface Undo extends Pick<ListedEvent, 'restore' | 'obstacle'> {
+  readonly commands: readonly Words[]
+}
 
 /** It leaves room for the suffixes of the topics that belong to a table or a queue. */
 const renamedLengthMax = 200
-/** Changing these may delete records. */
-const deletingSettings =
-  /^(retention\.|cleanup\.policy$|delete\.retention\.ms$|(min|max)\.compaction\.lag\.ms$)/
 
-export function listEvent(view: View, stored: StoredEvent): ListedEvent {
-  const { index: _index, topicIds: _topicIds, lastTime: _lastTime, ...event } = stored
-  if (isUndone(view, stored))
-    return { ...event, summary: `${summarize(event)} (restored)`, undo: [] }
-  const undo = undoOf(view, stored).map(words => shellCommand(['logloom', ...words]))
-  return { ...event, summary: summarize(event), undo }
+/** `checkReach` is from `RestoreChecks.prepareReachCheck`. */
+export function listEvent(
+  broker: BrokerCore,
+  stored: StoredEvent,
+  checkReach: (target: PastTarget) => void,
+): ListedEvent {
+  const { id, kind, time, position, principal, topics, group, changes, count } = stored
+  const event = {
+    id,
+    kind,
+    time,
+    position,
+    ...withoutUndefined({ principal, topics, group, changes, count }),
+  }
+  if (isUndone(broker, stored))
+    return { ...event, summary: `${summarize(event)} (restored)`, undo: [], isUndone: true }
+  const { commands, ...rest } = undoOf(broker, stored, checkReach)
+  const running = broker.undo.operations.running.find(each => each.event === id && !each.isDryRun)
+  const undo = commands.map(words => shellCommand(['logloom', ...words]))
+  return {
+    ...event,
+    summary: summarize(event),
+    undo,
+    ...rest,
+    ...(running && { restoring: running.id }),
+  }
 }
 
-/** Whether deleted topics are back under their names, as of the moment of their deletion. */
-function isUndone(view: View, { kind, topics = [], position }: StoredEvent): boolean {
-  return (
-    kind === 'deleteTopic' &&
-    topics.every(({ name }) => {
-      const restore = (view.topicByName(name) ?? view.managedTopic(name))?.restore
-      return restore?.past !== undefined && parseRestoreSource(restore.id)?.position === position
-    })
-  )
+/** Deleted topics must still be back under their names, as of the moment of their deletion. */
+function isUndone(broker: BrokerCore, event: StoredEvent): boolean {
+  const { kind, topics = [], position } = event
+  if (kind !== 'deleteTopic') return event.isUndone === true
+  return topics.every(({ name }) => {
+    const restore = findTopic(broker, name)?.restore
+    return restore?.past !== undefined && parseRestoreSource(restore.id)?.position === position
+  })
 }
 
 function summarize({ kind, topics = [], group = '', changes, count = 0 }: HistoryEvent): string {
@@ -65,52 +97,105 @@ function describeChange([name, before, after]: SettingChange): string {
   return `${name} from ${before ?? 'the default'} to ${after ?? 'the default'}`
 }
 
-function undoOf(view: View, event: StoredEvent): readonly Words[] {
-  const { id, kind, group, changes } = event
-  const before = ['--before', String(id)]
-  if (kind === 'setWindow') {
-    return (changes ?? []).map(([name, ms]) => [
-      'history',
-      'set',
-      ms === '0' ? 'off' : formatExactDuration(Number(ms)),
-      ...(name === 'windowMs' ? [] : ['--mirror']),
-    ])
-  }
+function undoOf(
+  broker: BrokerCore,
+  event: StoredEvent,
+  checkReach: (target: PastTarget) => void,
+): Undo {
+  const { id, kind, changes, position, index } = event
+  if (kind === 'setWindow') return { commands: (changes ?? []).map(revertWindow) }
   // Only Kafka's tools change the settings of a group.
-  if (kind === 'alterGroup') return []
-  if (kind === 'trimLog') return [['snapshot', 'create', `before-${id}.snapshot`, ...before]]
-  if (group !== undefined) {
-    const exists = (view.group(group) ?? view.shareGroup(group)) !== undefined
-    return [['restore', '--group', group, ...before, ...(exists ? ['--replace-offsets'] : [])]]
+  if (kind === 'alterGroup') return { commands: [] }
+  if (kind === 'trimLog')
+    return { commands: [['snapshot', 'create', `before-${id}.snapshot`, '--before', `${id}`]] }
+  const alter = revertSettings(broker, event)
+  if (kind === 'alterTopic' && changes !== undefined && !mayDelete(changes))
+    return { commands: alter, ...(alter.length > 0 && { restore: subjectsOf(event) }) }
+  const { restore, obstacle } = selectionOf(broker, event)
+  try {
+    broker.levels.require('a restore', undoInPlaceLevel)
+    checkReach({ position, index })
+  } catch (error) {
+    if (!(error instanceof LogloomError)) throw error
+    const isFinal = error.code === 'HISTORY_UNAVAILABLE'
+    return {
+      commands: isFinal ? alter : [...alter, wordsOf(event, restore)],
+      obstacle: error.message,
+    }
   }
-  const restore = restoreTopics(view, event, before)
-  if (kind !== 'alterTopic' || changes === undefined) return [restore]
-  const mayHaveDeleted = changes.some(([name]) => deletingSettings.test(name))
-  return [...revertSettings(view, event, changes), ...(mayHaveDeleted ? [restore] : [])]
+  // A copy leaves the settings as they are.
+  const commands = [...(restore.rename === undefined ? [] : alter), wordsOf(event, restore)]
+  return {
+    commands,
+    restore,
+    ...withoutUndefined({ obstacle: obstacle ?? findCaveat(broker, event) }),
+  }
 }
 
-/** A restore overwrites nothing, so a name that is in use gets a suffix. */
-function restoreTopics(view: View, { id, topics = [] }: StoredEvent, before: Words): Words {
-  const selected = topics.flatMap(({ name, kind }) => [
-    kind === 'stream' ? '--topic' : `--${kind}`,
-    name,
-  ])
-  const renamed = topics.flatMap(({ name, kind }) => {
-    if ((view.topicByName(name) ?? view.managedTopic(name)) === undefined) return []
+/** What cannot be undone in place is restored as a copy, whose name gets a suffix. */
+function selectionOf(
+  broker: BrokerCore,
+  event: StoredEvent,
+): { restore: RestoreSelection; obstacle?: string } {
+  const { id, group, position, index, topics = [] } = event
+  const selection = subjectsOf(event)
+  if (group !== undefined) {
+    const exists = (broker.group(group) ?? broker.shareGroup(group)) !== undefined
+    return { restore: { ...selection, ...(exists && { replaceOffsets: true }) } }
+  }
+  try {
+    const plan = planRestore(broker, requestOf(selection, { position, index }, event), event)
+    // Without the event, it would only put deleted records back.
+    if (plan.mode !== 'records' || plan.event !== undefined) return { restore: selection }
+  } catch (error) {
+    if (!hasCode(error, ['TOPIC_EXISTS'])) throw error
+  }
+  const renamed = topics.flatMap(({ name, kind }): [string, string][] => {
+    if (findTopic(broker, name) === undefined) return []
     // SQL needs no quotes for a name with underscores.
     const suffix = kind === 'table' ? `_before_${id}` : `-before-${id}`
-    return ['--rename', `${name}=${name.slice(0, renamedLengthMax - suffix.length)}${suffix}`]
+    return [[name, name.slice(0, renamedLengthMax - suffix.length) + suffix]]
   })
-  return ['restore', ...selected, ...before, ...renamed]
+  const restore = { ...selection, rename: Object.fromEntries(renamed) }
+  return { restore, obstacle: 'this cannot be undone in place, so the command restores a copy' }
+}
+
+/** What may make the restore fail. */
+function findCaveat(broker: BrokerCore, { group, position }: StoredEvent): string | undefined {
+  const state = group === undefined ? undefined : broker.group(group)
+  const members = state === undefined ? 0 : memberCount(state)
+  if (members > 0) return `stop the group's ${pluralize(members, 'member')} first`
+  const { firstCorruption = Infinity } = broker.undo.checks
+  return group === undefined && firstCorruption < position
+    ? `the log is corrupt at position ${firstCorruption}: --dry-run shows whether that affects these records`
+    : undefined
+}
+
+function wordsOf({ id, topics = [] }: StoredEvent, selection: RestoreSelection): Words {
+  const { groups = [], rename = {}, replaceOffsets } = selection
+  return [
+    'restore',
+    ...topics.flatMap(({ name, kind }) =>
+      groups.length > 0 ? [] : [kind === 'stream' ? '--topic' : `--${kind}`, name],
+    ),
+    ...groups.flatMap(name => ['--group', name]),
+    ...['--before', `${id}`],
+    ...Object.entries(rename).flatMap(([from, to]) => ['--rename', `${from}=${to}`]),
+    ...(replaceOffsets === true ? ['--replace-offsets'] : []),
+  ]
+}
+
+function revertWindow([name, ms]: SettingChange): Words {
+  const window = ms === '0' ? 'off' : formatExactDuration(Number(ms))
+  return ['history', 'set', window, ...(name === 'windowMs' ? [] : ['--mirror'])]
 }
 
 function revertSettings(
-  view: View,
-  event: StoredEvent,
-  changes: readonly SettingChange[],
+  broker: BrokerCore,
+  { topics, topicIds, changes }: StoredEvent,
 ): readonly Words[] {
-  const name = event.topics?.[0]?.name ?? ''
-  if (view.topicByName(name)?.id !== event.topicIds[0]) return []
+  const name = topics?.[0]?.name ?? ''
+  if (changes === undefined || broker.topicByName(name)?.id !== topicIds[0]) return []
   const flags = changes.flatMap(([key, value]) =>
     value === null ? ['--unset', key] : ['--config', `${key}=${value}`],
   )

@@ -12,6 +12,7 @@ import type { BrokerOptions } from '../broker-options.ts'
 import { isDiskFull, type Persister } from '../persister.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
 import type { HistoryWindow } from '../undo/history-window.ts'
+import type { TrimGuard } from '../undo/trim-guard.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
 
@@ -26,6 +27,7 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
   /** Whether producers are rejected for lack of space. */
   readonly isFull?: () => boolean
   readonly window?: Pick<HistoryWindow, 'limit'>
+  readonly guard?: Pick<TrimGuard, 'epoch' | 'reserve'>
   /** See `Mirroring.catchUp` and `limitTrim`. */
   readonly mirror?: {
     readonly catchUp: () => Promise<void>
@@ -162,12 +164,14 @@ export class LogTrimmer {
 
   /** `choose` gets the position of the first live batch, and returns the new trim point. */
   private async trimTo(choose: (dead: number) => number, isRequired = false): Promise<number> {
-    const { log, persister, checkpointer, liveBatches, isFull, mirror, window } = this.options
+    const { log, persister, checkpointer, liveBatches, isFull, mirror, window, guard } =
+      this.options
     // A checkpoint or a commit may need the space that this trim frees.
     const isUrgent = isFull?.() === true && log.volatileSegments().length === 0
     await persister.flush().catch((error: unknown) => {
       if (!isUrgent || !isDiskFull(error) || !this.frees(persister.persisted)) throw error
     })
+    const epoch = guard?.epoch ?? 0
     const dead = await liveBatches.lowest(this.stopping.signal)
     const limitToWindow = (before: number): number => window?.limit(before) ?? before
     const chosen = choose(limitToWindow(isUrgent ? Math.min(dead, persister.persisted) : dead))
@@ -176,6 +180,7 @@ export class LogTrimmer {
     await this.ensureCheckpoint(safe, isUrgent)
     // An older state may cover the trim. Its replay then needs the entries that deleted or relocated the batches.
     if (checkpointer.isOutdated) await log.sync()
+    if ((await guard?.reserve([0, safe], epoch)) === false) return this.trimTo(choose, isRequired)
     // A mirror or the window may have been started meanwhile.
     await log.prefixTrim(limitToWindow(mirror?.limit(safe, isRequired) ?? safe) as Lsn)
     await log.truncate()

@@ -1,8 +1,8 @@
 // Iterates over live batches in log order (architecture.md 5.2 "Cleaning"): for each window of `BatchLocations`, the
 // index entries in its offset ranges that still point into it.
 //
-// A dead location never becomes live again, because batches are only written at the tail. The lowest live location
-// therefore only rises, and a new search only scans the windows that have died since the last one.
+// Batches are written only at the tail, so the lowest live location rises until a restore indexes dead ones again. A
+// new search therefore scans only the windows that have died since the last one.
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { scanLimits, TimeSlicer } from '../../../../wire/async/time-slice.ts'
@@ -33,7 +33,7 @@ export class LiveBatches {
   private readonly machine: StateMachine
   private readonly clock: Clock
   /** No batch below this location is live. */
-  private lowestKnown: LogLocation | LiveBatch = { lsn: 0, start: 0 }
+  private lowestFound: LogLocation | LiveBatch = { lsn: 0, start: 0 }
 
   constructor(machine: StateMachine, clock: Clock) {
     this.machine = machine
@@ -99,12 +99,21 @@ export class LiveBatches {
     return this.lowestKnown.lsn
   }
 
-  /** Returns a position below which no batch is or will be live. */
+  /** Returns a position below which no batch is live, or will be without a restore. */
   async lowest(signal?: AbortSignal): Promise<number> {
     const before = this.machine.locationsCompleteBelow
+    const { locations } = this.machine.topics
+    const { revivals } = locations
     const lowest = (await this.first(this.lowestKnown, before, signal)) ?? { lsn: before, start: 0 }
-    if (compareLocations(lowest, this.lowestKnown) >= 0) this.lowestKnown = lowest
+    if (revivals === locations.revivals && compareLocations(lowest, this.lowestKnown) >= 0)
+      this.lowestFound = lowest
     return this.lowestKnown.lsn
+  }
+
+  private get lowestKnown(): LogLocation | LiveBatch {
+    const lsn = this.machine.topics.locations.takeRevivedFrom()
+    if (lsn <= this.lowestFound.lsn) this.lowestFound = { lsn, start: 0 }
+    return this.lowestFound
   }
 
   /** The window's live batches in `[from, to)`, by position. */

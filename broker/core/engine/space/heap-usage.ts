@@ -239,6 +239,13 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
   addRestorePoint: null,
   cutHistory: null,
   recordEvent: null,
+  startRestore: null,
+  updateRestore: null,
+  indexBatches: null,
+  revealTopics: null,
+  endRestore: null,
+  forgetRestores: null,
+  reserveTrim: null,
 }
 
 const groupBytes = (name: string): number => weights.group + sizeOf(name)

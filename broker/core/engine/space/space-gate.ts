@@ -40,6 +40,10 @@ const essential: ReadonlySet<Command['type']> = new Set([
   'setWindow',
   'cutHistory',
   'recordEvent',
+  'reserveTrim',
+  // A restore keeps the log from being trimmed, so it must be able to say why it waits, and to end.
+  'updateRestore',
+  'endRestore',
   'stamp',
   'reportClock',
   'correctTime',

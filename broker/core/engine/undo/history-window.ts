@@ -11,6 +11,7 @@ import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import { formatDuration } from '../../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import type { Command, Decision } from '../../state/commands.ts'
+import { undoInPlaceLevel } from '../../state/feature-level.ts'
 import { pastHoldPrefix } from '../../state/restore/holds.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { unverifiedMs } from '../../state/time/clock-wait.ts'
@@ -48,6 +49,8 @@ export interface HistoryWindowOptions
   readonly gate: SpaceGate
   readonly propose: (command: Command) => Promise<Decision>
   readonly isLeader: () => boolean
+  /** The highest position that is known to be unreadable, or -1. */
+  readonly lastCorruption: () => number
   readonly mirrorReport: () => ShipperReport | undefined
   readonly signal: AbortSignal
 }
@@ -104,12 +107,13 @@ export class HistoryWindow {
 
   /** Whether the log may be longer than the cleaner would leave it. */
   get holdsLog(): boolean {
-    return this.windowMs('log') > 0 || this.isBeingRead
+    return this.windowMs('log') > 0 || this.isBeingRead || this.pinnedFrom < Infinity
   }
 
-  /** How far the log may be trimmed if it is dead below `before`. */
-  limit(before: number): number {
-    if (!this.holdsLog) return before
+  /** How far the log may be trimmed if it has no live batches below `dead`. */
+  limit(dead: number): number {
+    const before = Math.min(dead, this.pinnedFrom)
+    if (this.windowMs('log') === 0 && !this.isBeingRead) return before
     const { log, machine } = this.options
     const { meter, undo } = machine
     const lacking = this.lackingBytes(0)
@@ -124,8 +128,9 @@ export class HistoryWindow {
     return Math.min(before, Math.max(floor, undo.points.settings.cutAt, log.trimPoint))
   }
 
-  /** How far the mirror may follow a trim of the log at `before`. */
-  limitMirror(before: number): number {
+  /** How far the mirror may follow a trim of the log. */
+  limitMirror(trimPoint: number): number {
+    const before = Math.min(trimPoint, this.pinnedFrom)
     if (this.windowMs('mirror') === 0) return before
     const { mirrorExtent } = this
     if (mirrorExtent === undefined) return 0
@@ -138,7 +143,7 @@ export class HistoryWindow {
 
   /** Whether a segment without live batches must stay. */
   holdsRange(place: Place, extent: LogExtent, from: number, to: number): boolean {
-    if (this.isBeingRead) return true
+    if (this.isBeingRead || to > this.pinnedFrom) return true
     if (this.windowMs(place) === 0) return false
     const [oldest] = this.needed(place, extent)
     return oldest === undefined || usesRange(oldest, from, to)
@@ -182,14 +187,18 @@ export class HistoryWindow {
   /** Gives up the history that needs the log below `before`, which must have no live batches. */
   async cut(before: number): Promise<void> {
     const { machine, propose } = this.options
-    if (this.shortestMs === 0 && !this.isBeingRead) return
+    if (this.shortestMs === 0 && !this.holdsLog) return
     if (before > machine.undo.points.settings.cutAt) await propose({ type: 'cutHistory', before })
   }
 
   /** `extent` is what the place still has, and `dead` where it would begin without the window. */
   describe(place: Place, extent: LogExtent, dead: number): WindowStatus {
     const windowMs = this.windowMs(place)
-    const oldest = findOldest(this.points, extent, this.options.log.lastLostSegment() !== undefined)
+    const { log, lastCorruption } = this.options
+    // A replay crosses a corrupt entry only if it can show that the entry did not matter.
+    const corruptAt = place === 'log' && lastCorruption() >= log.trimPoint ? lastCorruption() : -1
+    const points = this.points.filter(({ position }) => position > corruptAt)
+    const oldest = findOldest(points, extent, corruptAt >= 0 || log.lastLostSegment() !== undefined)
     const keptBytes = this.bytesBelow(dead) - this.bytesBelow(extent.trimPoint)
     return {
       windowMs,
@@ -270,6 +279,12 @@ export class HistoryWindow {
     ]
   }
 
+  /** The running restores keep the log from here on, even if space is short. Only erasure overrides them. */
+  private get pinnedFrom(): number {
+    const { operations, points } = this.options.machine.undo
+    return Math.max(operations.floor, points.settings.cutAt)
+  }
+
   /** Whether a snapshot of the past is running on any broker. */
   private get isBeingRead(): boolean {
     const { machine, clockGuard } = this.options
@@ -316,6 +331,7 @@ export class HistoryWindow {
     // No replay can cross a loss.
     const lossEnd = Math.max(log.lastLostSegment()?.end ?? 0, acceptedLossEndOf(log.chain))
     if (last.position < lossEnd || (this.windowMs('log') > 0 && !isIntact(last, log))) return true
+    if (last.position <= this.options.lastCorruption()) return true
     // The mirror was started or seeded again after that point.
     const { mirrorExtent } = this
     if (this.windowMs('mirror') > 0 && mirrorExtent && !isIntact(last, mirrorExtent)) return true
@@ -338,8 +354,9 @@ export class HistoryWindow {
   }
 
   private async write(): Promise<void> {
-    const { checkpointer, liveBatches, log, random, settings, signal } = this.options
-    // Batches only die or move to the tail, so what is unused now is unused in the later checkpoint.
+    const { checkpointer, liveBatches, log, machine, random, settings, signal } = this.options
+    // Within one epoch, what is unused now is unused in the later checkpoint, or a running restore has declared it.
+    const epoch = machine.level >= undoInPlaceLevel && { epoch: machine.undo.operations.epoch }
     const floor = await liveBatches.lowest(signal)
     const floorBytes = this.bytesBelow(floor)
     const floorCreatedAt = segmentAt(log.chain, lsn(floor))?.createdAt ?? 0
@@ -354,7 +371,7 @@ export class HistoryWindow {
     const expiredBelow = neededPoints(this.points, start)[0]?.position ?? 0
     const measures = { floorBytes, endBytes: this.bytesBelow(stored.stored[1]), floorCreatedAt }
     const point = { ...stored, floor, unused, measures }
-    const decision = await propose({ type: 'addRestorePoint', point, expiredBelow })
+    const decision = await propose({ type: 'addRestorePoint', point, expiredBelow, ...epoch })
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
   }
 

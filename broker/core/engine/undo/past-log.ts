@@ -1,5 +1,6 @@
 // Reads old entries for a replay of the past, at a priority that leaves the broker to its clients.
 
+import { segmentAt } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import type { LsnItem, VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
@@ -34,6 +35,11 @@ export async function* readPast(
       yield item.kind === 'entry' ? { ...item, entry: parseEntry(item.bytes) } : item
     }
   }
+}
+
+/** Whether neither a trim nor tiering has deleted the position. */
+export function hasPosition({ trimPoint, chain }: PastLog, position: number): boolean {
+  return position >= trimPoint && segmentAt(chain, lsn(position))?.isTrimmed !== true
 }
 
 export function unavailable(message: string, hint?: string): LogloomError {

@@ -1,5 +1,6 @@
 // Rebuilds the state that the brokers had at a past moment, in a store of its own (docs/internals/design/history.md).
-// It loads the newest base before that moment, and replays the entries in between. It never skips what it cannot read.
+// It loads the newest base before that moment, and replays the entries in between. It skips an unreadable entry only for
+// a caller that can verify the result.
 
 import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { isPromotionGap, resumePosition } from '../../../../loglets/chain.ts'
@@ -8,14 +9,27 @@ import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { hasCode, type LogloomError } from '../../../../wire/errors.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
 import type { StateApplication } from '../../state/application.ts'
+import type { ParsedCommand, ParsedEntry } from '../../state/commands.ts'
+import { type Rows, StoredRows } from '../../state/rows/rows.ts'
+import { StateHash } from '../../state/state-hash.ts'
 import { StateMachine } from '../../state/state-machine.ts'
 import type { StateStore } from '../../state/store/store.ts'
+import type { PastTarget } from '../../state/undo/commands.ts'
 import { entryTime, type Moment } from '../../state/undo/undo-machine.ts'
 import type { PastBase } from './past-bases.ts'
 import { type PastItem, type PastLog, readPast, unavailable } from './past-log.ts'
 
-/** The state after all commands up to a time, or before a command. An `index` of 0 is a position's first command. */
-export type PastTarget = { readonly time: number } | Pick<Moment, 'position' | 'index'>
+export type { PastTarget }
+
+/** Watches what happens after the target. It must not change the state. */
+export interface Follower {
+  /** Called at the target. `rows` are the follower's own, in the scratch store. */
+  begin(machine: StateMachine, rows: Rows): void
+  /** Called for the target's command, and for each later one. */
+  beforeCommand?(command: ParsedCommand): void
+  /** Whether the replay may end before the tail. */
+  isDone(): boolean
+}
 
 export interface RebuildOptions {
   readonly log: PastLog
@@ -30,6 +44,10 @@ export interface RebuildOptions {
   readonly correctTime: (time: number, position: number) => number
   /** Called between entries. It may throw. */
   readonly onProgress?: (machine: StateMachine) => void
+  /** With a follower, the replay continues after the target, and its machine has that later state. */
+  readonly follower?: Follower | undefined
+  /** If it is given, the replay skips unreadable entries, and its state may be wrong. */
+  readonly onUnreadable?: ((position: number) => void) | undefined
   readonly signal: AbortSignal
 }
 
@@ -48,6 +66,8 @@ interface SkippedLoss {
 /** The changes of this much log are committed together. */
 const commitBytes = 16 << 20
 const commitEntries = 2000
+/** No application has this prefix. */
+const followerPrefix = 127
 
 /** @throws HISTORY_UNAVAILABLE, and like a read of the log */
 export async function rebuildPast(options: RebuildOptions, target: PastTarget): Promise<PastState> {
@@ -93,38 +113,82 @@ function latestTime({ sessions, logTime }: StateMachine): number {
 }
 
 async function replay(
-  { log, tail, store, correctTime, onProgress, signal }: RebuildOptions,
+  options: RebuildOptions,
   target: PastTarget,
   { machine, moment: start }: PastState,
 ): Promise<PastState> {
-  const end = 'time' in target ? tail : Math.min(tail, target.position + Math.sign(target.index))
+  const { log, tail, store, correctTime, onProgress, follower, signal } = options
+  const isBounded = 'position' in target && follower === undefined
+  const end = isBounded ? Math.min(tail, target.position + Math.sign(target.index)) : tail
+  const rows = new StoredRows(store, followerPrefix, new StateHash())
+  const gaps = new UnreadableGaps(machine, options.onUnreadable)
   let { time } = start
   let stop: Moment | undefined
-  machine.isExcluded = at => {
-    const moment = { ...at, time: correctTime(at.time, at.position) }
-    if (isAfter(target, moment)) stop ??= moment
-    if (stop === undefined) time = moment.time
-    return stop !== undefined
+  machine.isExcluded = (at, command) => {
+    if (stop === undefined) {
+      const moment = { ...at, time: correctTime(at.time, at.position) }
+      if (!isAfter(target, moment)) {
+        time = moment.time
+        return false
+      }
+      stop = moment
+      follower?.begin(machine, rows)
+    }
+    follower?.beforeCommand?.(command)
+    return follower === undefined
   }
   let loss: SkippedLoss | undefined = findLoss(machine)
   let committed = { bytes: machine.meter.total, entries: machine.entryCount }
   for await (const item of readPast(log, machine.applied, end, signal)) {
-    applyItem(log, machine, item)
-    loss = findLoss(machine) ?? loss
+    const isBeforeTarget = stop === undefined
+    applyItem(log, machine, item, gaps)
+    if (isBeforeTarget) loss = findLoss(machine) ?? loss
     if (loss !== undefined && item.kind === 'entry')
       loss.resumed ??= { position: item.lsn, time: correctTime(latestTime(machine), item.lsn) }
-    if (stop !== undefined) break
+    // Only the state at the tail can be verified.
+    if (stop !== undefined && (follower === undefined || (!gaps.hasSkipped && follower.isDone())))
+      break
     onProgress?.(machine)
     const [bytes, entries] = [machine.meter.total, machine.entryCount]
     if (bytes - committed.bytes < commitBytes && entries - committed.entries < commitEntries)
       continue
-    await commit(machine, store)
+    await commit(machine, rows, store)
     committed = { bytes, entries }
   }
   if (loss !== undefined) checkOutsideLoss(target, loss, machine)
-  await commit(machine, store)
+  if (stop === undefined) follower?.begin(machine, rows)
+  await commit(machine, rows, store)
   const { position = machine.applied, index = 0 } = stop ?? {}
   return { machine, moment: { position, index, time: 'time' in target ? target.time : time } }
+}
+
+/** Skips unreadable entries. Each session then continues with its next readable one. */
+class UnreadableGaps {
+  hasSkipped = false
+  private readonly machine: StateMachine
+  private readonly onUnreadable: RebuildOptions['onUnreadable']
+  private readonly interrupted = new Set<number>()
+
+  constructor(machine: StateMachine, onUnreadable: RebuildOptions['onUnreadable']) {
+    this.machine = machine
+    this.onUnreadable = onUnreadable
+  }
+
+  /** @returns false if the caller does not accept gaps */
+  skip(from: number, to: number): boolean {
+    if (this.onUnreadable === undefined) return false
+    this.onUnreadable(from)
+    this.hasSkipped = true
+    this.machine.skip(from, to)
+    for (const id of this.machine.sessions.live.keys()) this.interrupted.add(id)
+    return true
+  }
+
+  beforeEntry({ header }: ParsedEntry): void {
+    if (!this.interrupted.delete(header.session)) return
+    const session = this.machine.sessions.live.get(header.session)
+    if (session !== undefined) session.next = Math.max(session.next, header.sequence)
+  }
 }
 
 function findLoss({ history }: StateMachine): SkippedLoss | undefined {
@@ -147,18 +211,29 @@ function checkOutsideLoss(
 }
 
 /** Only the losses that each broker has applied as such can be replayed. Any other entry may have had an effect. */
-function applyItem(log: PastLog, machine: StateMachine, item: PastItem): void {
-  if (item.kind === 'entry') machine.apply(item.lsn, item.entry)
-  else if (item.gap === 'filler') machine.skip(item.from, item.to)
+function applyItem(
+  log: PastLog,
+  machine: StateMachine,
+  item: PastItem,
+  gaps: UnreadableGaps,
+): void {
+  if (item.kind === 'entry') {
+    gaps.beforeEntry(item.entry)
+    machine.apply(item.lsn, item.entry)
+  } else if (item.gap === 'filler') machine.skip(item.from, item.to)
   else if (item.gap === 'lost' && item.accepted === 'discarded')
     machine.discard(item.from, item.to, isPromotionGap(log.chain, item.from))
   else if (item.gap === 'lost' && item.isAgreed === true) machine.lose(item.from, item.to, true)
-  else throw unavailable(`the log positions from ${item.from} to ${item.to} are ${item.gap}`)
+  else if (item.gap !== 'lost' || !gaps.skip(item.from, item.to))
+    throw unavailable(`the log positions from ${item.from} to ${item.to} are ${item.gap}`)
 }
 
-async function commit(machine: StateMachine, store: StateStore): Promise<void> {
+async function commit(machine: StateMachine, rows: StoredRows, store: StateStore): Promise<void> {
   const encoding = await runSliced(machine.gatherChanges(), 'background')
   const changes = await runSliced(encoding, 'background')
-  await store.commit(changes.ops)
+  const [ops, own] = [[...changes.ops], rows.takeChanges()]
+  await runSliced(own.encode(ops), 'background')
+  await store.commit(ops)
   changes.done()
+  own.done()
 }

@@ -4,7 +4,7 @@
 //   |--full--|--full--|--3 % live--|--full--|--dead--|    the third segment's live batches move to the tail;
 //   |--full--|--full--|------------|--full--|--------|    both then read as trimmed, and their storage is freed
 //
-// A sealed segment's live data can only shrink, because batches are written only at the tail.
+// A sealed segment's live data only shrinks, unless a restore indexes its batches again.
 
 import type { Segment } from '../../../../loglets/chain.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
@@ -27,6 +27,8 @@ export class SparseSegments {
   private readonly options: SparseSegmentsOptions
   /** Per segment id, a location below which the segment has no live batches. */
   private firstLive = new Map<string, LogLocation>()
+  /** `BatchLocations.revivals` as of `firstLive`. */
+  private revivals = 0
   /** The last segment whose live bytes were counted. */
   private lastMeasured = -1
 
@@ -60,9 +62,12 @@ export class SparseSegments {
 
   /** Whether the segment has no live batches. */
   async isDead(segment: Segment, signal: AbortSignal): Promise<boolean> {
-    const { liveBatches } = this.options
+    const { liveBatches, machine } = this.options
     const end = this.endOf(segment)
     if (end === undefined) return false
+    const { revivals } = machine.topics.locations
+    if (revivals !== this.revivals) this.firstLive.clear()
+    this.revivals = revivals
     const from = this.firstLive.get(segment.id) ?? { lsn: segment.start, start: 0 }
     const first = await liveBatches.first(from, end, signal)
     this.firstLive.set(segment.id, first ?? { lsn: end, start: 0 })

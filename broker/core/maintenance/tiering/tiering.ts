@@ -12,6 +12,7 @@ import { leafKindOf } from '../../../../loglets/spec.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../../wire/async/backoff.ts'
+import type { TrimGuard } from '../../engine/undo/trim-guard.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { SparseSegments } from '../cleaner/sparse-segments.ts'
@@ -49,6 +50,7 @@ export interface TieringOptions extends TierLimits {
   readonly isHeld?: (position: number) => boolean
   /** Whether the history window still needs a segment, even if it has no live batches. */
   readonly isInWindow?: (segment: Segment) => boolean
+  readonly guard?: Pick<TrimGuard, 'epoch' | 'reserve'>
   /** @throws if any broker could not read segments with this spec */
   readonly checkSpec: (spec: string) => Promise<void>
   readonly throttle: Throttle
@@ -241,12 +243,15 @@ export class Tiering {
 
   /** Relocates the segment's live batches to the tail and deletes the segment. @returns whether it succeeded */
   private async free(segment: Segment, signal: AbortSignal): Promise<boolean> {
-    const { log, logger, ensureCheckpoint, isHeld, isInWindow, sparse, tierTo } = this.options
+    const { log, logger, ensureCheckpoint, isHeld, isInWindow, sparse, tierTo, guard } =
+      this.options
+    const epoch = guard?.epoch ?? 0
     const bytes = this.options.bytesOf(segment)
     const { end } = segment
     if (end === undefined || isHeld?.(end) || !(await sparse.empty(segment, signal))) return false
     if (isInWindow?.(segment)) return false
     await ensureCheckpoint(end)
+    if ((await guard?.reserve([segment.start, end], epoch)) === false) return false
     // A mirror or the window may have been started meanwhile.
     if (isHeld?.(end) || isInWindow?.(segment)) return false
     const { installed } = await log.modify(segment.index, tierTo, { signal, isTrimmed: true })

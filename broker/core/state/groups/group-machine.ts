@@ -247,13 +247,28 @@ export class GroupMachine {
    */
   topicsRestored(names: ReadonlySet<string>, context: ApplyContext): void {
     if (!this.flags().fencesGroupsAtRestore || names.size === 0) return
+    for (const group of this.classicSubscribers(names)) this.classic.removeMembers(group, context)
+  }
+
+  /**
+   * Gives the running groups of a restored topic the offsets that they lack, at its start. A Kafka client would resolve
+   * `latest` only after its next rebalance, and skip the records that are written until then.
+   */
+  startSubscribers(topic: TopicState, time: number): void {
+    const classic = this.classicSubscribers(new Set([topic.name]))
+    for (const group of new Set([...this.registry.topicCreated(topic), ...classic]))
+      this.starts.topicRestored(group, topic, time)
+  }
+
+  private classicSubscribers(names: ReadonlySet<string>): readonly BalancedGroup[] {
     const isSubscriber = ({ subscription }: ClassicMember): boolean =>
       readSubscription(subscription).some(name => names.has(name))
-    for (const group of this.registry.inOrder()) {
-      const { classic } = group
-      if (classic?.protocolType === 'consumer' && [...classic.members.values()].some(isSubscriber))
-        this.classic.removeMembers(group, context)
-    }
+    return this.registry
+      .inOrder()
+      .filter(
+        ({ classic }) =>
+          classic?.protocolType === 'consumer' && classic.members.values().some(isSubscriber),
+      )
   }
 
   /** A client can keep its member id, so only the generation fences it. The random part separates two restores. */

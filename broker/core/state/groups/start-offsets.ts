@@ -73,6 +73,13 @@ export class StartOffsets {
     this.hashOffsets(group, topic.id)
   }
 
+  /** The same for a restored topic, whichever clients the group has. */
+  topicRestored(group: BalancedGroup, topic: TopicState, time: number): void {
+    if (group.history !== undefined) return
+    this.store(group, topic, ({ start }) => start, time)
+    this.hashOffsets(group, topic.id)
+  }
+
   private store(group: BalancedGroup, topic: TopicState, startOf: StartOf, time: number): void {
     if (group.offsets.size === 0) group.hasOnlyStarts = true
     const missing = topic.partitions.filter(

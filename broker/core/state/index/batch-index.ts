@@ -1,17 +1,17 @@
 // Reads a partition's batch index. The index is in the store (index-block.ts), except for uncommitted entries: new ones
-// in `recent`, in offset order, and replaced ones in `changed`.
+// in `recent`, restored ones in `prepended`, and replaced ones in `changed`.
 //
-//   offsets   start                                  next
-//             |------- blocks in the store ----------|-- recent --|
-//                     changed: overrides entries in either part
+//   offsets   start                                                    next
+//             |-- prepended --|------- blocks in the store -------|-- recent --|
+//                           changed: overrides entries in each part
 //
-// Compaction leaves holes between entries: offsets whose records are gone. The store may also have entries below
-// `start`, and during a commit some of `recent`; readers ignore both.
+// Compaction leaves holes between entries: offsets whose records are gone. The store may also have entries below its
+// part, and during a commit some of `recent`; readers ignore both.
 
 import { baseOfKey, batchKey } from '../store/keys.ts'
 import type { StateStore, StorePair } from '../store/store.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../topics/topics.ts'
-import { copyEntry, IndexRowReader } from './index-block.ts'
+import { copyEntry, decodeRows, IndexRowReader } from './index-block.ts'
 import { IndexEntries } from './index-entries.ts'
 
 /** Gets an entry that is valid only during the call. @returns whether to continue */
@@ -50,12 +50,16 @@ export class BatchIndex {
   floor(partition: PartitionState, offset: number): IndexEntry | undefined {
     for (let high = offset; high >= 0; ) {
       const entries = this.around(partition, high)
+      // Below this offset, another part has the entries.
+      const from = partition.prepended.findLast(({ to }) => to <= high)?.to ?? 0
       for (let i = entries.floor(high); i >= 0; i--) {
+        if (entries.baseOf(i) < from) break
         if (entries.endOf(i) <= partition.start) return undefined
         const entry = current(partition.changed, entries.entryOf(i))
         if (entry !== undefined) return entry
       }
-      high = (entries.first ?? 0) - 1
+      const first = entries.first ?? Infinity
+      high = (first <= high ? Math.max(from, first) : from) - 1
     }
     return undefined
   }
@@ -80,6 +84,13 @@ export class BatchIndex {
     const { changed, next, recent, start } = partition
     const recentFrom = recent.first ?? next
     let offset = Math.max(from, start)
+    for (const { entries, to } of partition.prepended) {
+      for (let i = entries.endingAfter(offset); i < entries.size; i++) {
+        const entry = current(changed, entries.entryOf(i))
+        if (entry !== undefined && !visit(entry)) return
+      }
+      offset = Math.max(offset, to)
+    }
     while (offset < recentFrom) {
       const reader = this.seek(partition, offset)
       // The offsets up to `recent` are a hole.
@@ -115,8 +126,9 @@ export class BatchIndex {
 
   /** The entries among which the last one at or before `offset` is. */
   private around(partition: PartitionState, offset: number): IndexEntries {
-    const { recent } = partition
-    return offset >= (recent.first ?? Infinity) ? recent : this.blockAt(partition, offset)
+    const { prepended, recent } = partition
+    if (offset >= (recent.first ?? Infinity)) return recent
+    return prepended.find(({ to }) => offset < to)?.entries ?? this.blockAt(partition, offset)
   }
 
   /** The last block that starts at or before `offset`. */
@@ -148,19 +160,23 @@ export function rowsUpTo(
   return store.range({ low, high, reverse: true, limit })
 }
 
-/** Decodes adjacent rows of one partition. */
+/** {@link decodeRows} for rows of the store. */
 export function entriesOf(rows: readonly StorePair[]): IndexEntries {
-  const entries = new IndexEntries()
-  for (const [key, value] of rows)
-    for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); )
-      entries.push(reader)
-  return entries
+  return decodeRows(rows.map(([key, value]) => [baseOfKey(key), value]))
 }
 
 /** Removes the entries of `recent` that end at or before `offset`. The list is replaced, since a commit may hold it. */
 export function dropRecent(partition: PartitionState, offset: number): void {
   const count = partition.recent.endingAfter(offset)
   if (count > 0) partition.recent = partition.recent.slice(count)
+}
+
+/** Removes the prepended entries that end at or before `offset`. */
+export function dropPrepended(partition: PartitionState, offset: number): void {
+  if (partition.prepended.length === 0) return
+  partition.prepended = partition.prepended.filter(({ to }) => to > offset)
+  const [first] = partition.prepended
+  if (first !== undefined) first.entries = first.entries.slice(first.entries.endingAfter(offset))
 }
 
 /** The current version of an entry; undefined if it was removed. */

@@ -27,15 +27,23 @@ const singlesPerWindow = 250
 
 const allLocations = prefixRange(10)
 
+interface Single extends BatchLocation {
+  readonly span: number
+}
+
 export class BatchLocations {
+  /** Increases whenever a restore has indexed dead batches again. Otherwise, a dead location stays dead. */
+  revivals = 0
   private readonly store: StateStore
   /** Not in the store yet, in log order. */
   private windows: LocationWindow[] = []
   /** The last of `windows`, while it accepts batches. */
   private open: LocationWindow | undefined
   private openBatches = 0
-  /** Batches that are in no window yet, because they were held back. */
-  private singles: BatchLocation[] = []
+  /** Batches that are in no window yet, because they were held back or indexed again. */
+  private singles: Single[] = []
+  /** The lowest position of those that were indexed again since {@link takeRevivedFrom}. */
+  private revivedFrom = Infinity
   /** The highest location so far. */
   private readonly end = { lsn: -1, start: 0 }
   /** The next commit deletes the rows below this position. */
@@ -55,7 +63,7 @@ export class BatchLocations {
     const isNewest = compareLocations(entry, this.end) > 0
     if (isNewest) moveTo(this.end, entry)
     if (!isNewest) {
-      this.singles.push({ lsn, start, topicId, partition, base })
+      this.singles.push({ lsn, start, topicId, partition, base, span })
       return
     }
     const window = this.open ?? this.openWindow()
@@ -63,6 +71,19 @@ export class BatchLocations {
     moveTo(window.last, entry)
     if (windowBatchesMax.isReachedBy(++this.openBatches) || window.rangeCount === windowRangesMax)
       this.open = undefined
+  }
+
+  /** Must be called if batches from this position on have been indexed again. */
+  noteRevived(lsn: number): void {
+    this.revivals++
+    this.revivedFrom = Math.min(this.revivedFrom, lsn)
+  }
+
+  /** For the one reader that remembers the lowest live location. Infinity if none was revived since the last call. */
+  takeRevivedFrom(): number {
+    const { revivedFrom } = this
+    this.revivedFrom = Infinity
+    return revivedFrom
   }
 
   /** The windows have all batches below this position. */
@@ -112,7 +133,7 @@ export class BatchLocations {
   /** Adds each single batch to the window that contains it. @returns the windows to store */
   private *merge(
     unstored: readonly LocationWindow[],
-    singles: Iterable<BatchLocation>,
+    singles: Iterable<Single>,
   ): Steps<Iterable<LocationWindow>> {
     const changed = new Set(unstored)
     const sorted = [...singles].sort(compareLocations)
@@ -129,7 +150,7 @@ export class BatchLocations {
         changed.add(window)
         yield
       }
-      window.addBatch(single.topicId, single.partition, single.base, 1)
+      window.addBatch(single.topicId, single.partition, single.base, single.span)
     }
     // Readers can see part of a commit, and take a stored window to start right after the previous stored one.
     return [...changed].sort((a, b) => compareLocations(a.last, b.last))

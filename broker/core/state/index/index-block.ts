@@ -12,7 +12,7 @@ import { VarintReader, VarintWriter } from '../../../../wire/bytes/varint-buffer
 import { readSingleEntry, singleEntryBytes } from '../old-formats/single-rows.ts'
 import { rowCopy } from '../store/row-bytes.ts'
 import { endOf, type IndexEntry } from '../topics/topics.ts'
-import { emptyEntry, type ReusedEntry } from './index-entries.ts'
+import { emptyEntry, IndexEntries, type ReusedEntry } from './index-entries.ts'
 
 /** An encoded row, and the base offset for its key. */
 export type IndexRow = readonly [base: number, value: Uint8Array]
@@ -48,6 +48,14 @@ export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow
     }
   }
   if (previous !== undefined) yield [base, rowCopy(writer.bytes)]
+}
+
+/** Decodes adjacent rows of one partition. */
+export function decodeRows(rows: Iterable<IndexRow>): IndexEntries {
+  const entries = new IndexEntries()
+  for (const [base, value] of rows)
+    for (const reader = new IndexRowReader(base, value); reader.next(); ) entries.push(reader)
+  return entries
 }
 
 /** Decodes a row of either kind without allocating: after each `next`, the reader's own fields are an entry. */

@@ -1,6 +1,6 @@
 // Turns a partition's uncommitted index changes into store operations. New entries fill up the last block, a block with
 // a replaced entry is rewritten, and blocks below the partition's start are deleted. Adjacent blocks are rewritten
-// together, which merges those that compaction has thinned out.
+// together, which merges those that compaction has thinned out. Prepended entries replace all blocks below their end.
 
 import type { Steps } from '../steps.ts'
 import { baseOfKey, batchKey } from '../store/keys.ts'
@@ -19,6 +19,11 @@ export class IndexCommit {
   private readonly recent: IndexEntries
   private readonly recentCount: number
   private readonly changed: PartitionState['changed']
+  private readonly prepended: PartitionState['prepended']
+  /** Their entries, which a later trim replaces. */
+  private readonly prependedEntries: readonly IndexEntries[]
+  /** The stored entries below this offset are obsolete. */
+  private readonly storedFrom: number
 
   /** `isTrimmed` says whether the partition's start has advanced since the last commit. */
   constructor(partition: PartitionState, isTrimmed: boolean) {
@@ -28,14 +33,21 @@ export class IndexCommit {
     this.recent = partition.recent
     this.recentCount = partition.recent.size
     this.changed = partition.changed.size === 0 ? unchanged : new Map(partition.changed)
+    this.prepended = partition.prepended
+    this.prependedEntries = partition.prepended.map(({ entries }) => entries)
+    this.storedFrom = partition.prepended.at(-1)?.to ?? 0
   }
 
   /** The store must not change between the steps. */
   *encode(store: StateStore, ops: StoreOp[]): Steps {
-    const { changed, partition, recent, recentCount } = this
+    const { changed, partition, recent, recentCount, storedFrom } = this
     if (this.isTrimmed) this.deleteTrimmed(store, ops)
     const recentFrom = recentCount > 0 ? recent.first : undefined
-    const offsets = [...changed.keys()].filter(base => base < (recentFrom ?? Infinity))
+    const offsets = [...changed.keys()].filter(
+      base => base >= storedFrom && base < (recentFrom ?? Infinity),
+    )
+    // The block that has the first stored entry may begin with obsolete ones.
+    if (storedFrom > 0 && storedFrom < (recentFrom ?? Infinity)) offsets.push(storedFrom)
     if (recentFrom !== undefined) offsets.push(recentFrom)
     const rewrite = (rows: readonly StorePair[], added: number): Steps => {
       const bases = rows.map(([key]) => baseOfKey(key))
@@ -57,12 +69,17 @@ export class IndexCommit {
       yield
     }
     yield* rewrite(adjacent, recentCount)
+    if (storedFrom === 0) return
+    this.deleteUpTo(storedFrom - 1, ops)
+    yield* replaceRows(partition, [], encodeBlocks(this.currentPrepended()), ops)
   }
 
   /** Drops the stored changes from memory. */
   done(): void {
     const { partition, recent, recentCount } = this
     if (recentCount > 0) dropRecent(partition, recent.endOf(recentCount - 1))
+    if (this.prepended.length > 0)
+      partition.prepended = partition.prepended.filter(each => !this.prepended.includes(each))
     const changed = partition.changed as Map<number, IndexEntry | undefined>
     for (const [base, entry] of this.changed) if (changed.get(base) === entry) changed.delete(base)
     if (changed.size === 0) partition.changed = unchanged
@@ -70,10 +87,11 @@ export class IndexCommit {
 
   /** The live entries in `rows` and the first `added` new ones, as they are now. Each is valid until the next. */
   private *entries(rows: readonly StorePair[], added: number): Generator<IndexEntry> {
-    const { changed, recent, start } = this
+    const { changed, recent, start, storedFrom } = this
     for (const [key, value] of rows) {
       for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); ) {
-        const entry = endOf(reader) > start ? current(changed, reader) : undefined
+        const isLive = endOf(reader) > start && reader.base >= storedFrom
+        const entry = isLive ? current(changed, reader) : undefined
         if (entry !== undefined) yield entry
       }
     }
@@ -84,13 +102,26 @@ export class IndexCommit {
     }
   }
 
+  private *currentPrepended(): Generator<IndexEntry> {
+    const reused = emptyEntry()
+    for (const entries of this.prependedEntries) {
+      for (let i = 0; i < entries.size; i++) {
+        const entry = current(this.changed, entries.entryOf(i, reused))
+        if (entry !== undefined) yield entry
+      }
+    }
+  }
+
   private deleteTrimmed(store: StateStore, ops: StoreOp[]): void {
-    const { topicId, partition } = this.partition
     const [row] = rowsUpTo(store, this.partition, this.start - 1, 1)
     if (row === undefined) return
     const isLive = endOfRow(row) > this.start
     const last = baseOfKey(row[0]) - (isLive ? 1 : 0)
-    if (last < 0) return
+    if (last >= 0) this.deleteUpTo(last, ops)
+  }
+
+  private deleteUpTo(last: number, ops: StoreOp[]): void {
+    const { topicId, partition } = this.partition
     const [low, high] = [batchKey(topicId, partition, 0), batchKey(topicId, partition, last)]
     ops.push({ type: 'deleteRange', low, high })
   }

@@ -39,6 +39,10 @@ export class IndexCursor {
     this.since = offset
     const recentFrom = recent.first ?? partition.next
     let at = Math.max(offset, partition.start)
+    if (partition.prepended.length > 0) {
+      this.reader = undefined
+      return topics.entriesFrom(partition, at).next().value
+    }
     while (at < recentFrom) {
       const reader = this.readerAt(topics, partition, at)
       // The offsets up to `recent` are a hole.

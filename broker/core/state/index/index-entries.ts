@@ -167,6 +167,14 @@ export class IndexEntries {
     return into
   }
 
+  /** The lowest position of a batch; Infinity if there is none. */
+  lowestLsn(): number {
+    let lowest = Infinity
+    for (let i = 0; i < this.size; i++)
+      if (this.lengthOf(i) > 0) lowest = Math.min(lowest, this.lsnOf(i))
+    return lowest
+  }
+
   /** The entries `[from, to)`. */
   *entries(from = 0, to = this.size): Generator<IndexEntry> {
     for (let i = from; i < to; i++) yield this.entryOf(i)

@@ -21,8 +21,11 @@ type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
 export class ProducerMachine {
   private readonly producers: Producers
   private readonly hash: StateHash
+  private readonly laneTopics: ReadonlyMap<number, number>
 
-  constructor(producers: Producers, hash: StateHash) {
+  /** `laneTopics` is that of the topic registry. */
+  constructor(producers: Producers, hash: StateHash, laneTopics: ReadonlyMap<number, number>) {
+    this.laneTopics = laneTopics
     this.producers = producers
     this.hash = hash
   }
@@ -33,9 +36,10 @@ export class ProducerMachine {
       const { producerId, producerEpoch, baseSequence, count, kafka } = command.header
       if (producerId === 0) return perform()
       const identity = { id: producerId, epoch: producerEpoch, sequence: baseSequence }
-      if (kafka !== undefined)
-        return this.producers.runKafka(identity, command, count, time, perform)
-      return this.producers.run(identity, command, count, time, perform)
+      const topicId = this.laneTopics.size === 0 ? undefined : this.laneTopics.get(command.topicId)
+      const lane = topicId === undefined ? command : { topicId, partition: command.partition }
+      if (kafka !== undefined) return this.producers.runKafka(identity, lane, count, time, perform)
+      return this.producers.run(identity, lane, count, time, perform)
     }
     if ('producer' in command && command.producer !== undefined)
       return this.producers.run(command.producer, 'command', 1, time, perform)

@@ -100,7 +100,15 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
     }
   | { readonly type: 'releaseSnapshot'; readonly hold: string }
   /** Creates a hidden topic. With `source`, it updates one that exists (hidden-topics.ts). */
-  | (HiddenTopic & { readonly type: 'restoreTopic'; readonly createdAt: number })
+  | (HiddenTopic & {
+      readonly type: 'restoreTopic'
+      readonly createdAt: number
+      /**
+       * The running restore that it belongs to (undo/operations.ts). Visible topics then count only at `revealTopics`.
+       * Requires `undoInPlaceLevel`.
+       */
+      readonly operation?: number
+    })
   /** Adds batches to a hidden topic's partition, which must already have all offsets below `after`. */
   | {
       readonly type: 'restoreBatches'

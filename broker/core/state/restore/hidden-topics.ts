@@ -16,6 +16,7 @@ import {
   type TopicRestore,
   type TopicState,
 } from '../topics/topics.ts'
+import { operationKeyPrefix } from '../undo/operations.ts'
 import type { RestoredBatch } from './commands.ts'
 
 type Parts = Pick<StateParts, 'topics' | 'hash'>
@@ -34,9 +35,10 @@ export function rangeOf({ restore }: TopicState, partition: number): PartitionRa
   return { start: getU64(view, partition * 16), end: getU64(view, partition * 16 + 8) }
 }
 
-/** No restored batch may pass this offset. */
+/** No restored batch may pass this offset. An undo appends the records that were written since. */
 export function endLimitOf(topic: TopicState, partition: number): number {
-  return isImport(topic) ? importedOffsetMax : rangeOf(topic, partition).end
+  const mayGrow = isImport(topic) || topic.restore?.id.startsWith(operationKeyPrefix) === true
+  return mayGrow ? importedOffsetMax : rangeOf(topic, partition).end
 }
 
 export function isImport(topic: TopicState | undefined): boolean {

@@ -25,7 +25,8 @@ import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
 import type { StateParts } from '../state-parts.ts'
 import { expectedLossMark } from '../topics/lost-ranges.ts'
-import { isHidden, type TopicRestore, type TopicState } from '../topics/topics.ts'
+import { isHidden, type PastRestore, type TopicState } from '../topics/topics.ts'
+import { notRunning, type RestoreOperations } from '../undo/operations.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import {
   checkComplete,
@@ -48,6 +49,7 @@ type Of<T extends SnapshotCommand['type']> = SnapshotCommand<SummarizedBatch> & 
 export interface RestoreDependencies extends StateParts {
   readonly security: SecurityRegistry
   readonly groupConfigs: GroupConfigs
+  readonly operations: RestoreOperations
 }
 
 export class RestoreMachine {
@@ -104,13 +106,15 @@ export class RestoreMachine {
   }
 
   private createTopic(command: Of<'restoreTopic'>, { time, effectLsn }: ApplyContext): Outcome {
-    const { topics, hash } = this.deps
-    const { restore, index, topic: name, epochs } = command
-    const existing =
-      topics.byName.get(name) ??
-      topics.hidden.get(name) ??
-      topics.internal.get(name) ??
-      topics.managed.byName.get(name)
+    const { topics, hash, operations } = this.deps
+    const { restore, index, topic: name, epochs, operation } = command
+    if (operation !== undefined && operations.byId.get(operation)?.outcome !== 'running')
+      return notRunning(operation)
+    const visible =
+      operation === undefined
+        ? (topics.byName.get(name) ?? topics.internal.get(name))
+        : this.topicsOf(restore).get(index)
+    const existing = visible ?? topics.hidden.get(name) ?? topics.managed.byName.get(name)
     if (existing !== undefined) {
       const { restore: origin } = existing
       if (origin?.id === restore && origin.index === index)
@@ -119,6 +123,7 @@ export class RestoreMachine {
       return rejectedUnstored('TOPIC_EXISTS', `topic ${name} already exists`, { topic: name })
     }
     if (
+      operation === undefined &&
       isInternalTopicName(name) &&
       topics.hidden.get(sourceTopicName(name))?.restore?.id !== restore
     )
@@ -365,7 +370,7 @@ export class RestoreMachine {
     for (const topic of hidden) {
       fixImportedEnds(topics, topic, context.effectLsn)
       topics.reveal(topic, n => rangeOf(topic, n), context.effectLsn)
-      if (asOfTime !== undefined) markAsPast(topic, asOfTime, context)
+      if (asOfTime !== undefined) topics.setPast(topic, pastOf(topic, asOfTime, context))
       hash.number(topic.id)
       if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
     }
@@ -414,11 +419,9 @@ export class RestoreMachine {
   }
 }
 
-/** The topic MUST already be marked as changed. */
-function markAsPast(topic: TopicState, asOfTime: number, { time, effectLsn }: ApplyContext): void {
-  const end = topic.partitions[0]?.next ?? 0
-  const past = { time, lsn: effectLsn, ageMs: Math.max(0, time - asOfTime), end }
-  topic.restore = { ...(topic.restore as TopicRestore), past }
+function pastOf(topic: TopicState, asOfTime: number, context: ApplyContext): PastRestore {
+  const { time, effectLsn: lsn } = context
+  return { time, lsn, ageMs: Math.max(0, time - asOfTime), end: topic.partitions[0]?.next ?? 0 }
 }
 
 function countNewNames(

@@ -29,6 +29,7 @@
 //   28 minter 0 subject              revocation of a subject
 //   29                               the log's id and timelines (history/history.ts)
 //   30 0, 30 1 lsn, 30 2 id          the history window, its restore points, and events (undo/)
+//   30 3, 30 4 id                    the counters of restores, and each restore (undo/operations.ts)
 //   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
@@ -168,6 +169,10 @@ export const restorePointRange = {
 }
 export const eventKey = (id: number): Uint8Array => Uint8Array.of(30, ...key(2, [], id))
 export const eventRange = { low: eventKey(0), high: eventKey(Number.MAX_SAFE_INTEGER) }
+
+export const operationsKey = Uint8Array.of(30, 3)
+export const operationKey = (id: number): Uint8Array => Uint8Array.of(30, ...key(4, [], id))
+export const operationRange = { low: operationKey(0), high: operationKey(Number.MAX_SAFE_INTEGER) }
 
 export const markKey = (lsn: number): Uint8Array => key(11, [], lsn)
 

@@ -7,7 +7,7 @@ import type { SummarizedBatch } from '../entry/batch-summary.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 
 /**
- * Applies the moves whose batches are at their expected locations. During a snapshot (`isHeld`), applies only those
+ * Applies the moves whose batches are at their expected locations. In a topic that `isHeld`, applies only those
  * that keep all records.
  * @returns the base offsets of the moved batches
  */
@@ -16,7 +16,7 @@ export function relocate(
   moves: readonly Move<SummarizedBatch>[],
   batchStarts: readonly number[],
   entryLsn: number,
-  isHeld = false,
+  isHeld: (topicId: number) => boolean,
 ): readonly number[] {
   const moved: number[] = []
   moves.forEach((move, i) => {
@@ -26,7 +26,7 @@ export function relocate(
     const isExpected = entry.lsn === move.lsn && entry.start === move.start
     if (!isExpected) return
     const { header, batch } = move
-    if (isHeld && header?.count !== entry.count) return
+    if (header?.count !== entry.count && isHeld(move.topicId)) return
     if (header === undefined) topics.replace(partition, entry, undefined)
     // A different span means a bug in the proposer. Ignore the move instead of corrupting the index.
     else if (header.span !== entry.span) return

@@ -19,6 +19,7 @@ import { type RestoreMachine, topicRestoring } from '../restore/restore-machine.
 import type { StateHash } from '../state-hash.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
+import type { RestoreOperations } from '../undo/operations.ts'
 import { deleteInternalTopics } from './internal-topics.ts'
 import { compacted, relocate } from './moved-batches.ts'
 import { retained, retainedBatchesMax, startPast } from './retained-batches.ts'
@@ -52,6 +53,7 @@ export interface TopicDependencies extends StateParts {
   readonly restores: RestoreMachine
   readonly transactions: TransactionMachine
   readonly meter: LogMeter
+  readonly operations: Pick<RestoreOperations, 'isLocked'>
 }
 
 export class TopicMachine {
@@ -79,15 +81,18 @@ export class TopicMachine {
       case 'trim':
         return this.trim(command, context)
       case 'relocate': {
-        const isHeld = this.isHeld(context)
+        const isHeld = (topicId: number): boolean => this.isHeld(topicId, context)
         const moved = relocate(this.topics, command.moves, batchStarts, context.entryLsn, isHeld)
         for (const base of moved) this.hash.number(base)
-        return accepted(context, { moved: moved.length })
+        return accepted(context, { moved: moved.length, lsn: context.entryLsn, batchStarts })
       }
       case 'compacting':
-        return accepted(context, { installed: !this.isHeld(context) && this.compacting(command) })
+        return accepted(context, {
+          installed: !this.isHeld(command.topicId, context) && this.compacting(command),
+        })
       case 'compacted': {
-        const installed = !this.isHeld(context) && compacted(this.topics, command, context.time)
+        const installed =
+          !this.isHeld(command.topicId, context) && compacted(this.topics, command, context.time)
         if (installed) {
           this.hash.number(command.to)
           const { partition, topicId } = command
@@ -104,9 +109,9 @@ export class TopicMachine {
     return this.retain(command, context)
   }
 
-  /** Whether a snapshot is running: records that it still has to read must not change. */
-  private isHeld({ time }: ApplyContext): boolean {
-    return this.deps.restores.holds.isActive(time)
+  /** Whether a snapshot or a restore may still have to read the topic's records, which then must not change. */
+  private isHeld(topicId: number, { time }: ApplyContext): boolean {
+    return this.deps.restores.holds.isActive(time) || this.deps.operations.isLocked(topicId)
   }
 
   /** @returns whether the pass may continue */
@@ -158,6 +163,15 @@ export class TopicMachine {
     if (topic === undefined) return unknownTopic(topicId)
     if (isProtected(topic))
       return rejected('TOPIC_PROTECTED', protectionMessage(topic.name), { topic: topic.name })
+    this.remove(topic, context)
+    return accepted(context, {
+      topic: topic.name,
+      topicId: topic.id,
+    } satisfies ServiceResponse<'deleteTopic'>)
+  }
+
+  /** Deletes the topic with all that belongs to it. */
+  remove(topic: TopicState, context: ApplyContext): void {
     this.topics.delete(topic)
     // Groups read the replay topics among the internal ones.
     for (const each of [topic, ...deleteInternalTopics(this.topics, topic)]) {
@@ -167,10 +181,6 @@ export class TopicMachine {
     this.deps.transactions.topicDeleted(topic)
     this.deps.applications.topicDeleted(topic)
     this.deps.touched.addAll(topic.partitions)
-    return accepted(context, {
-      topic: topic.name,
-      topicId: topic.id,
-    } satisfies ServiceResponse<'deleteTopic'>)
   }
 
   private alter({ topicId, config, unset }: Of<'alterTopic'>, context: ApplyContext): Decision {
@@ -241,7 +251,7 @@ export class TopicMachine {
       const topic = this.topics.byId.get(topicId)
       const partition = topic?.partitions[number]
       if (topic === undefined || partition === undefined || isHidden(topic)) continue
-      if (this.isHeld(context)) continue
+      if (this.isHeld(topicId, context)) continue
       const limit = budget ?? retainedBatchesMax
       const { from, batches } = retained(
         this.topics,

@@ -5,9 +5,10 @@ import { isInternalTopicName, isManagedTopicName } from '../../../../wire/topic-
 import type { RetentionTimes } from '../../config/retention-defaults.ts'
 import { keyIndexSetting } from '../../config/topic-settings.ts'
 import { configBytes, heapWeights, sizeOf } from '../heap-size.ts'
-import { BatchIndex, dropRecent } from '../index/batch-index.ts'
+import { BatchIndex, dropPrepended, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
+import type { IndexEntries } from '../index/index-entries.ts'
 import { isIndexMigrated } from '../old-formats/index-migration.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
@@ -37,6 +38,7 @@ import {
   newPartitions,
   type PartitionState,
   type PartitionTransactions,
+  type PastRestore,
   type TopicRestore,
   type TopicState,
   type TopicStatus,
@@ -49,6 +51,13 @@ const trimmedJumpsMax = 8
 /** The heap that a topic takes, without its partitions. */
 export function topicBytes(name: string, config: TopicState['config']): number {
   return heapWeights.topic + sizeOf(name) + configBytes(config)
+}
+
+/** For a replay of the past. It is called before the change, and must not affect the state. */
+export interface IndexObserver {
+  trimming(partition: PartitionState, offset: number): void
+  removing(partition: PartitionState, records: number): void
+  aborting(partition: PartitionState, producerId: number, first: number): void
 }
 
 export class TopicRegistry {
@@ -65,6 +74,9 @@ export class TopicRegistry {
   readonly restores = new Map<string, Map<number, TopicState>>()
   /** Those of `byName` that ask for a key index. Apply does not use it. */
   readonly keyIndexed = new Set<TopicState>()
+  /** By topic id, see `PastRestore.lanesOf`. */
+  readonly laneTopics = new Map<number, number>()
+  observer: IndexObserver | undefined
   nextTopicId = 1
   /** The first offset of a new partition. It is 0 unless offsets have jumped. */
   firstOffset = 0
@@ -216,9 +228,17 @@ export class TopicRegistry {
     this.dirtyTopics.add(topic.id)
   }
 
+  /** Marks a topic that has just been revealed as one of a past moment. */
+  setPast(topic: TopicState, past: PastRestore): void {
+    topic.restore = { ...(topic.restore as TopicRestore), past }
+    if (past.lanesOf !== undefined) this.laneTopics.set(topic.id, past.lanesOf)
+    this.dirtyTopics.add(topic.id)
+  }
+
   delete(topic: TopicState): void {
     const { restore } = topic
     this.byId.delete(topic.id)
+    this.laneTopics.delete(topic.id)
     this.topicsBytes -= topicBytes(topic.name, topic.config)
     this.removeName(topic)
     if (restore !== undefined) {
@@ -297,6 +317,43 @@ export class TopicRegistry {
     }
   }
 
+  /** Like {@link append}, for batches that were dead. They took effect at `lsn`, and the partition then ends at `to`. */
+  appendRevived(partition: PartitionState, entries: IndexEntries, to: number, lsn: number): void {
+    for (const entry of entries.entries()) this.append(partition, { ...entry, effectLsn: lsn })
+    this.skipTo(partition, to)
+    this.noteRevived(partition, entries, to)
+  }
+
+  /** Lowers the partition's start to `from`. The entries must be all that it had between there and its start. */
+  prepend(partition: PartitionState, entries: IndexEntries, from: number): void {
+    const { start } = partition
+    // The first batch may begin below the start.
+    const to = Math.min(start, this.floor(partition, start)?.base ?? start)
+    partition.prepended = [{ entries, to }, ...partition.prepended]
+    partition.start = from
+    partition.changes++
+    // The cleaner has compared none of these keys with the later ones.
+    partition.compaction = { ...partition.compaction, to: from, bytes: 0 }
+    const jumps = [...(partition.listedJumps ?? [])]
+    for (const entry of entries.entries()) {
+      if (partition.changed.has(entry.base)) writable(partition).delete(entry.base)
+      this.subtractBytes(partition, -entry.length)
+      partition.records += entry.count
+      this.addLocation(partition, entry)
+      if (isShortJump(entry)) jumps.push([entry.base, endOf(entry)])
+    }
+    if (jumps.length > 0) partition.listedJumps = mergeJumps(jumps)
+    this.jumpCache.delete(partition)
+    this.indexChanges += entries.size
+    this.dirtyPartitions.add(partition)
+    this.noteRevived(partition, entries, start)
+  }
+
+  private noteRevived(partition: PartitionState, entries: IndexEntries, to: number): void {
+    partition.movedTo = Math.max(partition.movedTo, to)
+    this.locations.noteRevived(entries.lowestLsn())
+  }
+
   /** Skips `span` offsets. `mark` is from `jumpEntryMark`. */
   appendJump(
     partition: PartitionState,
@@ -339,6 +396,7 @@ export class TopicRegistry {
   /** Advances the start to `offset`, and drops the index entries entirely below it. `lsn` is the effect LSN. */
   trim(partition: PartitionState, offset: number, lsn: number): void {
     if (offset <= partition.start) return
+    this.observer?.trimming(partition, offset)
     if (partition.bytes > 0) this.deletions++
     partition.changes++
     const { compaction } = partition
@@ -360,6 +418,7 @@ export class TopicRegistry {
     }
     this.subtractBytes(partition, dropped)
     dropRecent(partition, offset)
+    dropPrepended(partition, offset)
     this.trimmedPartitions.add(partition)
   }
 
@@ -377,7 +436,9 @@ export class TopicRegistry {
     if (partition.changed === unchanged) partition.changed = new Map()
     writable(partition).set(entry.base, replacement)
     if (replacement?.count !== entry.count) this.deletions++
-    partition.records -= entry.count - (replacement?.count ?? 0)
+    const removed = entry.count - (replacement?.count ?? 0)
+    if (removed > 0) this.observer?.removing(partition, removed)
+    partition.records -= removed
     if (entry.base < compaction.to)
       partition.compaction = { ...compaction, bytes: Math.max(0, compaction.bytes - freedBytes) }
     this.subtractBytes(partition, freedBytes)
@@ -515,7 +576,8 @@ export class TopicRegistry {
     this.topicsBytes += topicBytes(topic.name, topic.config)
     this.addName(topic)
     if (topic.restore !== undefined) {
-      const { id, index } = topic.restore
+      const { id, index, past } = topic.restore
+      if (past?.lanesOf !== undefined) this.laneTopics.set(topic.id, past.lanesOf)
       const byIndex = this.restores.get(id)
       if (byIndex === undefined) this.restores.set(id, new Map([[index, topic]]))
       else byIndex.set(index, topic)

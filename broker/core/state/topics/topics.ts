@@ -96,8 +96,16 @@ export interface PartitionState extends TopicIdPartition {
   changes: number
   /** Index entries that the store does not have yet. */
   recent: IndexEntries
-  /** Replacements for entries in `recent` or the store, by base offset; undefined if the entry is gone. */
+  /** The same, for entries that a restore has put before the others. The lowest offsets are first. */
+  prepended: readonly PrependedEntries[]
+  /** Replacements for entries in memory or in the store, by base offset; undefined if the entry is gone. */
   changed: ReadonlyMap<number, IndexEntry | undefined>
+}
+
+/** All entries below the offset `to`, except for those of the preceding element. */
+export interface PrependedEntries {
+  entries: IndexEntries
+  readonly to: number
 }
 
 /** The restore that created a topic. The topic cannot be found by its name until the restore is complete. */
@@ -124,6 +132,8 @@ export interface PastRestore {
   readonly ageMs: number
   /** The end of the first partition. A table's rows below it were restored. */
   readonly end: number
+  /** The topic that it has replaced. Producers continue their sequences there, so that a retry is stored once. */
+  readonly lanesOf?: number
 }
 
 export interface TopicState {
@@ -189,6 +199,7 @@ const uncompacted: CompactionState = {
   horizon: 0,
   horizonTime: 0,
 }
+const nonePrepended: readonly PrependedEntries[] = []
 export const unchanged: ReadonlyMap<number, IndexEntry | undefined> = new Map()
 
 /** Empty partitions with the numbers `[from, to)`. */
@@ -208,6 +219,7 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     compacting: undefined,
     historyFrom: 0,
     recent: new IndexEntries(),
+    prepended: nonePrepended,
     changed: unchanged,
   }))
 }

@@ -72,6 +72,7 @@ export class TransactionHistory {
 
   /** `stable` is the last stable offset after the abort. */
   addAborted(partition: PartitionState, producerId: number, first: number, stable: number): void {
+    this.topics.observer?.aborting(partition, producerId, first)
     const { next: at, transactions } = partition
     const unstable = transactions?.unstable ?? Number.MAX_SAFE_INTEGER
     const before = transactions?.abortedTo === at ? this.aborted.get(partition, at) : undefined

@@ -178,6 +178,14 @@ export class TransactionMachine {
     for (const partition of partitions) this.history.deletePartition(partition)
   }
 
+  /** Whether an open transaction, or that of this producer, includes a partition of the topic. */
+  isOpenIn(topicId: number, producerId?: number): boolean {
+    const all = producerId === undefined ? this.registry.open() : [this.registry.get(producerId)]
+    for (const transaction of all)
+      if (transaction?.places.values().some(place => place.topicId === topicId)) return true
+    return false
+  }
+
   /** Returns a predicate for the group's partitions with a pending offset commit (Kafka's UNSTABLE_OFFSET_COMMIT). */
   pendingOffsets(group: string): (topicId: number, partition: number) => boolean {
     const pending = new Set<string>()

@@ -5,7 +5,7 @@ import { packFrame } from '../../../../wire/frames/frame.ts'
 import { restorePointKey, restorePointRange, windowKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import type { RestorePoint, UndoCommand } from './commands.ts'
+import type { PositionRange, RestorePoint, RevivedRange, UndoCommand } from './commands.ts'
 
 export interface DatedPoint extends RestorePoint {
   /** The time of the entry that added it, which is not before that of its state. */
@@ -58,11 +58,33 @@ export class RestorePoints {
     if (windowMs + mirrorWindowMs === 0 || point.floor < cutAt || !isLatest) return
     this.drop(({ position }) => position < expiredBelow)
     this.all = [...this.all, point]
-    const value = packFrame({ ...point })
-    this.changes.push({ type: 'put', key: restorePointKey(point.position), value })
+    this.put(point)
     if (this.all.length <= restorePointsMax) return
     const densest = findDensest(this.all)
     this.drop(each => each === densest)
+  }
+
+  /** The moments after each point may now refer to the revived batches, so the points need their part of the log. */
+  extendTo({ floor, unused }: RevivedRange): void {
+    const older = this.all.findLast(point => point.floor <= floor)?.measures
+    this.all = this.all.map(point => {
+      if (point.floor <= floor && point.unused.every(([, to]) => to <= floor)) return point
+      const below = point.unused.flatMap(([from, to]): PositionRange[] =>
+        from < floor ? [[from, Math.min(to, floor)]] : [],
+      )
+      const { measures } = point
+      const lowered = point.floor > floor && {
+        floor,
+        ...(measures && {
+          measures: {
+            ...measures,
+            floorBytes: older?.floorBytes ?? 0,
+            floorCreatedAt: older?.floorCreatedAt ?? 0,
+          },
+        }),
+      }
+      return this.put({ ...point, ...lowered, unused: [...below, ...unused] })
+    })
   }
 
   cut(before: number): void {
@@ -72,6 +94,12 @@ export class RestorePoints {
 
   takeChanges(ops: StoreOp[]): void {
     for (const op of this.changes.splice(0)) ops.push(op)
+  }
+
+  private put(point: DatedPoint): DatedPoint {
+    const value = packFrame({ ...point })
+    this.changes.push({ type: 'put', key: restorePointKey(point.position), value })
+    return point
   }
 
   private store(settings: WindowSettings): void {

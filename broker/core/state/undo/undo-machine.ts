@@ -3,14 +3,17 @@
 
 import type { SettingChange } from '../../../../wire/responses/history.ts'
 import { topicKind } from '../../../../wire/topic-kind.ts'
+import type { ApplyFlags } from '../apply-flags.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import type { GroupConfigs } from '../groups/group-configs.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
-import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { TopicState } from '../topics/topics.ts'
 import type { EventNote, UndoCommand } from './commands.ts'
-import { EventList } from './event-list.ts'
+import { EventList, type NewEvent } from './event-list.ts'
+import { RestoreOperations } from './operations.ts'
 import { RestorePoints } from './restore-points.ts'
+import { type DigestSource, digestGroup, digestTopics } from './subject-digest.ts'
 
 /** The point in the log just before a command. */
 export interface Moment {
@@ -21,8 +24,8 @@ export interface Moment {
   time: number
 }
 
-export interface UndoDependencies {
-  readonly topics: TopicRegistry
+export interface UndoDependencies extends DigestSource {
+  readonly flags: () => ApplyFlags
   readonly groupConfigs: GroupConfigs
   readonly hash: StateHash
 }
@@ -33,6 +36,7 @@ type Config = Readonly<Record<string, string>>
 const logTimeLagMsMax = 5000
 /** The total length of the names and values in an event's `changes`. */
 const changesLengthMax = 4000
+const listedEndsMax = 100
 
 /** When an entry was written: its broker's clock, as far as log time confirms it. */
 export function entryTime(stamp: number, logTime: number): number {
@@ -42,6 +46,7 @@ export function entryTime(stamp: number, logTime: number): number {
 export class UndoMachine {
   readonly points = new RestorePoints()
   readonly events = new EventList()
+  readonly operations = new RestoreOperations()
   private readonly deps: UndoDependencies
 
   constructor(deps: UndoDependencies) {
@@ -51,14 +56,23 @@ export class UndoMachine {
   load(store: StateStore): void {
     this.points.load(store)
     this.events.load(store)
+    this.operations.load(store)
   }
 
   apply(command: UndoCommand, { position, time }: Moment): void {
-    const { points } = this
+    const { points, operations } = this
     if (command.type === 'setWindow') points.setWindow(command, position)
-    else if (command.type === 'cutHistory') points.cut(command.before)
-    else if (command.type === 'addRestorePoint')
+    else if (command.type === 'cutHistory') {
+      points.cut(command.before)
+      // The cut overrides their floors.
+      if (operations.running.length > 0) operations.advanceEpoch()
+    } else if (
+      command.type === 'addRestorePoint' &&
+      (command.epoch ?? operations.epoch) === operations.epoch
+    ) {
       points.add({ ...command.point, time, addedAt: position }, command.expiredBelow)
+      for (const { revived } of operations.running) if (revived) points.extendTo(revived)
+    }
     this.deps.hash.number(points.settings.windowMs)
     this.deps.hash.number(points.all.length)
   }
@@ -71,13 +85,14 @@ export class UndoMachine {
     const affected = ids.flatMap(id => topics.byId.get(id) ?? [])
     const named = affected.map(topic => ({ name: topic.name, kind: topicKind(topic) }))
     const [configBefore, startBefore] = [this.configOf(command), this.startOf(command)]
+    const details = this.deps.flags().recordsUndoDetails && this.detailsOf(command, note, affected)
     const decision = perform()
     if (!decision.ok || (ids.length > 0 && affected.length === 0)) return decision
     const changes = configBefore && findChanges(configBefore, this.configOf(command) ?? {})
     const count =
       startBefore === undefined ? note.count : (this.startOf(command) ?? 0) - startBefore
     if (changes?.length === 0 || count === 0) return decision
-    const id = this.events.add({
+    const event: NewEvent = {
       kind,
       ...at,
       topicIds: affected.map(topic => topic.id),
@@ -86,14 +101,38 @@ export class UndoMachine {
       ...('group' in command && { group: command.group }),
       ...(changes && changes.flat().join('').length <= changesLengthMax && { changes }),
       ...(count !== undefined && { count }),
-    })
-    hash.number(id)
+      ...details,
+    }
+    if (note.isMinor !== true || this.events.findContinued(event))
+      hash.number(this.events.add(event))
     return decision
   }
 
   takeChanges(ops: StoreOp[]): void {
     this.points.takeChanges(ops)
     this.events.takeChanges(ops)
+    this.operations.takeChanges(ops)
+  }
+
+  /** What an undo in place needs to know about the state before the command. */
+  private detailsOf(
+    command: ParsedCommand,
+    { kind, request }: EventNote,
+    affected: readonly TopicState[],
+  ): Pick<NewEvent, 'request' | 'partition' | 'ends' | 'digest'> {
+    const shared = request !== undefined && { request }
+    if (command.type === 'deleteRecords') return { ...shared, partition: command.partition }
+    if ('group' in command && kind !== 'alterGroup')
+      return { digest: digestGroup(this.deps, command.group) }
+    const [topic] = affected
+    if (kind !== 'deleteTopic' || topic === undefined) return { ...shared, digest: '' }
+    const ends = topic.partitions.map(({ next }) => next)
+    // The digest does not cover the rows of jobs and streams.
+    const isCovered = ['topic', 'table'].includes(topicKind(topic))
+    return {
+      ends: ends.length <= listedEndsMax ? ends : ends.reduce((a, b) => Math.max(a, b)),
+      digest: isCovered ? digestTopics(this.deps, [topic.id]) : '',
+    }
   }
 
   /** The settings that the command changes; undefined for any other command. */

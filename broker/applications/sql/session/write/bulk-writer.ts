@@ -4,12 +4,15 @@
 // row's key, are never split between commits.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
+import { tableLimits } from '../../../../../wire/tables.ts'
 import { pluralize } from '../../../../../wire/text/plural.ts'
 import { afterPartialWrite, duplicateKey } from '../errors.ts'
 import { quoteString } from '../lexer.ts'
 import type { Change, Relation } from '../messages.ts'
 import { backOff, type Committer } from './committer.ts'
-import { type Limit, WriteSet } from './write-set.ts'
+import { type Conditions, type Limit, WriteSet } from './write-set.ts'
+
+type EventFields = Pick<Conditions, 'rewrites' | 'statement'>
 
 /** How often a row is evaluated. */
 const sqlBulkAttemptsMax = 50
@@ -31,6 +34,8 @@ export class BulkWriter {
   /** Whether all rows but the skipped ones have been written. */
   private isComplete = false
   private rowsWritten = 0
+  /** All commits have these fields, so that the history lists them as one event, and undoes them together. */
+  private event: EventFields | undefined
   /** Whether the engine will call {@link settle}. */
   private isRetried = false
   /** The keys of the changes that were skipped since then. */
@@ -71,7 +76,7 @@ export class BulkWriter {
   /** Resolves once all writes so far are committed. */
   async flush(): Promise<void> {
     this.linked = 0
-    await this.startCommit()
+    await this.startCommit(true)
     await this.inFlight
   }
 
@@ -129,7 +134,7 @@ export class BulkWriter {
     return new LogloomError('CONFLICT', message, { table: relation?.name, keys }, { hint })
   }
 
-  private async startCommit(): Promise<void> {
+  private async startCommit(isLast = false): Promise<void> {
     await this.inFlight
     const { relation, linked } = this
     let { writes } = this
@@ -141,9 +146,22 @@ export class BulkWriter {
       for (const [i, change] of changes.entries())
         (i < changes.length - linked ? writes : this.writes).tryAdd(relation, change)
     }
+    this.event ??= this.describeEvent(writes, isLast)
     this.inFlight = this.commit(relation, writes)
     // The next call reports it.
     this.inFlight.catch(() => {})
+  }
+
+  /** Undefined until the statement changes an existing row in a table that it reads without a key. */
+  private describeEvent(writes: WriteSet, isLast: boolean): EventFields | undefined {
+    const { rewrites } = writes.findRewrites(table => this.scannedWhole.has(table))
+    if (rewrites === undefined) return undefined
+    // A statement that needs several commits counts as a large one.
+    const rows = isLast ? {} : { rows: tableLimits.commitWritesMax }
+    return {
+      rewrites: rewrites.map(each => ({ ...each, ...rows })),
+      statement: crypto.randomUUID(),
+    }
   }
 
   private async commit(relation: Relation, writes: WriteSet): Promise<void> {
@@ -152,12 +170,8 @@ export class BulkWriter {
     const checks = isTable ? changes.map(({ key, revision = null }) => ({ key, revision })) : []
     const tables = isTable ? [{ table: name, topicId, checks }] : []
     await this.beforeCommit?.()
-    // The history lists the statement once, at its first commit.
-    const rewrites = writes.findRewrites(
-      table => this.rowsWritten === 0 && this.scannedWhole.has(table),
-    )
     try {
-      await writes.commit(this.committer, { tables, ...rewrites }, this.signal)
+      await writes.commit(this.committer, { tables, ...this.event }, this.signal)
       this.rowsWritten += changes.length
     } catch (error) {
       const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'

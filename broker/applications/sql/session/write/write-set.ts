@@ -23,6 +23,7 @@ export interface Conditions {
   readonly expect?: readonly Frame[]
   /** See {@link WriteSet.findRewrites}. */
   readonly rewrites?: readonly Frame[]
+  readonly statement?: string
 }
 
 export interface Limit {

@@ -1,0 +1,1 @@
+export const copyOfConfigKey = 'logloom.copy.of'
