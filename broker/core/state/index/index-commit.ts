@@ -41,7 +41,7 @@ export class IndexCommit {
   /** The store must not change between the steps. */
   *encode(store: StateStore, ops: StoreOp[]): Steps {
     const { changed, partition, recent, recentCount, storedFrom } = this
-    if (this.isTrimmed) this.deleteTrimmed(store, ops)
+    if (this.isTrimmed && this.start > 0) this.deleteTrimmed(store, ops)
     const recentFrom = recentCount > 0 ? recent.first : undefined
     const offsets = [...changed.keys()].filter(
       base => base >= storedFrom && base < (recentFrom ?? Infinity),
@@ -70,7 +70,9 @@ export class IndexCommit {
     }
     yield* rewrite(adjacent, recentCount)
     if (storedFrom === 0) return
-    this.deleteUpTo(storedFrom - 1, ops)
+    // Ranges are deleted first, so this leaves out the row that was rewritten above: readers need it until then.
+    const [rewritten] = rowsUpTo(store, partition, storedFrom, 1)
+    if (rewritten !== undefined) this.deleteBelow(baseOfKey(rewritten[0]), ops)
     yield* replaceRows(partition, [], encodeBlocks(this.currentPrepended()), ops)
   }
 
@@ -116,13 +118,13 @@ export class IndexCommit {
     const [row] = rowsUpTo(store, this.partition, this.start - 1, 1)
     if (row === undefined) return
     const isLive = endOfRow(row) > this.start
-    const last = baseOfKey(row[0]) - (isLive ? 1 : 0)
-    if (last >= 0) this.deleteUpTo(last, ops)
+    this.deleteBelow(baseOfKey(row[0]) + (isLive ? 0 : 1), ops)
   }
 
-  private deleteUpTo(last: number, ops: StoreOp[]): void {
+  private deleteBelow(base: number, ops: StoreOp[]): void {
+    if (base === 0) return
     const { topicId, partition } = this.partition
-    const [low, high] = [batchKey(topicId, partition, 0), batchKey(topicId, partition, last)]
+    const [low, high] = [batchKey(topicId, partition, 0), batchKey(topicId, partition, base - 1)]
     ops.push({ type: 'deleteRange', low, high })
   }
 }

@@ -8,13 +8,19 @@ import {
 } from '../../../../broker/core/batches/convert.ts'
 import { RecordWriter } from '../../../../broker/core/batches/record-writer.ts'
 import { retainRecords } from '../../../../broker/core/batches/retain-records.ts'
+import { splitBatch } from '../../../../broker/core/batches/split-batch.ts'
 import {
   checkStored,
   readStoredHeader,
   walkStored,
   wrapInPlace,
 } from '../../../../broker/core/batches/stored-batch.ts'
-import { type BatchRecord, decodeBatch, encodeBatch } from '../../../../wire/batches/batch.ts'
+import {
+  type BatchRecord,
+  compressBatch,
+  decodeBatch,
+  encodeBatch,
+} from '../../../../wire/batches/batch.ts'
 import { crc32c } from '../../../../wire/bytes/crc32c.ts'
 import { at, recordsOf as bodyOf, wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 
@@ -163,4 +169,34 @@ it('still reads native batches', async () => {
   const own = encodeBatch([{ key: 'a', value: 'b' }], { now: 5 })
   expect(checkStored(own, { bytesMax: 1000 }).kafka).toBeUndefined()
   expect((await readAll(own)).length).toBe(1)
+})
+
+describe('a split batch', () => {
+  const records = recordsOf(300)
+  const native = encodeBatch(records, { now: 0 })
+  /** Every seventh record is left out. */
+  const route = ({ offsetDelta }: { offsetDelta: number }): number | undefined =>
+    offsetDelta % 7 === 0 ? undefined : offsetDelta % 3
+
+  it.each([
+    ['native', () => native],
+    ['native with gzip', () => compressBatch(native, 'gzip')],
+    ['Kafka', () => stored(records)],
+    ['Kafka with gzip', () => stored(records, 'gzip')],
+  ])('has the records of each partition at consecutive offsets (%s)', async (_, create) => {
+    const batch = await create()
+    const parts = await splitBatch(batch, route)
+    expect([...parts.keys()].sort()).toEqual([0, 1, 2])
+    for (const [partition, part] of parts) {
+      const own = records.filter(record => route(record) === partition)
+      const expected = own.map((record, offsetDelta) => ({ ...record, offsetDelta }))
+      expect(plain(await readAll(part))).toEqual(plain(expected))
+      expect(checkStored(part, { bytesMax: 1 << 20 })).toMatchObject({
+        codec: readStoredHeader(batch).codec,
+        count: own.length,
+        span: own.length,
+        maxTimestamp: Math.max(...own.map(({ timestamp }) => timestamp)),
+      })
+    }
+  })
 })

@@ -1,10 +1,11 @@
 // The batch index and the location index against a plain list of batches: across commits that readers see in parts,
-// restarts, the switch to blocks, and the migration of older rows.
+// restarts, restores of trimmed batches, the switch to blocks, and the migration of older rows.
 
 import { expect, test } from 'vitest'
 import { LiveBatches } from '../../../../broker/core/engine/read/live-batches.ts'
 import { isBlock } from '../../../../broker/core/state/index/index-block.ts'
 import { IndexCursor } from '../../../../broker/core/state/index/index-cursor.ts'
+import { IndexEntries } from '../../../../broker/core/state/index/index-entries.ts'
 import { compareLocations, isWindow } from '../../../../broker/core/state/index/location-window.ts'
 import {
   isIndexMigrated,
@@ -32,6 +33,10 @@ class World {
   topics = new TopicRegistry(this.store)
   /** The live entries of each partition. */
   readonly expected: IndexEntry[][]
+  prepends = 0
+  /** The entries that trims have removed from each partition. */
+  private readonly trimmed: IndexEntry[][]
+  private prunedTo = 0
   private readonly random: FuzzRandom
   private readonly cursorRandom = new FuzzRandom(1)
   private lsn = 1
@@ -47,6 +52,7 @@ class World {
   constructor(random: FuzzRandom, partitions: number) {
     this.random = random
     this.expected = Array.from({ length: partitions }, () => [])
+    this.trimmed = Array.from({ length: partitions }, () => [])
     this.topics.create('t', partitions, {}, 0, 0)
   }
 
@@ -73,12 +79,14 @@ class World {
     const partition = random.below(this.expected.length)
     const entries = this.expected[partition] as IndexEntry[]
     const state = this.state(partition)
-    const kind = random.below(10)
-    if (kind < 5) for (let i = random.size(300); i >= 0; i--) this.append(partition)
+    const kind = random.below(14)
+    if (kind > 11) this.prepend(partition)
+    else if (kind < 5) for (let i = random.size(300); i >= 0; i--) this.append(partition)
     else if (kind === 5) this.holdOrRelease(partition)
-    else if (kind === 6) {
+    else if (kind === 6 || kind > 9) {
       const offset = Math.min(state.next, state.start + random.size(400))
       this.topics.trim(state, offset, this.lsn)
+      this.trimmed[partition]?.push(...entries.filter(entry => endOf(entry) <= offset))
       this.expected[partition] = entries.filter(entry => endOf(entry) > offset)
     } else {
       const first = random.below(entries.length)
@@ -126,6 +134,7 @@ class World {
     this.expected.forEach((entries, partition) => {
       const state = this.state(partition)
       expect(digest([...topics.entriesFrom(state, 0)])).toBe(digest(entries))
+      expect(state.bytes).toBe(entries.reduce((sum, { length }) => sum + length, 0))
       for (let i = 0; i < 4; i++) {
         const offset = random.below(state.next + 2)
         const [first] = topics.entriesFrom(state, offset)
@@ -167,8 +176,27 @@ class World {
     const live = this.expected.flat().sort(compareLocations)
     const inRange = live.filter(entry => compareLocations(entry, from) >= 0 && entry.lsn < before)
     expect(digest(found)).toBe(digest(inRange))
-    if (random.oneIn(4)) topics.locations.prune(Math.min(before, live[0]?.lsn ?? before))
+    if (random.oneIn(8)) {
+      this.prunedTo = Math.min(before, live[0]?.lsn ?? before)
+      topics.locations.prune(this.prunedTo)
+    }
     return found.length
+  }
+
+  /** Puts the last of the trimmed entries back, as far as the log has them. The new start may be inside a batch. */
+  private prepend(partition: number): void {
+    const { random } = this
+    const trimmed = this.trimmed[partition] as IndexEntry[]
+    const firstKept = trimmed.findLastIndex(({ lsn }) => lsn < this.prunedTo) + 1
+    const back = trimmed.splice(Math.max(firstKept, trimmed.length - 1 - random.size(400)))
+    const [first] = back
+    if (first === undefined) return
+    const entries = new IndexEntries()
+    for (const entry of back) entries.push(entry)
+    const from = first.base + random.below(first.span)
+    this.topics.prepend(this.state(partition), entries, from, this.lsn)
+    this.expected[partition]?.unshift(...back)
+    this.prepends++
   }
 
   private holdOrRelease(partition: number): void {
@@ -200,7 +228,7 @@ function storedBytes(store: MemoryStore, prefix: 4 | 10): number {
   return store.range(prefixRange(prefix)).reduce((sum, [k, v]) => sum + k.length + v.length, 0)
 }
 
-test.each([0, 1, 2, 3, 5, 7])(
+test.each([0, 1, 3, 5, 22, 25])(
   'both indexes agree with a list of the batches, seed %i',
   async seed => {
     const random = new FuzzRandom(seed)
@@ -224,6 +252,7 @@ test.each([0, 1, 2, 3, 5, 7])(
       await check()
     }
     expect(compared).toBeGreaterThan(1000)
+    expect(world.prepends).toBeGreaterThan(0)
     expect(isIndexMigrated(store)).toBe(true)
     expect(store.range(prefixRange(4)).every(([, value]) => isBlock(value))).toBe(true)
     expect(store.range(prefixRange(10)).every(([, value]) => isWindow(value))).toBe(true)
