@@ -38,6 +38,7 @@ async function skipFinished(
   const { broker, settings } = context
   const machine = broker.machineOf(deadLetterState)
   while (!signal.aborted && broker.topicById(topic.id) === topic) {
+    const { prependedAt } = state
     const from = machine.pendingFrom(state)
     const [first] = broker.entriesFrom(state, from)
     if (first === undefined || broker.now - first.timestamp <= settings.logRetentionMs) return
@@ -45,7 +46,7 @@ async function skipFinished(
     const selection = { topic: topic.name, partition: state.partition, from, to }
     const { letters, next = to } = await readPending(context, topic, selection)
     const pending = letters.find(({ origin, record }) => origin !== undefined || record.omitted)
-    machine.finishedBefore.set(state, pending?.record.offset ?? next)
+    machine.finishedBefore.set(state, { offset: pending?.record.offset ?? next, prependedAt })
     if (pending !== undefined || next >= to) return
   }
 }

@@ -9,8 +9,10 @@ import { checkpointsDir } from '../../../broker/cluster/cluster-node.ts'
 import type { PartitionState } from '../../../broker/core/state/topics/topics.ts'
 import { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { KeyIndexes } from '../../../broker/service/read/key-index/key-indexes.ts'
+import { followRestore } from '../../../client/admin/restores.ts'
 import { type Client, connect, type ReadOptions } from '../../../client/index.ts'
 import { compressBatch, encodeBatch } from '../../../wire/batches/batch.ts'
+import type { RestoreDescription } from '../../../wire/responses/restores.ts'
 import {
   copyAfterPowerCut,
   corrupt,
@@ -44,6 +46,8 @@ class History {
   private transaction: { producer: Producer; sequences: number[]; isOpen: boolean } | undefined
   private positions: number[] = []
   private backup: string | undefined
+  /** Whether the log has a corrupt entry, whose records cannot return. */
+  private isDamaged = false
   /** Copies of the index from this and from abandoned histories. */
   private readonly savedIndexes: string[] = []
 
@@ -63,6 +67,7 @@ class History {
     const settings = {
       tailCacheBytes: this.random.pick([64 << 10, 1 << 20]),
       logCleanerTailBytes: 0,
+      historyMs: 3_600_000,
     }
     this.running = await storedBroker({ data, settings })
     this.client = await connect(this.running.url)
@@ -97,6 +102,7 @@ class History {
     update: [20, () => this.indexes.update()],
     position: [4, async () => this.positions.push(await this.client.snapshot())],
     trim: [3, () => this.trim()],
+    undoTrim: [3, () => this.undoTrim()],
     compact: [3, () => this.compact()],
     addPartition: [
       1,
@@ -276,6 +282,22 @@ class History {
     })
   }
 
+  /** In between, the index may drop the records, and the broker may restart. */
+  private async undoTrim(): Promise<void> {
+    const { partition, start, next } = this.random.pick(this.partitions)
+    if (start === next || this.isDamaged) return
+    await this.endTransaction()
+    await this.raw.call('deleteRecords', { topic, partition, before: next })
+    await this.writeNative()
+    await this.indexes.update()
+    const [event] = (await this.client.admin().describeHistory({ limit: 1 })).events
+    const { restore } = await this.raw.call('startRestore', { asOf: { event: event?.id } })
+    await followRestore(this.raw, restore as RestoreDescription)
+    expect(this.partitions[partition]?.start).toBe(start)
+    if (this.random.oneIn(3)) await this.restart()
+    for (let i = 0; i < 5; i++) await this.compare()
+  }
+
   /** Reads run beside the pass. */
   private async compact(): Promise<void> {
     await this.raw.call('alterTopic', {
@@ -345,6 +367,7 @@ class History {
         cpSync(join(this.backup, name), join(data, name), { recursive: true })
     } else if (kind === 'corrupt entry') {
       corrupt(data, marker)
+      this.isDamaged = true
       for (const name of readdirSync(join(data, 'state')))
         if (name !== 'checkpoints') rmSync(join(data, 'state', name), { recursive: true })
     }

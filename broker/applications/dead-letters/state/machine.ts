@@ -57,7 +57,7 @@ export class DeadLetterMachine implements ApplicationMachine {
   private readonly addedKeys = new Set<Set<string>>()
 
   /** The offset before which this broker has found no pending letter (expiry.ts). Apply must not read it. */
-  readonly finishedBefore = new WeakMap<PartitionState, number>()
+  readonly finishedBefore = new WeakMap<PartitionState, { offset: number; prependedAt: number }>()
 
   readonly topicRules: TopicRules = {
     trimLimit: () => Infinity,
@@ -81,7 +81,11 @@ export class DeadLetterMachine implements ApplicationMachine {
 
   /** No pending letter precedes this offset. */
   pendingFrom(partition: PartitionState): number {
-    return Math.max(partition.start, this.finishedBefore.get(partition) ?? 0)
+    const known = this.finishedBefore.get(partition)
+    return Math.max(
+      partition.start,
+      known?.prependedAt === partition.prependedAt ? known.offset : 0,
+    )
   }
 
   replayed(topicId: number, partition: number, targetId: Uint8Array): ReplayedRanges {

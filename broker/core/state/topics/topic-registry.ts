@@ -325,12 +325,13 @@ export class TopicRegistry {
   }
 
   /** Lowers the partition's start to `from`. The entries must be all that it had between there and its start. */
-  prepend(partition: PartitionState, entries: IndexEntries, from: number): void {
+  prepend(partition: PartitionState, entries: IndexEntries, from: number, lsn: number): void {
     const { start } = partition
     // The first batch may begin below the start.
     const to = Math.min(start, this.floor(partition, start)?.base ?? start)
     partition.prepended = [{ entries, to }, ...partition.prepended]
     partition.start = from
+    partition.prependedAt = lsn
     partition.changes++
     // The cleaner has compared none of these keys with the later ones.
     partition.compaction = { ...partition.compaction, to: from, bytes: 0 }

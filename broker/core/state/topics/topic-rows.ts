@@ -56,6 +56,8 @@ export interface PartitionRow {
   c?: [to: number, bytes: number, tombstones: number, horizon: number, horizonTime: number]
   /** `trimmedAt` */
   l?: number
+  /** `prependedAt` */
+  r?: number
   /** `transactions.abortedTo` */
   x?: number
   /** `compacting` */
@@ -122,6 +124,7 @@ export function loadPartition(partition: PartitionState, row: PartitionRow): voi
   }
   if (row.k !== undefined) partition.compacting = { to: row.k[0], lsn: row.k[1] }
   partition.historyFrom = row.h ?? 0
+  partition.prependedAt = row.r ?? 0
   if (row.j !== undefined) partition.listedJumps = row.j
   // Open transactions are known once they are loaded.
   if (row.x !== undefined)
@@ -147,6 +150,7 @@ export function encodePartition(p: PartitionState): Uint8Array {
     v: p.movedTo,
     c: [to, bytes, tombstones, horizon, horizonTime],
     l: p.trimmedAt,
+    ...(p.prependedAt === 0 ? {} : { r: p.prependedAt }),
     ...(p.transactions === undefined ? {} : { x: p.transactions.abortedTo }),
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),

@@ -88,6 +88,8 @@ export interface PartitionState extends TopicIdPartition {
   historyFrom: number
   /** Effect LSN of the last advance of `start`; 0 if it never advanced. */
   trimmedAt: number
+  /** Effect LSN at which a restore last lowered `start`, or 0. What was derived before it lacks those records. */
+  prependedAt: number
   /** The short jumps and the latest trimmed ones, in order. `TopicRegistry.jumpsOf` adds the others. */
   listedJumps?: readonly Jump[]
   /** Undefined if no transaction ever wrote to it. */
@@ -214,6 +216,7 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     maxTimestamp: 0,
     movedTo: 0,
     trimmedAt: 0,
+    prependedAt: 0,
     changes: 0,
     compaction: uncompacted,
     compacting: undefined,

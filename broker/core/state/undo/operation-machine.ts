@@ -125,7 +125,7 @@ export class OperationMachine {
           { topic: topic.name },
         )
       if (isAppended) topics.appendRevived(partition, entries, to, effectLsn)
-      else topics.prepend(partition, entries, from)
+      else topics.prepend(partition, entries, from, effectLsn)
       for (const number of [topicId, partition.start, partition.next, partition.bytes])
         hash.number(number)
     }

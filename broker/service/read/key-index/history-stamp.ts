@@ -37,6 +37,7 @@ export function isSameHistory(
   const { sharedBelow } = findFork(broker.history, { logId, id, start, ancestors: [] })
   return (
     position <= Math.min(sharedBelow, now.position) &&
+    position > state.prependedAt &&
     to <= state.next &&
     stamp.skipped === now.skipped
   )

@@ -161,6 +161,7 @@ export class KeyIndexes {
   private async step({ index, cleaner }: IndexedPartition): Promise<boolean> {
     const { list } = index
     await index.load()
+    if (list.isOutdated) await list.reset()
     await cleaner.dropExpired()
     const to = list.state.next
     try {
@@ -276,6 +277,7 @@ function hasWork({ index: { isLoaded, list }, cleaner }: IndexedPartition): bool
   const { next, runs, state } = list
   return (
     !isLoaded ||
+    list.isOutdated ||
     next < state.next ||
     runs.some(run =>
       run instanceof MemoryRun ? run.isSealed : 'error' in run && run.error !== undefined,

@@ -28,7 +28,7 @@ export class PartitionIndex {
 
   /** The offsets below it are indexed. */
   get end(): number {
-    return this.list.next
+    return this.list.isOutdated ? 0 : this.list.next
   }
 
   /** Opens the runs of an earlier start, and deletes those that it cannot use. */
@@ -47,7 +47,7 @@ export class PartitionIndex {
     const { topicId, partition, bytes, records } = list.state
     try {
       await this.load()
-      if (list.next >= to) return
+      if (list.next >= to || list.isOutdated) return
       if (broker.lagRecords(topicId, partition, list.next) * bytes > catchUpBytesMax * records)
         return
       const end = Math.min(to, list.state.next)
@@ -59,6 +59,8 @@ export class PartitionIndex {
 
   /** In the direction of the lookup, whose range MUST end at or below {@link end}. Undefined if a run is unreadable. */
   async find(lookup: Lookup): Promise<readonly RecordLocation[] | undefined> {
+    // A repeated lookup may find the runs reset.
+    if (lookup.to > this.end) return undefined
     const { runs } = this.list
     const found: RecordLocation[] = []
     for (const run of lookup.isBackward ? runs.toReversed() : runs) {

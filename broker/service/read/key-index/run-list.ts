@@ -45,12 +45,26 @@ export class RunList {
   readonly state: PartitionState
   private readonly context: IndexContext
   private extending: Promise<void> | undefined
+  private prependedAt: number
 
   constructor(context: IndexContext, topic: TopicState, state: PartitionState, from = 0) {
     this.context = context
     this.topic = topic
     this.state = state
     this.next = from
+    this.prependedAt = state.prependedAt
+  }
+
+  /** Whether a restore has put records before the indexed ones. Only {@link reset} makes the runs usable again. */
+  get isOutdated(): boolean {
+    return this.prependedAt !== this.state.prependedAt
+  }
+
+  async reset(): Promise<void> {
+    while (this.extending !== undefined) await this.extending
+    this.prependedAt = this.state.prependedAt
+    this.next = 0
+    await this.replace(this.runs, [])
   }
 
   get stored(): readonly StoredRun[] {
@@ -97,7 +111,12 @@ export class RunList {
     const merge = new RunMerge(runs, Math.min(oldest?.base ?? state.start, state.start))
     const { summary } = merge
     const path = `${state.topicId}/${state.partition}-${broker.random.hex(8)}.run`
-    const describe = () => ({ ...summary, ...stampHistory(broker, state, summary.to) })
+    const describe = () => ({
+      ...summary,
+      ...stampHistory(broker, state, summary.to),
+      // After a crash, the run must not count as one from after the restore.
+      ...(this.isOutdated && { position: state.prependedAt }),
+    })
     await this.replace(runs, [await StoredRun.write(context, path, merge.chunks(signal), describe)])
   }
 
@@ -105,6 +124,7 @@ export class RunList {
   async rebuild(run: StoredRun): Promise<void> {
     const { from, to } = run.summary
     const rebuilt = new RunList(this.context, this.topic, this.state, from)
+    rebuilt.prependedAt = this.prependedAt
     try {
       while (rebuilt.next < to) {
         await rebuilt.extend(to)
