@@ -1,5 +1,6 @@
-// What a history window costs a broker with default settings: write throughput and disk space, against none, and the
-// time of a restore, against a snapshot and its restore. Everything is measured from outside the broker.
+// What a history window costs a broker with default settings: the write throughput of the default window and the disk
+// space of a chosen one, against none, and the time of a restore, against a snapshot and its restore. Everything is
+// measured from outside the broker.
 
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
@@ -56,7 +57,7 @@ interface Restore {
 }
 
 interface Result {
-  /** Records per second, for each round. */
+  /** Records per second without a window and with the default one, for each round. */
   readonly off: readonly number[]
   readonly on: readonly number[]
   readonly spaces: readonly Space[]
@@ -115,6 +116,11 @@ export const historyWindow = scenario<Params, Result>({
     blocks(
       section(result, p).body,
       goalsText([
+        {
+          label: 'write throughput with the default window, against none',
+          value: ratioOf(result.on, result.off).median,
+          min: 0.97,
+        },
         ...result.spaces.map(each => ({
           label: `extra space per byte written, ${count(each.keptRecords)} records kept`,
           value: extraSpace(each),
@@ -147,15 +153,16 @@ const keyed = (topic: string, shape: Shape): Load => ({
 const extraSpace = ({ onBytes, offBytes, writtenBytes }: Space): number =>
   (onBytes - offBytes) / writtenBytes
 
-/** `topics` are the names and their retention in ms. */
+/** `window` is undefined for the default. `topics` are the names and their retention in ms. */
 async function start(
   context: BenchContext,
   { partitions }: Params,
-  window: string,
+  window: string | undefined,
   topics: Record<string, number>,
 ) {
   const data = context.directory('history')
-  const server = await startBroker(context, { data, gauges: false, args: ['--history-ms', window] })
+  const args = window === undefined ? [] : ['--history-ms', window]
+  const server = await startBroker(context, { data, gauges: false, args })
   const client = await connect(server.url)
   const admin = client.admin()
   for (const [topic, ms] of Object.entries(topics))
@@ -181,8 +188,8 @@ async function start(
 }
 
 async function measureRate(p: Params, context: BenchContext, isOn: boolean): Promise<number> {
-  context.tick(`throughput with the window ${isOn ? 'on' : 'off'}`)
-  const { target, stop } = await start(context, p, isOn ? '24h' : '0', { events: 1000 })
+  context.tick(`throughput with ${isOn ? 'the default window' : 'no window'}`)
+  const { target, stop } = await start(context, p, isOn ? undefined : '0', { events: 1000 })
   flushPageCache()
   const { records, seconds } = await produceOnce(target, keyed('events', bulk), {
     seconds: p.seconds,
