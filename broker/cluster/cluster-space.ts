@@ -4,12 +4,13 @@
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { majority } from '../../loglets/majority.ts'
 import { nativePlacements } from '../../loglets/native/placement.ts'
+import type { DiskSpace } from '../../loglets/ports/ports.ts'
 import { bySpace, type LogSpace, type SpaceSource, spaceOf } from '../core/host/log-space.ts'
 import type { NodeDescription } from './roster.ts'
 
 /** `members` lists this node first. Each estimate also tells its directories whether the log needs their headroom. */
 export function clusterSpace(
-  members: () => readonly Pick<NodeDescription, 'node' | 'logDirs'>[],
+  members: () => readonly Pick<NodeDescription, 'node' | 'logDirs' | 'store'>[],
   ownDirs: Pick<LogDirs, 'keepsHeadroom'>,
   isRepairRejected: () => boolean = () => false,
 ): SpaceSource {
@@ -18,8 +19,9 @@ export function clusterSpace(
   let lastAppliedBytes: number | undefined
   return ({ spec, placement = [] }, appliedBytes) => {
     const spaces = new Map<string, LogSpace>()
+    const disks: DiskSpace[] = []
     let hasLowReplica = isRepairRejected()
-    for (const [i, { node, logDirs = [] }] of members().entries()) {
+    for (const [i, { node, logDirs = [], store }] of members().entries()) {
       const space = spaceOf(logDirs)
       if (space === undefined) continue
       // The open segment leaves a full disk, but only the cleaner frees the sealed segments on it.
@@ -28,6 +30,8 @@ export function clusterSpace(
       reportedAt.set(logDirs, since)
       const grownBytes = i === 0 ? 0 : appliedBytes - since
       const { disk, state } = space
+      for (const { free, total } of store === undefined ? [] : (space.disks ?? []))
+        disks.push({ free: free - grownBytes, total })
       spaces.set(node, {
         ...space,
         name: `${space.name} on node ${node}`,
@@ -48,6 +52,6 @@ export function clusterSpace(
       hasLowReplica ||= known.some(({ available, watermark }) => available < watermark)
     }
     ownDirs.keepsHeadroom = limit !== undefined && limit.available > -limit.watermark / 4
-    return limit && { hasLowReplica, ...limit }
+    return limit && { hasLowReplica, ...limit, disks }
   }
 }

@@ -38,8 +38,8 @@ export const undoBox = (context: ViewContext): HTMLElement =>
 async function render({ connection, stats }: ViewContext, load: Load): Promise<readonly Child[]> {
   const previews = [await load()].flat()
   const lines = previews.flatMap(({ effects }) => effects.map(effect => h('p', {}, effect)))
-  const major = previews.find(({ isMinor }) => isMinor !== true)
-  if (major === undefined) return lines
+  const major = previews.filter(({ isMinor }) => isMinor !== true)
+  if (major.length === 0) return lines
   // The broker logs and counts each denial.
   const history = stats.may('describe') ? await loadWindows(connection) : undefined
   const { undoable, text } = undoNotice(major, history)

@@ -6,9 +6,8 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { HistoryDescription } from '../../wire/responses/history.ts'
 import { formatDuration } from '../../wire/text/units.ts'
 import type { AsOf } from './config/as-of.ts'
-import { proposeOne } from './engine/proposal.ts'
-import { windowMsMax } from './engine/undo/history-window.ts'
 import type { PastTarget } from './engine/undo/rebuild-past.ts'
+import { windowMsMax } from './engine/undo/window-length.ts'
 import type { Engine } from './engine.ts'
 import { PastBuilder, type ReplayProgress } from './past-builder.ts'
 import { RestoreChecks } from './restore-checks.ts'
@@ -110,7 +109,7 @@ export class UndoAdmin {
         { hint: 'choose a shorter window, or raise --log-erase-interval-ms' },
       )
     }
-    await proposeOne(engine, { type: 'setWindow', ...windows, event })
+    await engine.window.set(windows, event)
     await engine.window.ensurePoint()
     if (engine.window.windowMs('mirror') > 0) await engine.mirroring.catchUp()
     engine.maintenance.scheduleCheck()

@@ -5,11 +5,17 @@ import type { BrokerCore } from '../core/api.ts'
 import type { Families } from './families.ts'
 
 export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'undo' | 'now'>): void {
-  const gauge = (name: string, help: string, value: (window: HistoryWindow) => number): void =>
+  const gauge = (
+    name: string,
+    help: string,
+    value: (window: HistoryWindow) => number | undefined,
+  ): void =>
     families.gauge(name, help, ['place'], function* () {
       const { mirror, ...log } = broker.undo.describe()
-      for (const [place, window] of Object.entries({ log, mirror }))
-        if (window !== undefined) yield [{ place }, value(window)]
+      for (const [place, window] of Object.entries({ log, mirror })) {
+        const sample = window && value(window)
+        if (sample !== undefined) yield [{ place }, sample]
+      }
     })
   gauge(
     'logloom_history_window_seconds',
@@ -25,5 +31,10 @@ export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'und
     'logloom_history_bytes',
     'Log bytes that only the history window keeps',
     ({ bytes }) => bytes,
+  )
+  gauge(
+    'logloom_history_limit_bytes',
+    'Log bytes that the default history window may keep; absent once a window is chosen',
+    ({ bytesMax }) => bytesMax,
   )
 }

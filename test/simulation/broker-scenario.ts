@@ -254,6 +254,8 @@ export class BrokerRun {
         durableSpec: 'file',
         appendsInFlightMax: 4,
         entryBytesMax: 2000,
+        // The default window would keep the deleted records for an hour.
+        historyMs: 0,
       },
       onFatal: fatal,
     })

@@ -22,6 +22,8 @@ const simulatedSettings = {
   stampEveryMs: 100,
   sessionTimeoutMs: 700,
   groupSweepIntervalMs: 50,
+  // A run is far shorter than the default window, which would keep the cleaner from trimming.
+  historyMs: 0,
 }
 
 /** Makes retention, compaction and relocation run all the time. */

@@ -40,9 +40,9 @@ const rowBytes = 4000
 /** In proportion to the disk, like the defaults on 128 MiB. */
 const checkpointSizes = { fileBytes: 64 << 10, sweepBytesMin: 16 << 10 }
 
-/** Runs the scenario of one seed. @throws InvariantError, StalledError */
+/** Runs the scenario of one seed, with the default history window. @throws InvariantError, StalledError */
 export function watermarkScenario(seed: number): Promise<RunResult> {
-  return runWatermark(seed, 0)
+  return runWatermark(seed, -1)
 }
 
 /** The same with a history window that is longer than the run. The broker must shorten it, and report that. */

@@ -70,6 +70,10 @@ export interface HistoryWindow {
   readonly oldest?: { readonly time: number; readonly position: number }
   /** The bytes of the log that only the window keeps. */
   readonly bytes: number
+  /** Present if nobody has chosen the window. It then drops its oldest part to stay within `bytesMax`. */
+  readonly isDefault?: true
+  /** The default window's limit for `bytes`; 0 if there is no space for it. */
+  readonly bytesMax?: number
 }
 
 export interface HistoryDescription extends HistoryWindow {

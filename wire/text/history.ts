@@ -4,11 +4,21 @@ import type { HistoryDescription, HistoryWindow, ListedEvent } from '../response
 import { formatIsoSeconds } from './iso-time.ts'
 import { formatBytes, formatExactDuration } from './units.ts'
 
-export function formatWindow({ windowMs, oldest, bytes }: HistoryWindow): string {
-  const window =
-    windowMs === 0 ? 'off' : `${formatExactDuration(windowMs)}, which keeps ${formatBytes(bytes)}`
-  if (oldest === undefined) return `${window}; only what the log happens to have can be restored`
-  return `${window}; restorable since ${formatOldest(oldest)}`
+export function formatWindow(window: HistoryWindow): string {
+  const { windowMs, oldest } = window
+  const length = formatLength(window)
+  if (oldest === undefined) return `${length}; only what the log happens to have can be restored`
+  if (windowMs > 0 && window.bytesMax !== 0)
+    return `${length}; restorable since ${formatOldest(oldest)}`
+  return `${length}; until its next trim, the log still reaches back to ${formatOldest(oldest)}`
+}
+
+function formatLength({ windowMs, bytes, bytesMax }: HistoryWindow): string {
+  if (windowMs === 0) return 'off'
+  const duration = formatExactDuration(windowMs)
+  if (bytesMax === undefined) return `${duration}, which keeps ${formatBytes(bytes)}`
+  if (bytesMax === 0) return `${duration} by default, but there is no space for it`
+  return `${duration} by default, which keeps ${formatBytes(bytes)} of at most ${formatBytes(bytesMax)}`
 }
 
 /** The time is rounded up, so that it can be passed to `--as-of`. */

@@ -24,7 +24,7 @@ export function addTrimCommand(log: Command): void {
   )
     .argument('<lsn>', 'first position to keep', integer(0))
     .option('--force', 'delete live records too')
-    .option('--cut-history', 'also delete what the history window keeps before the position')
+    .option('--cut-history', 'also delete what a chosen history window keeps before the position')
   withGuardFlags(command).action((lsn: number) => trim(lsn, command.optsWithGlobals()))
 }
 
@@ -37,8 +37,8 @@ function trim(lsn: number, o: TrimOptions): Promise<void> {
     const { trim: start } = await query(connection, 'trimLog', request)
     await writeResult(o.format, { trim: start }, `the log starts at ${start}\n`)
     if (start >= lsn || cutHistory) return
-    const windowMs = (await loadWindows(connection))?.windowMs ?? 0
-    if (windowMs === 0) return
+    const { windowMs = 0, isDefault = false } = (await loadWindows(connection)) ?? {}
+    if (windowMs === 0 || isDefault) return
     warn(
       `the history window of ${formatDuration(windowMs)} keeps the log from position ${start} instead of ${lsn}: ` +
         'to free that space now and give up its history, add --cut-history',

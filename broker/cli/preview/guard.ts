@@ -106,13 +106,12 @@ export async function confirmOnTerminal(
 export const notConfirmed = (): UsageError =>
   new UsageError('not confirmed, so nothing was changed', '')
 
-/** The previews of one command have the same kind of recovery. */
 export async function loadNotice(
   source: PreviewSource,
-  [first]: readonly Preview[],
+  previews: readonly Preview[],
 ): Promise<UndoNotice> {
-  const { recovery = 'none' } = first ?? {}
-  return undoNotice({ recovery }, recovery === 'none' ? undefined : await loadWindows(source))
+  const { recovery = 'none' } = previews[0] ?? {}
+  return undoNotice(previews, recovery === 'none' ? undefined : await loadWindows(source))
 }
 
 export function formatPreviews(previews: readonly Preview[], notice: UndoNotice): string {

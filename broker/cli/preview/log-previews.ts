@@ -34,8 +34,11 @@ export async function previewLogTrim(
     throw new LogloomError('OFFSET_OUT_OF_RANGE', message, { start: trim, end: applied }, { hint })
   }
   const history = await loadWindows(source)
-  const isHeld = (history?.windowMs ?? 0) > 0
-  const cuts = cutHistory && (isHeld || (history?.mirror?.windowMs ?? 0) > 0 || !history)
+  const isHeld = (history?.windowMs ?? 0) > 0 && !history?.isDefault
+  const isMirrored = (history?.mirror?.windowMs ?? 0) > 0
+  // The default window does not hold back a trim that an operator requests.
+  const endsDefault = history?.isDefault === true && !isMirrored && lsn > trim
+  const cuts = endsDefault || (cutHistory && (isHeld || isMirrored || !history))
   const { topics, uncounted } =
     force && lsn > trim ? await countBefore(source, lsn) : { topics: [], uncounted: 0 }
   const records = topics.reduce((sum, each) => sum + each.records, 0)
@@ -54,7 +57,7 @@ export async function previewLogTrim(
   return {
     fields: { lsn, trim, records, topics },
     effects: effects.filter(each => each !== false),
-    recovery: cutHistory ? 'none' : 'event',
+    recovery: cutHistory || endsDefault ? 'none' : 'event',
     isMinor: !cuts && (!force || lsn <= trim),
   }
 }

@@ -63,12 +63,13 @@ export const historyView: View = context => {
 }
 
 function windowCard(title: string, window: HistoryWindow, command: string): HTMLElement {
-  const { windowMs, oldest } = window
+  const { windowMs, oldest, isDefault, bytesMax } = window
   const isOff = windowMs === 0
+  const length = `${formatDuration(windowMs)}${isDefault ? ' (default)' : ''}`
   return card(
     title,
     tiles([
-      isOff ? ['Window', 'off', 'warn'] : ['Window', formatDuration(windowMs), 'good'],
+      isOff ? ['Window', 'off', 'warn'] : ['Window', length, bytesMax === 0 ? 'warn' : 'good'],
       ['Oldest restorable time', oldest === undefined ? '–' : dateTime(oldest.time)],
       ['Oldest position', oldest === undefined ? '–' : count(oldest.position)],
       ['Window size', bytes(window.bytes)],
@@ -76,6 +77,15 @@ function windowCard(title: string, window: HistoryWindow, command: string): HTML
     isOff &&
       note(
         'Without a window, only what happens to be left can be restored. To turn it on, run ',
+        h('code', {}, command),
+        '.',
+      ),
+    bytesMax !== undefined &&
+      note(
+        bytesMax === 0
+          ? 'There is no space for the default window, so only what happens to be left can be restored. '
+          : `The default window drops its oldest part to stay within ${bytes(bytesMax)}. `,
+        'For a window without that limit, run ',
         h('code', {}, command),
         '.',
       ),

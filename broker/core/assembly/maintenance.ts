@@ -121,6 +121,7 @@ function assembleTrim(args: MaintenanceArguments, gate: SpaceGate): TrimParts {
     clock,
     random: options.random,
     store: options.store,
+    dataDir: options.dataDir,
     settings,
     machine,
     checkpointer,

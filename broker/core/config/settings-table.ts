@@ -279,9 +279,9 @@ const cleaner = {
     min: 0,
   }),
   historyMs: ms(
-    0,
-    'how long mistakes can be undone, until `logloom history set` overrides it; 0: off',
-    { min: 0 },
+    -1,
+    'how long mistakes can be undone, until `history set` is used; 0: off; -1: an hour, within 5% of the disk',
+    { min: -1 },
   ),
   logEraseIntervalMs: ms(
     -1,

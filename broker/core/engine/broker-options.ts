@@ -56,7 +56,7 @@ export interface BrokerSettings extends RetentionChoices {
   /** The most recent bytes of each partition, which are never compacted. */
   readonly logCleanerTailBytes: number
   readonly logEraseIntervalMs: number
-  /** The history window, until an operator sets one. */
+  /** The history window, until an operator sets one; -1 for the default, which has a budget of space. */
   readonly historyMs: number
   /** Loglet spec of the tiered storage for old segments; empty disables tiering. */
   readonly tierTo: string
@@ -101,7 +101,7 @@ export const defaultBrokerSettings: BrokerSettings = {
   logCleanerDedupeBufferSize: 128 << 20,
   logCleanerTailBytes: 1 << 20,
   logEraseIntervalMs: -1,
-  historyMs: 0,
+  historyMs: -1,
   tierTo: '',
   storage: '',
   tierAfterMs: 86_400_000,

@@ -11,7 +11,7 @@ import {
   watermarkBytes,
 } from '../../../loglets/file/watermarks.ts'
 import type { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'
-import type { Disk } from '../../../loglets/ports/ports.ts'
+import type { Disk, DiskSpace } from '../../../loglets/ports/ports.ts'
 import type { LogDirStatus } from '../../../wire/responses/log.ts'
 import { describeLogDirs } from './log-dir-status.ts'
 
@@ -24,6 +24,8 @@ export interface LogSpace {
   readonly available: number
   /** The disk's free space, and what the state needs of it, if any. For messages. */
   readonly disk?: { readonly free: number; readonly reservedBytes: number }
+  /** Each disk that may have a part of the log, on any node. */
+  readonly disks?: readonly DiskSpace[]
   /** The data directory, and the bytes by which the state may grow there. */
   readonly state?: { readonly name: string; readonly available: number }
   /** What to say about `name` instead of the sizes, if those only limit the cleaner. */
@@ -49,12 +51,15 @@ export type SpaceSource = (open: Segment, appliedBytes: number) => LogSpace | un
 /** The space of one node: that of its best directory, since the log moves there when the others are full. */
 export function spaceOf(dirs: readonly LogDirStatus[] = []): LogSpace | undefined {
   let best: LogSpace | undefined
+  const disks: DiskSpace[] = []
   for (const { path, state, freeBytes: free, totalBytes: total, reservedBytes = 0 } of dirs) {
     if (state === 'cordoned' || state === 'offline') continue
     // Some file systems report a size of 0.
     if (free === undefined || !total) return undefined
+    disks.push({ free, total })
     const space = {
       name: path,
+      disks,
       watermark: watermarkBytes(total),
       available: availableBytes({ free, total }, reservedBytes),
       ...(reservedBytes > 0 && { disk: { free, reservedBytes } }),
@@ -105,7 +110,8 @@ export function memorySpace(provider: MemoryLogletProvider, dirs?: LogDirs): Spa
     if (leafSpecOf(spec) !== provider.kind) return undefined
     const watermark = watermarkBytes(provider.bytesMax)
     const available = provider.bytesMax - provider.bytesUsed - watermark
-    const space = { name: 'the memory loglet', watermark, available, isMemory: true }
+    const disks = [{ free: available + watermark, total: provider.bytesMax }]
+    const space = { name: 'the memory loglet', watermark, available, disks, isMemory: true }
     const data = dirs && describeLogDirs(dirs).find(({ id }) => id === dataDirId)
     return data === undefined ? space : limitByState(space, data)
   }

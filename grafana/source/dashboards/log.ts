@@ -389,7 +389,7 @@ export const log = baseDashboard(
       .withPanel(
         graph(
           'Restorable history',
-          'How far back `logloom restore` reaches. It should not be below the window.',
+          'How far back `logloom restore` reaches. Only the default window may be shorter than its length.',
           's',
           {
             '{{place}}': aggregate('min', ofCluster('logloom_history_restorable_seconds'), 'place'),
@@ -404,6 +404,7 @@ export const log = baseDashboard(
       .withPanel(
         graph('Size of the history', 'Log bytes that only the history window keeps.', 'bytes', {
           '{{place}}': aggregate('max', ofCluster('logloom_history_bytes'), 'place'),
+          'limit of the default': aggregate('min', ofCluster('logloom_history_limit_bytes')),
         }).span(12),
       ),
   )

@@ -43,13 +43,15 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
     expect.poll(() => ui.page.locator('main dd').allInnerTexts(), { timeout: 50_000 })
   const undoable = 'This can be undone for 24 h'
 
-  it('says that the window is off, until it is set', async () => {
+  it('says that the window is the default, until it is set', async () => {
     await open('topics/orders/settings')
     await ui.button('Delete topic…').click()
-    await dialogText().toContain('Assume that this cannot be undone: the history window is off')
+    await dialogText().toContain('This can be undone for 60 min, or until the deleted data exceeds')
     await open('history')
-    await tiles().toContain('off')
+    await tiles().toContain('60 min (default)')
     const connection = await openConnection(broker.url, { token: broker.adminToken })
+    await connection.call('setHistory', { windowMs: 0 })
+    await tiles().toContain('off')
     await connection.call('setHistory', { windowMs: 86_400_000 })
     await connection.close()
     await tiles().toEqual([

@@ -73,7 +73,8 @@ const probeEveryMs = 10
 export function retentionLoad(o: RetentionLoadOptions): Promise<RetentionLoadReport> {
   return withDirectory(async directory => {
     const segment = Math.max(1 << 20, Math.min(64 << 20, Math.floor(o.boundBytes / 64)))
-    const common = ['--loglet', `striped:2:file,segment.bytes=${segment}`]
+    // The default window would keep the deleted records for an hour.
+    const common = ['--loglet', `striped:2:file,segment.bytes=${segment}`, '--history-ms', '0']
     const slack = Math.floor(o.boundBytes / 32)
     const data = join(directory, 'cleaning')
     const cleaning = await startSide(data, o, [...common, '--reclaim-bytes-min', String(slack)])

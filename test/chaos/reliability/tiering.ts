@@ -48,6 +48,8 @@ async function tier(directory: string, size: number): ReturnType<Suite> {
       // Copying must keep up with the writes.
       '--log-cleaner-io-max-bytes-per-second=256MiB',
       '--reclaim-bytes-min=1MiB',
+      // The default window would keep the deleted records for an hour.
+      '--history-ms=0',
       '--retention-check-interval-ms=1000',
     ],
     env: { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey },

@@ -25,6 +25,8 @@ const settings = [
   '--authentication=required',
   '--log-level=warn',
   '--reclaim-bytes-min=2MiB',
+  // The default window would keep the deleted records for an hour.
+  '--history-ms=0',
   '--retention-check-interval-ms=500',
   '--log-cleaner-backoff-ms=500',
   '--log-cleaner-tail-bytes=16KiB',

@@ -28,6 +28,8 @@ const settings: StartBrokerOptions = {
   metricsPerPartition: true,
   tailCacheBytes: 64 << 10,
   reclaimBytesMin: 16 << 10,
+  // The default window would keep the deleted records for an hour.
+  historyMs: 0,
   logCleanerTailBytes: 0,
 }
 

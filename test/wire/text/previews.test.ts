@@ -68,17 +68,21 @@ describe('the preview of a setting', () => {
 describe('the notice about undoing', () => {
   const off = { windowMs: 0, bytes: 0, oldest: { time: 0, position: 0 } }
   const on = { ...off, windowMs: 86_400_000 }
+  const byDefault = { ...off, windowMs: 3_600_000, isDefault: true } as const
   it.each([
     [on, 'yes', 'for 24 h'],
+    [{ ...byDefault, bytesMax: 6000 }, 'yes', 'for 60 min, or until the deleted data exceeds'],
+    [{ ...byDefault, bytesMax: 4000 }, 'no', 'the default history window keeps at most'],
+    [{ ...byDefault, bytesMax: 4000, mirror: on }, 'yes', 'only from the mirror'],
     [off, 'no', 'window is off'],
     [{ ...off, mirror: on }, 'yes', 'only from the mirror'],
     [{ windowMs: 1000, bytes: 0 }, 'no', 'no restore point'],
     [undefined, 'unknown', 'describe permission'],
   ])('for %j is %s', (history, undoable, text) => {
-    expect(undoNotice({ recovery: 'event' }, history)).toEqual({
+    expect(undoNotice([{ recovery: 'event', fields: { bytes: 5000 } }], history)).toEqual({
       undoable,
       text: expect.stringContaining(text),
     })
-    expect(undoNotice({ recovery: 'none' }, history).undoable).toBe('no')
+    expect(undoNotice([{ recovery: 'none', fields: {} }], history).undoable).toBe('no')
   })
 })

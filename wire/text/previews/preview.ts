@@ -5,7 +5,7 @@ import { hasCode } from '../../errors.ts'
 import type { Frame } from '../../frames/frame.ts'
 import type { HistoryDescription, HistoryWindow } from '../../responses/history.ts'
 import type { Responses } from '../../responses/responses.ts'
-import { formatDuration } from '../units.ts'
+import { formatBytes, formatDuration } from '../units.ts'
 
 /** The SDK's connection. */
 export interface PreviewSource {
@@ -53,32 +53,47 @@ export function loadWindows(source: PreviewSource): Promise<HistoryDescription |
   return ifAvailable(query(source, 'describeHistory', { limit: 0 }))
 }
 
+/** The previews of one command have the same kind of recovery. */
 export function undoNotice(
-  { recovery }: Pick<Preview, 'recovery'>,
+  previews: readonly Pick<Preview, 'fields' | 'recovery'>[],
   history: Omit<HistoryDescription, 'events'> | undefined,
 ): UndoNotice {
+  const { recovery = 'none' } = previews[0] ?? {}
   if (recovery === 'none') return { undoable: 'no', text: 'This cannot be undone.' }
   if (history === undefined) {
     const reason = 'that needs the describe permission on the cluster, and a broker with a history'
     return { undoable: 'unknown', text: `It is unknown whether this can be undone: ${reason}.` }
   }
-  const { windowMs, mirror } = history
-  if (isRestorable(history)) {
+  const { windowMs, bytesMax = Infinity, mirror } = history
+  const bytes = previews.reduce((sum, { fields }) => sum + Number(fields['bytes'] ?? 0), 0)
+  if (isRestorable(history) && bytes < bytesMax) {
     const how =
       recovery === 'event'
         ? '`logloom history` will show the command'
         : 'use `logloom restore --as-of TIME`'
-    return { undoable: 'yes', text: `This can be undone for ${formatDuration(windowMs)}: ${how}.` }
+    const limit = history.isDefault
+      ? `, or until the deleted data exceeds ${formatBytes(bytesMax)}`
+      : ''
+    return {
+      undoable: 'yes',
+      text: `This can be undone for ${formatDuration(windowMs)}${limit}: ${how}.`,
+    }
   }
   if (mirror !== undefined && isRestorable(mirror)) {
     const text = `This can be undone for ${formatDuration(mirror.windowMs)}, but only from the mirror.`
     return { undoable: 'yes', text }
   }
-  const reason =
-    windowMs === 0
-      ? 'the history window is off. `logloom history set 24h` turns it on'
-      : 'the history window has no restore point. See `logloom health`'
-  return { undoable: 'no', text: `Assume that this cannot be undone: ${reason}.` }
+  return {
+    undoable: 'no',
+    text: `Assume that this cannot be undone: ${explainLack(history, bytes)}.`,
+  }
+}
+
+function explainLack({ windowMs, bytesMax = Infinity }: HistoryWindow, bytes: number): string {
+  const command = '`logloom history set 24h`'
+  if (windowMs === 0) return `the history window is off. ${command} turns it on`
+  if (bytes < bytesMax) return 'the history window has no restore point. See `logloom health`'
+  return `the default history window keeps at most ${formatBytes(bytesMax)}. ${command} lifts that limit`
 }
 
 const isRestorable = ({ windowMs, oldest }: HistoryWindow): boolean =>

@@ -173,7 +173,7 @@ export class LogTrimmer {
     })
     const epoch = guard?.epoch ?? 0
     const dead = await liveBatches.lowest(this.stopping.signal)
-    const limitToWindow = (before: number): number => window?.limit(before) ?? before
+    const limitToWindow = (before: number): number => window?.limit(before, isRequired) ?? before
     const chosen = choose(limitToWindow(isUrgent ? Math.min(dead, persister.persisted) : dead))
     const safe = mirror?.limit(chosen, isRequired) ?? chosen
     if (!this.frees(safe)) return 0

@@ -1,5 +1,6 @@
 // Keeps the log restorable for a window of time (docs/internals/design/history.md). The maintenance leader writes
 // restore points, and each trim stops at what the oldest of them needs. Erasure and a lack of space shorten the window.
+// The default window also stays within a budget, and raises no finding.
 
 import { acceptedLossEndOf, segmentAt } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
@@ -7,15 +8,13 @@ import { abortable } from '../../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { hasCode, LogloomError } from '../../../../wire/errors.ts'
 import type { HistoryWindow as WindowStatus } from '../../../../wire/responses/history.ts'
-import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
-import { formatDuration } from '../../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { undoInPlaceLevel } from '../../state/feature-level.ts'
 import { pastHoldPrefix } from '../../state/restore/holds.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { unverifiedMs } from '../../state/time/clock-wait.ts'
-import type { PositionRange } from '../../state/undo/commands.ts'
+import type { EventNote, Place, WindowChange } from '../../state/undo/commands.ts'
 import type { DatedPoint } from '../../state/undo/restore-points.ts'
 import type { BrokerSettings, EngineOptions } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
@@ -25,10 +24,24 @@ import type { LiveBatches } from '../read/live-batches.ts'
 import type { SpaceGate } from '../space/space-gate.ts'
 import type { ClockGuard } from '../time/clock-guard.ts'
 import { isExpiryPaused } from '../time/paused-expiry.ts'
+import { DefaultWindow } from './default-window.ts'
 import { estimateHistoryBytes } from './history-bytes.ts'
+import { mirrorExtentOf } from './mirror-extent.ts'
 import { writeParts } from './point-parts.ts'
+import { proposeWhenAdmitted } from './propose-when-admitted.ts'
+import { findUnused } from './unused-segments.ts'
+import { findCoverage, findShortening, type WindowCoverage } from './window-findings.ts'
+import {
+  chosenMs,
+  defaultWindowMs,
+  findWindowChange,
+  hasDefaultWindow,
+  storeDefault,
+  windowMsMax,
+} from './window-length.ts'
 import {
   findOldest,
+  idleBytesMax,
   isIntact,
   isPointDue,
   type LogExtent,
@@ -37,10 +50,10 @@ import {
 } from './window-plan.ts'
 
 export interface HistoryWindowOptions
-  extends Pick<EngineOptions, 'clock' | 'log' | 'random' | 'store'> {
+  extends Pick<EngineOptions, 'clock' | 'dataDir' | 'log' | 'random' | 'store'> {
   readonly settings: Pick<
     BrokerSettings,
-    'entryBytesMax' | 'historyMs' | 'logEraseIntervalMs' | 'tierTo'
+    'entryBytesMax' | 'historyMs' | 'logEraseIntervalMs' | 'reclaimBytesMin' | 'tierTo'
   >
   readonly machine: StateMachine
   readonly checkpointer: Checkpointer
@@ -55,20 +68,8 @@ export interface HistoryWindowOptions
   readonly signal: AbortSignal
 }
 
-/** The log's own history, or its mirror's. */
-export type Place = 'log' | 'mirror'
-
 export const windowCheckMs = 1000
 const partBytesMax = 256 << 10
-const throttledRetryMs = 100
-const throttledMsMax = 30_000
-/** An idle log needs no new point to free this little. */
-const idleBytesMax = 16 << 10
-
-/** The longest window that leaves a rewrite for erasure its time. */
-export function windowMsMax(logEraseIntervalMs: number): number {
-  return logEraseIntervalMs < 0 ? Infinity : Math.floor(logEraseIntervalMs / 2)
-}
 
 /** The restore points, oldest first, with their corrected times. */
 export function datePoints({ undo, time }: StateMachine): readonly DatedPoint[] {
@@ -81,9 +82,20 @@ export function datePoints({ undo, time }: StateMachine): readonly DatedPoint[] 
 export class HistoryWindow {
   private readonly options: HistoryWindowOptions
   private readonly writes = new SerialQueue()
+  private readonly byDefault: DefaultWindow
+  /** The floor of the restore point that is being written. */
+  private nextFloor = Infinity
 
   constructor(options: HistoryWindowOptions) {
     this.options = options
+    this.byDefault = new DefaultWindow({
+      ...options,
+      points: () => this.points,
+      pointBytes: () => this.pointBytes,
+      windowMs: () => this.windowMs('log'),
+      start: () => this.start('log'),
+      lossEnd: () => this.lossEnd,
+    })
   }
 
   /** See {@link datePoints}. */
@@ -93,7 +105,13 @@ export class HistoryWindow {
 
   /** The window that is in effect; 0 if it is off. */
   windowMs(place: Place): number {
-    return Math.min(this.wantedMs(place), windowMsMax(this.options.settings.logEraseIntervalMs))
+    const wantedMs = this.isDefault(place) ? defaultWindowMs : chosenMs(this.options, place)
+    return Math.min(wantedMs, windowMsMax(this.options.settings.logEraseIntervalMs))
+  }
+
+  /** Whether nobody has chosen the window. A mirror has no default. */
+  isDefault(place: Place): boolean {
+    return place === 'log' && hasDefaultWindow(this.options)
   }
 
   /** Whether the trim point in the state is a primary's, and this log is or was a mirror that has not followed it. */
@@ -110,10 +128,11 @@ export class HistoryWindow {
     return this.windowMs('log') > 0 || this.isBeingRead || this.pinnedFrom < Infinity
   }
 
-  /** How far the log may be trimmed if it has no live batches below `dead`. */
-  limit(dead: number): number {
+  /** How far the log may be trimmed if it has no live batches below `dead`. A required trim overrides the default. */
+  limit(dead: number, isRequired = false): number {
     const before = Math.min(dead, this.pinnedFrom)
-    if (this.windowMs('log') === 0 && !this.isBeingRead) return before
+    const isOff = this.windowMs('log') === 0 || (isRequired && this.isDefault('log'))
+    if (isOff && !this.isBeingRead) return before
     const { log, machine } = this.options
     const { meter, undo } = machine
     const lacking = this.lackingBytes(0)
@@ -123,8 +142,9 @@ export class HistoryWindow {
       const kept = points.find(({ floor }) => meter.estimateBelow(floor) >= enough)
       return Math.min(before, kept?.floor ?? before)
     }
-    // Until there is a point, what the last checkpoints need is kept.
-    const floor = this.isBeingRead ? 0 : (points[0]?.floor ?? 0)
+    // Until a chosen window has a point, what the last checkpoints need is kept.
+    const withoutPoint = this.isDefault('log') ? this.nextFloor : 0
+    const floor = this.isBeingRead ? 0 : (points[0]?.floor ?? withoutPoint)
     return Math.min(before, Math.max(floor, undo.points.settings.cutAt, log.trimPoint))
   }
 
@@ -145,8 +165,15 @@ export class HistoryWindow {
   holdsRange(place: Place, extent: LogExtent, from: number, to: number): boolean {
     if (this.isBeingRead || to > this.pinnedFrom) return true
     if (this.windowMs(place) === 0) return false
+    if (this.isDefault(place)) this.byDefault.budget.addEmptySegment(from, to)
     const [oldest] = this.needed(place, extent)
+    if (this.isDefault(place) && oldest === undefined) return this.nextFloor < to
     return oldest === undefined || usesRange(oldest, from, to)
+  }
+
+  /** See {@link DefaultWindow.defersRelocation}. */
+  defersRelocation(logBytes: number, deadBytes: number): boolean {
+    return this.isDefault('log') && this.byDefault.defersRelocation(logBytes, deadBytes)
   }
 
   /** Like {@link holdsRange}, for a segment of the mirror. */
@@ -163,31 +190,36 @@ export class HistoryWindow {
 
   /** The periodic task. */
   async check(): Promise<void> {
-    const { machine, settings, isLeader, propose } = this.options
+    const { isLeader, liveBatches, signal } = this.options
     if (!isLeader()) return
-    const { isSet, windowMs } = machine.undo.points.settings
-    if (this.wantedMs('log') > windowMs) {
-      const event = { kind: 'setWindow' } as const
-      await propose({ type: 'setWindow', windowMs: this.wantedMs('log'), event })
-    } else if (!isSet && windowMs !== settings.historyMs)
-      await propose({ type: 'setWindow', windowMs: settings.historyMs, isDefault: true })
+    const change = findWindowChange(this.options)
+    if (change?.isDefault) await this.store(change)
+    else if (change) await this.set(change, { kind: 'setWindow' })
+    // The cleaner searches for the first live batch too, but may be busy for long.
+    if (this.isDefault('log')) await liveBatches.lowest(signal)
     await this.writeIf(() => this.isDue()).catch((error: unknown) => {
       // If the log has filled up meanwhile, the window is shortened, and `findings` reports that.
       if (!hasCode(error, ['STORAGE_FULL']) || this.lackingBytes(this.pointBytes) <= 0) throw error
     })
   }
 
+  /** Changes the windows for an operator. The new ones take over the history of the default. */
+  async set(change: WindowChange, event: EventNote): Promise<void> {
+    await this.startDefault()
+    await this.store(change, event)
+  }
+
   /** Resolves once a restore point needs no log below `before`, unless the window is off or space is short. */
   ensurePoint(before = 0): Promise<void> {
     const lacksPoint = (extent: LogExtent): boolean =>
-      !this.points.some(each => each.floor >= before && isIntact(each, extent))
+      !this.points.some(each => each.parts > 0 && each.floor >= before && isIntact(each, extent))
     return this.writeIf(() => this.extentsWithWindow.some(lacksPoint))
   }
 
   /** Gives up the history that needs the log below `before`, which must have no live batches. */
   async cut(before: number): Promise<void> {
     const { machine, propose } = this.options
-    if (this.shortestMs === 0 && !this.holdsLog) return
+    if (!this.holdsLog && this.windowMs('mirror') === 0) return
     if (before > machine.undo.points.settings.cutAt) await propose({ type: 'cutHistory', before })
   }
 
@@ -204,6 +236,7 @@ export class HistoryWindow {
       windowMs,
       ...(oldest && { oldest }),
       bytes: windowMs === 0 ? 0 : Math.max(0, keptBytes),
+      ...(this.isDefault(place) && this.byDefault.describe()),
     }
   }
 
@@ -220,61 +253,62 @@ export class HistoryWindow {
   }
 
   findings(): readonly Finding[] {
-    const problems = [
-      this.findShortening('log', this.options.log),
-      this.findShortening('mirror', this.mirrorExtent),
-    ]
-    return problems.flatMap(text => (text === undefined ? [] : finding('HISTORY_SHORTENED', text)))
+    return (['log', 'mirror'] as const).flatMap(place => {
+      const coverage = this.coverage(place)
+      const text = coverage && findShortening(coverage)
+      return text === undefined ? [] : finding('HISTORY_SHORTENED', text)
+    })
   }
 
-  private findShortening(place: Place, extent: LogExtent | undefined): string | undefined {
+  /** Undefined unless an operator has chosen the window, and the extent of the place is known. */
+  private coverage(place: Place): WindowCoverage | undefined {
     const windowMs = this.windowMs(place)
-    if (windowMs === 0 || extent === undefined) return undefined
-    const name = place === 'log' ? 'the history window' : "the mirror's history window"
-    const points = neededPoints(this.points, this.start(place))
-    const oldest = points.find(point => isIntact(point, extent))
-    if (oldest === undefined && this.lackingBytes(this.pointBytes) > 0)
-      return `add space, or shorten ${name}: the log has no space for its ${formatDuration(windowMs)}`
-    // Points from before this window was set may have been kept only for a shorter one, or for the other place.
-    const { setAt = 0 } = this.options.machine.undo.points.settings
-    const expected = points.find(point => point.addedAt >= setAt || point === oldest)
-    if (oldest !== expected) {
-      const since = oldest === undefined ? 'now' : formatIsoSeconds(oldest.time)
-      return place === 'log'
-        ? `add space, or shorten ${name}: the history before ${since} was given up for lack of space`
-        : `check the mirror's bucket: the mirror lacks the history before ${since}, because it was ` +
-            'seeded again, has lost objects, or has reached its quota'
+    const extent = place === 'log' ? this.options.log : this.mirrorExtent
+    if (windowMs === 0 || this.isDefault(place) || extent === undefined) return undefined
+    return {
+      ...findCoverage(this.options, place, neededPoints(this.points, this.start(place)), extent),
+      windowMs,
+      lacksSpace: this.lackingBytes(this.pointBytes) > 0,
     }
-    if (windowMs === this.wantedMs(place)) return undefined
-    return `raise logEraseIntervalMs, or shorten ${name}: erasure limits it to ${formatDuration(windowMs)}`
   }
 
-  /** A promoted mirror keeps its window, until an operator sets another. */
-  private wantedMs(place: Place): number {
-    const { log, machine } = this.options
-    const { mirror, mirrorOf, promotion } = log.chain
-    const { windowMs, mirrorWindowMs, setAt = 0 } = machine.undo.points.settings
-    if (place === 'mirror') return mirror === undefined ? 0 : mirrorWindowMs
-    if (mirrorOf !== undefined) return mirrorWindowMs
-    return setAt < (promotion?.position ?? 0) ? Math.max(windowMs, mirrorWindowMs) : windowMs
+  /** Records which points the present windows should have, because the next ones should have them too. */
+  private async store(change: WindowChange, event?: EventNote): Promise<void> {
+    const { log, machine, propose } = this.options
+    const expectedOf = (place: Place): number => {
+      // The default may drop any point but the last.
+      const point = this.isDefault(place)
+        ? this.needed(place, log).at(-1)
+        : this.coverage(place)?.expected
+      return point?.addedAt ?? machine.applied
+    }
+    const expectedFrom = { log: expectedOf('log'), mirror: expectedOf('mirror') }
+    const extension = machine.level >= undoInPlaceLevel && { expectedFrom }
+    await propose({ type: 'setWindow', ...change, ...extension, ...(event && { event }) })
   }
 
-  /** Undefined while it is unknown, and for a mirror that has another history. */
+  /** Stores the default window, and the start of an untrimmed log as its first point. */
+  private async startDefault(): Promise<void> {
+    const { log, machine, propose } = this.options
+    if (!this.isDefault('log')) return
+    if (!machine.undo.points.settings.isCapped) await this.store(storeDefault)
+    const [base] = this.needed('log', log)
+    if (base === undefined || machine.undo.points.all.length > 0) return
+    const { time: _, addedAt: __, ...point } = base
+    if (this.lackingBytes(0) <= 0)
+      await propose({ type: 'addRestorePoint', point, expiredBelow: 0 })
+  }
+
   private get mirrorExtent(): LogExtent | undefined {
-    const { log, mirrorReport } = this.options
-    const { mirror } = log.chain
-    const { extent } = mirrorReport() ?? {}
-    if (extent === undefined || mirror === undefined || mirror.failure) return undefined
-    const { trimPoint, createdAt, deleted } = extent
-    const trimmed = deleted.map(([start, end]) => ({ start, end, isTrimmed: true as const }))
-    return { trimPoint, chain: { segments: [{ start: trimPoint, createdAt }, ...trimmed] } }
+    return mirrorExtentOf(this.options.log.chain, this.options.mirrorReport())
   }
 
   /** A new mirror begins where the log does, so the log stands in for one whose extent is unknown. */
   private get extentsWithWindow(): readonly LogExtent[] {
     const { log } = this.options
+    const isAffordable = !this.isDefault('log') || this.byDefault.budget.admitsPoint
     return [
-      ...(this.windowMs('log') > 0 ? [log] : []),
+      ...(this.windowMs('log') > 0 && isAffordable ? [log] : []),
       ...(this.windowMs('mirror') > 0 ? [this.mirrorExtent ?? log] : []),
     ]
   }
@@ -291,17 +325,26 @@ export class HistoryWindow {
     return machine.restores.holds.isActive(clockGuard.expiryTime, pastHoldPrefix)
   }
 
-  /** The shorter of the windows that are on; 0 if both are off. */
+  /** The shorter of the chosen windows that are on; 0 if there is none. */
   private get shortestMs(): number {
-    const [own, mirror] = [this.windowMs('log'), this.windowMs('mirror')]
+    const own = this.isDefault('log') ? 0 : this.windowMs('log')
+    const mirror = this.windowMs('mirror')
     return Math.min(own || mirror, mirror || own)
+  }
+
+  /** No replay can start below this position, because it would cross a loss. */
+  private get lossEnd(): number {
+    const { log } = this.options
+    return Math.max(log.lastLostSegment()?.end ?? 0, acceptedLossEndOf(log.chain))
   }
 
   /** An estimate of the next point's size. The state may have grown much since the last one. */
   private get pointBytes(): number {
-    const { machine, store } = this.options
-    const lastBytes = machine.undo.points.all.at(-1)?.bytes ?? 0
-    return Math.max(lastBytes, store.file?.size().usedBytes ?? 0)
+    const { clockGuard, machine, store } = this.options
+    const { bytes = 0, time = 0 } = machine.undo.points.all.at(-1) ?? {}
+    // It may also have shrunk, and one large point must not end the default window forever.
+    const isStale = this.shortestMs === 0 && clockGuard.expiryTime - time > defaultWindowMs
+    return Math.max(isStale ? 0 : bytes, store.file?.size().usedBytes ?? 0)
   }
 
   /** The time at which the window starts. A clock that has jumped or is ahead must not shorten it. */
@@ -312,6 +355,7 @@ export class HistoryWindow {
   }
 
   private needed(place: Place, extent: LogExtent): readonly DatedPoint[] {
+    if (this.isDefault(place)) return this.byDefault.kept
     return neededPoints(this.points, this.start(place)).filter(point => isIntact(point, extent))
   }
 
@@ -326,11 +370,11 @@ export class HistoryWindow {
 
   private isDue(): boolean {
     const { log, machine, clockGuard, liveBatches } = this.options
+    if (this.isDefault('log') && this.byDefault.isPointDue) return true
+    if (this.shortestMs === 0) return false
     const last = this.points.at(-1)
-    if (last === undefined) return true
-    // No replay can cross a loss.
-    const lossEnd = Math.max(log.lastLostSegment()?.end ?? 0, acceptedLossEndOf(log.chain))
-    if (last.position < lossEnd || (this.windowMs('log') > 0 && !isIntact(last, log))) return true
+    if (last === undefined || last.position < this.lossEnd) return true
+    if (chosenMs(this.options, 'log') > 0 && !isIntact(last, log)) return true
     if (last.position <= this.options.lastCorruption()) return true
     // The mirror was started or seeded again after that point.
     const { mirrorExtent } = this
@@ -347,8 +391,16 @@ export class HistoryWindow {
 
   private writeIf(isNeeded: () => boolean): Promise<void> {
     const write = async (): Promise<void> => {
-      if (this.shortestMs > 0 && this.lackingBytes(this.pointBytes) <= 0 && isNeeded())
-        await this.write().catch((error: unknown) => Promise.reject(operatorError(error)))
+      const isOn = this.windowMs('log') + this.windowMs('mirror') > 0
+      if (!isOn || this.lackingBytes(this.pointBytes) > 0 || !isNeeded()) return
+      try {
+        await this.startDefault()
+        await this.write()
+      } catch (error) {
+        throw operatorError(error)
+      } finally {
+        this.nextFloor = Infinity
+      }
     }
     return abortable(this.writes.run(write), this.options.signal)
   }
@@ -358,49 +410,28 @@ export class HistoryWindow {
     // Within one epoch, what is unused now is unused in the later checkpoint, or a running restore has declared it.
     const epoch = machine.level >= undoInPlaceLevel && { epoch: machine.undo.operations.epoch }
     const floor = await liveBatches.lowest(signal)
+    this.nextFloor = floor
     const floorBytes = this.bytesBelow(floor)
+    const earlier = this.isDefault('log') && {
+      earlierPointsBytes: this.byDefault.budget.pointsBytes,
+    }
     const floorCreatedAt = segmentAt(log.chain, lsn(floor))?.createdAt ?? 0
-    const unused = await this.findUnused(floor)
+    const unused = await findUnused(this.options, floor)
     const partBytes = Math.min(partBytesMax, settings.entryBytesMax >> 1)
-    const propose = (command: Command): Promise<Decision> => this.proposeWhenAdmitted(command)
+    const propose = (command: Command): Promise<Decision> =>
+      proposeWhenAdmitted(this.options, command)
     const writer = { id: random.hex(8), partBytes, propose }
     // An incremental checkpoint may have rows that were deleted long ago.
     const isFull = settings.logEraseIntervalMs >= 0
     const stored = await checkpointer.writeAndUse(each => writeParts(each, writer), isFull)
     const start = Math.min(this.start('log'), this.start('mirror'))
-    const expiredBelow = neededPoints(this.points, start)[0]?.position ?? 0
-    const measures = { floorBytes, endBytes: this.bytesBelow(stored.stored[1]), floorCreatedAt }
+    // A chosen window keeps the points that it has lost, for its finding.
+    const kept = this.points.filter(each => this.shortestMs > 0 || isIntact(each, log))
+    const expiredBelow = neededPoints(kept, start)[0]?.position ?? stored.position
+    const endBytes = this.bytesBelow(stored.stored[1])
+    const measures = { floorBytes, endBytes, floorCreatedAt, ...earlier }
     const point = { ...stored, floor, unused, measures }
     const decision = await propose({ type: 'addRestorePoint', point, expiredBelow, ...epoch })
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
-  }
-
-  /** A full backlog must not make a large point start over. */
-  private async proposeWhenAdmitted(command: Command): Promise<Decision> {
-    const { clock, propose, signal } = this.options
-    for (let waitedMs = 0; ; waitedMs += throttledRetryMs) {
-      try {
-        return await propose(command)
-      } catch (error) {
-        if (!hasCode(error, ['THROTTLED']) || waitedMs >= throttledMsMax) throw error
-      }
-      await clock.sleep(throttledRetryMs, signal)
-    }
-  }
-
-  /** The sealed segments without live batches, which only tiering deletes out of order. */
-  private async findUnused(floor: number): Promise<readonly PositionRange[]> {
-    const { log, machine, liveBatches, settings, signal } = this.options
-    const ranges: [from: number, to: number][] = []
-    const complete = machine.locationsCompleteBelow
-    for (const { start, end = Infinity, isTrimmed } of log.chain.segments) {
-      if (end <= floor || end > complete || (settings.tierTo === '' && !isTrimmed)) continue
-      const isUsed = !isTrimmed && (await liveBatches.first({ lsn: start, start: 0 }, end, signal))
-      if (isUsed) continue
-      const last = ranges.at(-1)
-      if (last?.[1] === start) last[1] = end
-      else ranges.push([start, end])
-    }
-    return ranges
   }
 }

@@ -31,6 +31,24 @@ export interface Growth {
   readonly windowMs: number
 }
 
+/** The same for the default window, whose points mainly serve to let deleted data go. */
+export interface DefaultGrowth extends Growth {
+  /** The log that only the newest point keeps, and that another one would free. */
+  readonly deadBytes: number
+  /** False if `deadBytes` has only entries such as heartbeats and commits. */
+  readonly hasDeletions: boolean
+  /** False if a trim, a loss or corruption has ended the history of the newest point. */
+  readonly isUsable: boolean
+  /** The budget of the window. */
+  readonly bytesMax: number
+  /** The dead bytes at which the cleaner trims. */
+  readonly reclaimBytesMin: number
+}
+
+/** An idle log needs no new point to free this little. */
+export const idleBytesMax = 16 << 10
+/** The default window drops its history in steps of this fraction of its budget. */
+const stepFraction = 1 / 8
 /** Without much traffic, the window overshoots by up to this fraction. */
 const intervalFraction = 1 / 24
 /** A restore replays about this much, unless the state is large. */
@@ -48,8 +66,20 @@ export function neededPoints(points: readonly DatedPoint[], start: number): read
   )
 }
 
+/** The empty state at the start of the log. It needs no parts, so it is a restore point for free. */
+export function originOf({ chain }: LogExtent): DatedPoint {
+  const time = chain.segments[0]?.createdAt ?? 0
+  const measures = { floorBytes: 0, endBytes: 0, floorCreatedAt: time }
+  const content = { id: 'origin', stored: [0, 0], parts: 0, bytes: 0 } as const
+  return { ...content, position: 0, floor: 0, unused: [], measures, time, addedAt: 0 }
+}
+
 /** Whether the point or a moment after it may refer to the positions in `[from, to)`. */
-export function usesRange({ floor, unused }: RestorePoint, from: number, to: number): boolean {
+export function usesRange(
+  { floor, unused }: Pick<RestorePoint, 'floor' | 'unused'>,
+  from: number,
+  to: number,
+): boolean {
   return to > floor && !unused.some(range => range[0] <= Math.max(from, floor) && to <= range[1])
 }
 
@@ -87,4 +117,19 @@ export function isPointDue({ bytes, ms, pointBytes, windowMs }: Growth): boolean
   if (bytes >= Math.max(replayBytesMax, pointBytes / overheadMax)) return true
   if (ms >= windowMs) return true
   return ms >= windowMs * intervalFraction && bytes * (ms / windowMs) >= pointBytes
+}
+
+/**
+ * The default window writes a point only to bound the replay, or to free deleted data. The budget drops the oldest
+ * points, so the dead bytes between two of them must be a small part of it.
+ */
+export function isDefaultPointDue(growth: DefaultGrowth): boolean {
+  const { bytes, deadBytes, ms, pointBytes, windowMs, bytesMax, reclaimBytesMin } = growth
+  const distanceMin = pointBytes / overheadMax
+  if (bytes >= Math.max(replayBytesMax, distanceMin)) return true
+  if (!growth.isUsable) return distanceMin <= Math.max(bytesMax, bytes) || ms >= windowMs
+  if (deadBytes >= Math.max(stepFraction * bytesMax, distanceMin)) return true
+  const gainMin = growth.hasDeletions ? 2 * pointBytes + idleBytesMax : Infinity
+  if (deadBytes < Math.min(gainMin, reclaimBytesMin)) return false
+  return isPointDue({ ...growth, bytes: deadBytes })
 }

@@ -22,7 +22,7 @@ export interface RelocationOptions extends MoverOptions {
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
-  readonly window: Pick<HistoryWindow, 'holdsLog'>
+  readonly window: Pick<HistoryWindow, 'defersRelocation' | 'holdsLog' | 'isDefault'>
   /** Target log size, as a percentage of live bytes. */
   readonly targetPercent: number
   /** Whether the position is in tiered storage, where {@link SparseSegments} cleans individual segments instead. */
@@ -61,9 +61,12 @@ export class Relocation {
   }
 
   get isDue(): boolean {
-    const { isTiered, machine } = this.options
+    const { isTiered, machine, window } = this.options
+    const { logBytes } = this
     const isOverTarget =
-      machine.meter.total >= this.resumeAtBytes && this.logBytes > this.sizeLimit(startFraction)
+      machine.meter.total >= this.resumeAtBytes &&
+      logBytes > this.sizeLimit(startFraction) &&
+      !window.defersRelocation(logBytes, logBytes - machine.topics.bytes)
     return (isOverTarget || this.needsSpace(0)) && !isTiered(this.start)
   }
 
@@ -199,8 +202,10 @@ export class Relocation {
 
   /** The live bytes plus this fraction of the allowed excess. */
   private sizeLimit(fraction: number, live = this.options.machine.topics.bytes): number {
-    const { log, machine, slackBytes, targetPercent } = this.options
+    const { log, machine, slackBytes, targetPercent, window } = this.options
     const excess = (live * (targetPercent - 100)) / 100 + slackBytes
+    // The default window must not take space that its budget does not count.
+    if (window.isDefault('log')) return live + fraction * excess
     // The window keeps each copy's original, so a long one takes less space with fewer copies.
     const heldBytes = machine.meter.below(this.start) - machine.meter.below(log.trimPoint)
     return live + fraction * Math.max(excess, Math.sqrt(live * heldBytes))

@@ -22,13 +22,15 @@ export interface WeeklyCleanupOptions
 const weekMs = 7 * 86_400_000
 /** Each run may write a checkpoint. */
 const intervalMs = 6 * 3_600_000
+/** Log time may lag by a few heartbeats. */
+const marginMs = 60_000
 /** The largest log that is rewritten. */
 const rewrittenBytesMax = 1 << 30
 
 export class WeeklyCleanup {
   private readonly options: WeeklyCleanupOptions
   private readonly relocation: Relocation
-  private lastRunAt = Number.NEGATIVE_INFINITY
+  private nextRunAt = Number.NEGATIVE_INFINITY
 
   constructor(options: WeeklyCleanupOptions, relocation: Relocation) {
     this.options = options
@@ -38,7 +40,7 @@ export class WeeklyCleanup {
   async runIfDue(signal: AbortSignal): Promise<void> {
     const { clock, enforceRetention, log, machine, now, trimAtAnyCost, window } = this.options
     const startedAt = clock.now()
-    if (machine.level < safeDefaultsLevel || startedAt - this.lastRunAt < intervalMs) return
+    if (machine.level < safeDefaultsLevel || startedAt < this.nextRunAt) return
     // The window keeps a rewritten segment for its length. With a long one, more rewrites would only add copies.
     const windowMs = window.windowMs('log')
     const ageMs = Math.max(weekMs - windowMs, windowMs)
@@ -49,15 +51,18 @@ export class WeeklyCleanup {
     // An expired record would otherwise be copied, and stay for another week.
     await enforceRetention(signal)
     const last = aged.findLast(({ start }) => start <= machine.meter.deletedAt)
+    let nextRunAt = startedAt + intervalMs
     if (last !== undefined) {
       if (this.mayRewrite) {
         const end = await emptyThrough(log, last, this.relocation, signal)
         if (end === undefined) return
         await window.ensurePoint(end)
+        // The trim is possible once that point has become older than the window.
+        if (windowMs > 0) nextRunAt = Math.min(nextRunAt, clock.now() + windowMs + marginMs)
       }
       await trimAtAnyCost()
     }
-    this.lastRunAt = startedAt
+    this.nextRunAt = nextRunAt
   }
 
   /** Relocation needs a durable log. On a nearly full disk, the cleaner relocates in steps of its own. */

@@ -22,6 +22,9 @@ export interface EventNote {
   readonly isMinor?: true
 }
 
+/** The log's own history, or its mirror's. */
+export type Place = 'log' | 'mirror'
+
 export type PositionRange = readonly [from: number, to: number]
 
 /** A checkpoint that is stored in the log itself. */
@@ -49,16 +52,23 @@ export interface PointMeasures {
   readonly endBytes: number
   /** When the segment that contains `floor` was created, ms since the epoch. */
   readonly floorCreatedAt: number
+  /** With the default window: about how much the earlier points take above `floor`. */
+  readonly earlierPointsBytes?: number
+}
+
+export interface WindowChange {
+  readonly windowMs?: number
+  readonly mirrorWindowMs?: number
+  /** `windowMs` is a broker's setting, which never replaces a window that an operator has set. */
+  readonly isDefault?: true
+  /** `windowMs` is the default window, which has a budget of space. */
+  readonly isCapped?: true
+  /** The points that were added before these positions had expired under the earlier windows. */
+  readonly expectedFrom?: Readonly<Record<Place, number>>
 }
 
 export type UndoCommand =
-  /** With `isDefault`, the value is a broker's setting, which never replaces one that an operator has set. */
-  | {
-      readonly type: 'setWindow'
-      readonly windowMs?: number
-      readonly mirrorWindowMs?: number
-      readonly isDefault?: true
-    }
+  | ({ readonly type: 'setWindow' } & WindowChange)
   /** A piece of a checkpoint's data file. Apply ignores it. */
   | {
       readonly type: 'restorePointPart'

@@ -2,10 +2,17 @@
 // inside apply.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
+import { withoutUndefined } from '../../../../wire/without-undefined.ts'
 import { restorePointKey, restorePointRange, windowKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import type { PositionRange, RestorePoint, RevivedRange, UndoCommand } from './commands.ts'
+import type {
+  PositionRange,
+  RestorePoint,
+  RevivedRange,
+  UndoCommand,
+  WindowChange,
+} from './commands.ts'
 
 export interface DatedPoint extends RestorePoint {
   /** The time of the entry that added it, which is not before that of its state. */
@@ -14,7 +21,7 @@ export interface DatedPoint extends RestorePoint {
   readonly addedAt: number
 }
 
-export interface WindowSettings {
+export interface WindowSettings extends Pick<WindowChange, 'isCapped' | 'expectedFrom'> {
   readonly windowMs: number
   readonly mirrorWindowMs: number
   /** Whether an operator has set `windowMs`. */
@@ -42,12 +49,16 @@ export class RestorePoints {
   }
 
   setWindow(command: UndoCommand & { readonly type: 'setWindow' }, position: number): void {
-    const { settings } = this
+    const { isCapped, expectedFrom: _, ...settings } = this.settings
     if (command.isDefault === true && settings.isSet) return
     const { windowMs = settings.windowMs, mirrorWindowMs = settings.mirrorWindowMs } = command
     const isSet = settings.isSet || (command.windowMs !== undefined && command.isDefault !== true)
     const setAt = command.isDefault !== true && { setAt: position }
-    this.store({ ...settings, windowMs, mirrorWindowMs, isSet, ...setAt })
+    const added = withoutUndefined({
+      isCapped: command.windowMs === undefined ? isCapped : command.isCapped,
+      expectedFrom: command.expectedFrom,
+    })
+    this.store({ ...settings, windowMs, mirrorWindowMs, isSet, ...setAt, ...added })
     if (windowMs + mirrorWindowMs === 0) this.drop(() => true)
   }
 

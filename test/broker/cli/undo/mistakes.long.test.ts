@@ -1,5 +1,6 @@
 // The mistakes of docs/operate/undo.md are undone with the commands that `logloom history` prints, while a client keeps
-// writing, on one disk and on three nodes. The broker trims eagerly, so that only the window keeps the records.
+// writing, on one disk and on three nodes. The broker trims eagerly, so that only the default window keeps
+// the records.
 
 // Areas: broker/core/engine/undo, broker/service/undo
 
@@ -71,7 +72,6 @@ describe.each(Object.entries(deployments))('on %s', (_, deploy) => {
     onTestFinished(() => client.close())
     const recordsOf = async (name: string) =>
       (await client.admin().listTopics()).find(({ topic }) => topic === name)?.records
-    await logloom(['history', 'set', '24h'])
     const stopWriting = keepWriting(client)
 
     await logloom(['produce', 'orders'], lines(5000))

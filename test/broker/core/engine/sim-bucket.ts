@@ -150,6 +150,8 @@ export class SimBucket {
       onFatal: error => world.fail(error),
       logger: { info: () => {}, warn, error: warn },
       ...options,
+      // After a trim, the default window would add a restore point to the entries and objects that tests count.
+      settings: { historyMs: 0, ...options.settings },
     })
     return { broker, log, process, warnings }
   }

@@ -73,3 +73,14 @@ it('takes the space of the tightest quorum, less what was written since its repo
   expect(space(open, 25 * mib)?.available).toBe(-5 * mib)
   expect(own.keepsHeadroom).toBe(false)
 })
+
+it('lists the disks of all log servers, also of those that the open segment or its quorum does not need', () => {
+  const members = [2, 30, 90, 100, 5].map((free, i) => ({
+    node: `n${i}`,
+    logDirs: dirs(free * mib),
+    ...(i < 4 && { store: 's' }),
+  }))
+  const open = { spec: 'native', placement: ['n0@a;n0@s,n1@s,n2@s'] } as unknown as Segment
+  const space = clusterSpace(() => members, { keepsHeadroom: false })(open, 0)
+  expect(space?.disks?.map(({ free }) => free / mib)).toEqual([2, 30, 90, 100])
+})

@@ -133,6 +133,8 @@ describe('a snapshot of a busy cluster', () => {
       logCleanerBackoffMs: 20,
       logCleanerTailBytes: 0,
       reclaimBytesMin: 0,
+      // The default window would keep the deleted records for an hour.
+      historyMs: 0,
     })
     await connected(from.url, async connection => {
       await connection.call('createTopic', { topic: 'short', config: { 'retention.ms': '-1' } })

@@ -12,6 +12,8 @@ import { useFileBroker } from '../../file-broker.ts'
 const { broker, client, logBytes, start, stop } = useFileBroker({
   retentionCheckIntervalMs: 30,
   reclaimBytesMin: 65_536,
+  // The default window would keep the deleted records for an hour.
+  historyMs: 0,
 })
 
 async function produce(topic: string, count: number, bytes = 1000): Promise<void> {

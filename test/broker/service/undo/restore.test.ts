@@ -21,7 +21,7 @@ import { until } from '../../../support/until.ts'
 
 const scene = useSnapshotFixture()
 const nothing = { topics: [], groups: [], rename: {}, replaceOffsets: false, dryRun: false }
-const eager = { reclaimBytesMin: 1024, retentionCheckIntervalMs: 50 }
+const eager = { reclaimBytesMin: 1024, retentionCheckIntervalMs: 50, historyMs: 0 }
 
 async function setUp(options: StartBrokerOptions = {}) {
   const running = await scene.broker({ data: join(scene.directory, 'data'), ...eager, ...options })

@@ -15,7 +15,7 @@ export const frequentChecks = { retentionCheckIntervalMs: 100 }
 
 /** Its mirror flushes at once, so each write that is awaited with `untilMirrored` has its own block. */
 export async function withMirrorWindow(options: StartBrokerOptions = {}): Promise<Mirrored> {
-  const setup = await mirrored('primary', { ...frequentChecks, ...options })
+  const setup = await mirrored('primary', { ...frequentChecks, historyMs: 0, ...options })
   const { primary, spec } = setup
   await primary.broker.changeMirror({ action: 'start', spec: `${spec()}&flush=10ms` })
   await setMirrorWindow(primary, hourMs)

@@ -30,7 +30,8 @@ const large = 'x'.repeat(100_000)
 async function tiered(): ReturnType<typeof mirrored> {
   const { engines } = new FakeTieredStorage()
   const settings = { tierTo: 'cheap://store', tierAfterMs: 1000, retentionCheckIntervalMs: 200 }
-  const setup = await mirrored('primary', { ...settings, engines })
+  // The default window would keep the segments that tiering frees.
+  const setup = await mirrored('primary', { ...settings, engines, historyMs: 0 })
   await withClient(setup.primary, client =>
     client.producer({ compressionType: 'none' }).send('t', { value: large }),
   )

@@ -168,6 +168,8 @@ it('a mirror whose empty segments have lost their markers can still be moved to 
 it('raises no alarm while the cleaner trims the mirror and replaces its checkpoints', async () => {
   const { primary, s3 } = await mirrored('both', {
     reclaimBytesMin: 100_000,
+    // The default window would keep the deleted records for an hour.
+    historyMs: 0,
     retentionCheckIntervalMs: 50,
   })
   await until(async () => {

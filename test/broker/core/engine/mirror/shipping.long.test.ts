@@ -74,7 +74,8 @@ it('a broker whose replay waits for the mirror names the flag that removes it', 
 })
 
 it('holds back the cleaner, and is trimmed in turn', async () => {
-  const settings = { reclaimBytesMin: 100_000, retentionCheckIntervalMs: 50 }
+  // The default window would keep the deleted records for an hour.
+  const settings = { reclaimBytesMin: 100_000, retentionCheckIntervalMs: 50, historyMs: 0 }
   const { primary, s3, warnings } = await mirrored('primary', settings)
   const { broker } = primary
   await broker.changeMirror({ action: 'pause' })

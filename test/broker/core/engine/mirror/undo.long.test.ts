@@ -16,7 +16,8 @@ import { ClusterOfProcesses } from '../../../../support/cluster.ts'
 import { temporaryDirectory } from '../../../../support/test-directory.ts'
 import { until } from '../../../../support/until.ts'
 
-const cleaning = ['--reclaim-bytes-min', '1MiB', '--retention-check-interval-ms', '500']
+/** The log has no window, so that only the mirror has the past. */
+const cleaning = ['--reclaim-bytes-min=1MiB', '--retention-check-interval-ms=500', '--history-ms=0']
 const timeouts = { requestTimeoutMs: 120_000, deliveryTimeoutMs: 120_000, retryBackoffMaxMs: 200 }
 const values = Array.from({ length: 100 }, (_, i) => `record ${i}`)
 

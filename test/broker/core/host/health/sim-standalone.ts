@@ -36,20 +36,21 @@ export function onStandalone(
 }
 
 export class SimStandalone implements Simulated {
-  readonly disk = new SimDisk(8 << 20)
+  readonly disk: SimDisk
   readonly bucket: SimBucket
   readonly clock: Process
+  readonly dirs: LogDirs
   diskLatencyMs = 1
   onCommit = (): void => {}
   broker!: Broker
   log!: VirtualLog
-  private readonly dirs: LogDirs
   private readonly metaStore = new SimMetaStore()
   private readonly world: World
   private readonly settings: EngineSettings
 
-  constructor(world: World, settings: EngineSettings) {
+  constructor(world: World, settings: EngineSettings, diskBytes = 8 << 20) {
     this.world = world
+    this.disk = new SimDisk(diskBytes)
     this.settings = settings
     this.clock = new Process(world)
     this.bucket = new SimBucket(world, 'bucket')

@@ -9,6 +9,8 @@ import { useFileBroker } from '../../../file-broker.ts'
 const { broker, client, logBytes, start, stop } = useFileBroker({
   retentionCheckIntervalMs: 20,
   reclaimBytesMin: 65_536,
+  // The default window would keep the deleted records for an hour.
+  historyMs: 0,
   stateCommitIntervalMs: 50,
   logCleanerBackoffMs: 20,
   logCleanerTailBytes: 0,

@@ -42,7 +42,7 @@ async function lowestOf(machine: StateMachine): Promise<number> {
 function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = {}) {
   const counts = { moved: 0, trims: 0 }
   const relocation = new Relocation({
-    window: { holdsLog: false },
+    window: { holdsLog: false, isDefault: () => false, defersRelocation: () => false },
     machine: fed.machine,
     log: fed.log,
     liveBatches: new LiveBatches(fed.machine, nodeClock),

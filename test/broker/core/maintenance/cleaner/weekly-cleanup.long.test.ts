@@ -32,6 +32,17 @@ async function withOldRecord(): Promise<BrokerUnderTest> {
 const segmentsOf = async (broker: BrokerUnderTest): Promise<readonly { index: number }[]> =>
   JSON.parse((await broker.run(['log', 'describe', '--format', 'json'])).stdout).segments
 const passEightDays = (broker: BrokerUnderTest) => process.kill(broker.pid, 'SIGUSR2')
+const passTwoHours = (broker: BrokerUnderTest) => process.kill(broker.pid, 'SIGWINCH')
+
+/** The rewritten segment stays for the default history window, which starts with the rewrite's restore point. */
+async function untilRemoved(broker: BrokerUnderTest, text: string): Promise<void> {
+  const isRemoved = async (): Promise<boolean> => {
+    await broker.run(['health'])
+    passTwoHours(broker)
+    return isStored(broker, text) === false
+  }
+  await expect.poll(isRemoved).toBe(true)
+}
 
 const deletions: Record<string, readonly (readonly string[])[]> = {
   'a deleted topic': [['topic', 'delete', 'users', '--yes']],
@@ -48,7 +59,8 @@ it.each(Object.entries(deletions))('removes %s, also across a restart', async (_
   const broker = await startBroker({ args, data: first.data, env: daysLater(0) })
   expect(isStored(broker, 'personal data')).toBe(true)
   passEightDays(broker)
-  await expect.poll(() => isStored(broker, 'personal data')).toBe(false)
+  await expect.poll(() => segmentsOf(broker)).toHaveLength(2)
+  await untilRemoved(broker, 'personal data')
   expect((await broker.run(['consume', 'kept', '-e'])).stdout).toBe('still here\n')
 })
 
@@ -63,7 +75,7 @@ it('rewrites once for a deletion, and not for the weeks without one', async () =
   await broker.run(['health'])
   await passAndDelete()
   passEightDays(broker)
-  await expect.poll(() => isStored(broker, 'personal data')).toBe(false)
+  await untilRemoved(broker, 'personal data')
   const rewritten = await segmentsOf(broker)
   for (let week = 0; week < 3; week++) {
     passEightDays(broker)

@@ -32,6 +32,8 @@ describe.skipIf('skip' in minio)('tierTo on MinIO', () => {
   const files = useFileBroker({
     tierAfterMs: 1000,
     reclaimBytesMin: 0,
+    // The default window would keep the deleted records for an hour.
+    historyMs: 0,
     retentionCheckIntervalMs: 200,
   })
   let server: MinioServer

@@ -33,6 +33,8 @@ describe('a broker with tierTo', () => {
     tierTo,
     tierAfterMs: 1000,
     reclaimBytesMin: 0,
+    // The default window would keep the deleted records for an hour.
+    historyMs: 0,
     retentionCheckIntervalMs: 200,
   })
 
