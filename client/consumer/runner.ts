@@ -222,6 +222,8 @@ export class Runner<V, K> {
       if (this.#running.length >= this.#concurrency || this.#isYielding) break
       const picked = scheduler.pick()
       if (picked === undefined) {
+        // Skipping a gap in a replay has made its source ready.
+        if (ready.size > 0) continue
         if (this.#warnsOfKeyless && scheduler.usage.hasKeylessWaited) this.#warnOfKeyless()
         onStarved()
         break
