@@ -102,7 +102,7 @@ export type { StreamDescription, StreamState } from '../wire/streams.ts'
 export { JsonNumber } from '../wire/text/json-number.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-options.ts'
-export type { DeadLetterOptions, ReplayResult } from './admin/dead-letter-admin.ts'
+export type { DeadLetterOptions, ReplayOptions, ReplayResult } from './admin/dead-letter-admin.ts'
 export type { ResetOffsetsOptions } from './admin/group-admin.ts'
 export type { SearchOptions } from './admin/search-records.ts'
 export type {

@@ -5,7 +5,7 @@ import type { TopicKind } from './responses/history.ts'
 import { isStreamTopic, streamNameOf } from './streams.ts'
 import { tableConfigKey } from './tables.ts'
 
-interface NamedConfig {
+export interface NamedConfig {
   readonly name: string
   readonly config: Readonly<Record<string, string>>
 }

@@ -13,6 +13,7 @@ import { clockFindings } from './engine/time/clock-findings.ts'
 import { restoreFindings } from './engine/undo/restore-findings.ts'
 import type { Engine } from './engine.ts'
 import { type Finding, finding } from './host/health.ts'
+import { findAbandoned } from './maintenance/abandoned-restores.ts'
 import { findUnfinished } from './maintenance/unfinished-findings.ts'
 
 export function findingsOf(engine: Engine): readonly Finding[] {
@@ -20,7 +21,8 @@ export function findingsOf(engine: Engine): readonly Finding[] {
   const now = (): number => clockGuard.now
   const scanned = engine.scanned.findings(function* () {
     const expired = yield* findExpired(machine, now)
-    return [...expired, ...(yield* findUnfinished(machine, engine.settings, now))]
+    const abandoned = yield* findAbandoned(machine, engine.settings.logEraseIntervalMs, now)
+    return [...expired, ...abandoned, ...(yield* findUnfinished(machine, engine.settings, now))]
   })
   return [...quickFindingsOf(engine), ...scanned]
 }

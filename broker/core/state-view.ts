@@ -1,7 +1,6 @@
 // Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
 
 import { missingEndOf } from '../../loglets/chain.ts'
-import { isInternalTopicName, isReplayTopicName } from '../../wire/topic-name.ts'
 import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
 import { expiredRecords, expiredUnread, lagRecords, oldestUnread } from './engine/group-lag.ts'
 import { type PastResult, pastResult } from './engine/read/past-read.ts'
@@ -27,15 +26,16 @@ import type { DeliveryLimit } from './state/share/delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from './state/share/share-group.ts'
 import { stateVersion } from './state/state-hash.ts'
 import type { StateMachine } from './state/state-machine.ts'
+import { isInactiveIn } from './state/topics/copies.ts'
 import type { ManagedTopicIndex } from './state/topics/managed-topics.ts'
 import { countSkipped, shiftOffset } from './state/topics/offset-jumps.ts'
 import type { PastRange } from './state/topics/past.ts'
 import type { RetentionDefaults } from './state/topics/retained-batches.ts'
 import { estimateExpiredFraction } from './state/topics/retention-estimate.ts'
+import { rulesOf } from './state/topics/topic-roles.ts'
 import type { Jump } from './state/topics/topics.ts'
 import {
   type IndexEntry,
-  isHidden,
   isVisible,
   type PartitionState,
   type TopicIdPartition,
@@ -132,16 +132,14 @@ export class StateView {
 
   topicById(id: number): TopicState | undefined {
     const topic = this.machine.topics.byId.get(id)
-    if (topic === undefined || isHidden(topic)) return undefined
-    return isInternalTopicName(topic.name) || !isVisible(topic) ? undefined : topic
+    return topic !== undefined && rulesOf(topic).reportedIn === 'listing' ? topic : undefined
   }
 
   /** Like {@link topicById}, but also finds replay topics. It is for the delivery of records. */
   deliveredTopic(id: number): TopicState | undefined {
-    const topic = this.topicById(id)
-    if (topic !== undefined) return topic
-    const { name = '' } = this.machine.topics.byId.get(id) ?? {}
-    return isReplayTopicName(name) ? this.internalTopic(name) : undefined
+    const topic = this.machine.topics.byId.get(id)
+    const reportedIn = topic && rulesOf(topic).reportedIn
+    return reportedIn === 'listing' || reportedIn === 'lag' ? topic : undefined
   }
 
   /** The replay topics of a consumer group or a share group, by the name of their source. */
@@ -450,15 +448,21 @@ export class StateView {
     return expiredUnread(this.machine.topics, group, state, this.engine.clockGuard.now)
   }
 
-  /** The consumer groups with offsets or partitions of the topic, and the share groups that subscribe to it. */
+  /** Whether reports must ignore the group's offsets in the topic. See {@link isInactiveIn}. */
+  isInactiveIn(group: Group | ShareGroup, topicId: number): boolean {
+    return isInactiveIn(this.machine.topics, group, topicId)
+  }
+
+  /** The consumer groups with active offsets or partitions of the topic, and the share groups that read it. */
   groupsOn(topic: TopicState): {
     readonly groups: readonly Group[]
     readonly shareGroups: readonly ShareGroup[]
   } {
     const { groups, shares } = this.machine
+    const isActive = (group: Group | ShareGroup): boolean => !this.isInactiveIn(group, topic.id)
     return {
-      groups: groups.registry.onTopic(topic),
-      shareGroups: shares.registry.onTopic(topic.id),
+      groups: groups.registry.onTopic(topic).filter(isActive),
+      shareGroups: shares.registry.onTopic(topic.id).filter(isActive),
     }
   }
 

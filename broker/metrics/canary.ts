@@ -8,13 +8,14 @@ import { isDecision, type ProposalOutcome } from '../core/engine/proposal.ts'
 import { readPage } from '../core/engine/read/read-range.ts'
 import { logUnexpected } from '../core/host/background-proposals.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
+import { systemTopics } from '../core/state/topics/topic-roles.ts'
 import { Histogram } from '../core/stats/stats.ts'
 import { rejectionError } from '../service/propose.ts'
 import { produceCommand, proposeBatches } from '../service/write/append.ts'
 
-/** Has a ten-minute retention: the records are not needed once they have been read back. */
-export const canaryTopic = '__canary'
-const retentionMs = 600_000
+/** Has a short retention: the records are not needed once they have been read back. */
+export const canaryTopic = systemTopics.canary.name
+const { retentionMs } = systemTopics.canary
 const readBytesMax = 1 << 16
 
 export class CanaryStats {

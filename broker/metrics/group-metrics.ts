@@ -114,7 +114,7 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
     () => sumByTopic(options, groups(), (_, { held }) => held),
   )
   families.gauge('logloom_share_group_members', 'Members with records in flight', ['group'], () =>
-    perGroup(groups(), countHolders),
+    perGroup(groups(), group => countHolders(broker, group)),
   )
   const sum = (name: string, help: string, counter: ShareCounter): void =>
     families.counter(name, help, ['group'], () =>
@@ -242,9 +242,9 @@ function* countExpired(broker: BrokerCore, group: Group): Steps<number> {
   return sum
 }
 
-function* countHolders(group: ShareGroup): Steps<number> {
+function* countHolders(broker: BrokerCore, group: ShareGroup): Steps<number> {
   const holders = new Set<string>()
-  yield* forEachPartition(group, partition => {
+  yield* forEachPartition(broker, group, partition => {
     if (partition.held > 0) for (const holder of partition.holders()) holders.add(holder)
   })
   return holders.size
@@ -252,7 +252,7 @@ function* countHolders(group: ShareGroup): Steps<number> {
 
 function* sumCounter(broker: BrokerCore, group: ShareGroup, counter: ShareCounter): Steps<number> {
   let sum = 0
-  yield* forEachPartition(group, partition => {
+  yield* forEachPartition(broker, group, partition => {
     sum += counter === 'expired' ? expiredRecords(broker, partition) : partition[counter]
   })
   return sum
@@ -266,7 +266,7 @@ function* sumByTopic(
   const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const sums = new Map<number, number>()
-    yield* forEachPartition(group, partition => {
+    yield* forEachPartition(broker, group, partition => {
       const name = broker.deliveredTopic(partition.topicId)?.name
       const topicId =
         name === undefined ? undefined : broker.topicByName(replayedTopicName(name))?.id
@@ -283,10 +283,14 @@ function* sumByTopic(
   }
 }
 
-/** Visits the partitions that the group has at the start, also those that are deleted meanwhile. */
-function* forEachPartition(group: ShareGroup, visit: (partition: SharePartition) => void): Steps {
+/** Visits the active partitions that the group has at the start, also those that are deleted meanwhile. */
+function* forEachPartition(
+  broker: BrokerCore,
+  group: ShareGroup,
+  visit: (partition: SharePartition) => void,
+): Steps {
   for (const partition of Array.from(group.partitions.values())) {
-    visit(partition)
+    if (!broker.isInactiveIn(group, partition.topicId)) visit(partition)
     yield
   }
 }

@@ -9,7 +9,7 @@ import type { ShareGroup } from '../core/state/share/share-group.ts'
 import type { TopicState } from '../core/state/topics/topics.ts'
 import type { MetricSources } from './families.ts'
 
-type Topics = Pick<BrokerCore, 'topicById'>
+type Topics = Pick<BrokerCore, 'isInactiveIn' | 'topicById'>
 
 export function exportedTopics(sources: MetricSources): Iterable<TopicState> {
   const { broker } = sources
@@ -26,14 +26,14 @@ export function exportedShareGroups(sources: MetricSources): Iterable<ShareGroup
   return exported(sources, broker.shareGroups(), name => broker.shareGroup(name))
 }
 
-/** The topics in which the group has a claim or a committed offset. */
+/** The topics in which the group has a claim or an active offset. */
 export function* groupTopics(broker: Topics, group: Group): Generator<TopicState> {
   const ids = new Set<number>()
   for (const { topicId } of group.claims.values()) ids.add(topicId)
   for (const topicId of group.offsets.keys()) ids.add(topicId)
   for (const id of ids) {
     const topic = broker.topicById(id)
-    if (topic !== undefined) yield topic
+    if (topic !== undefined && !broker.isInactiveIn(group, id)) yield topic
   }
 }
 

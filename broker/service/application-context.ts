@@ -23,6 +23,7 @@ type StateMember =
   | 'group'
   | 'shareGroup'
   | 'replayTopics'
+  | 'isInactiveIn'
   | 'read'
   | 'entriesFrom'
   | 'lagRecords'

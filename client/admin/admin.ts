@@ -84,6 +84,7 @@ import { AdminSender } from './admin-sender.ts'
 import {
   type DeadLetterOptions,
   listDeadLetters,
+  type ReplayOptions,
   type ReplayResult,
   replayDeadLetters,
 } from './dead-letter-admin.ts'
@@ -318,10 +319,7 @@ export class Admin {
    * is replayed once, however often this is called. It resolves when the records are queued, not processed.
    * @throws UNKNOWN_TOPIC, INVALID_REQUEST, AUTHORIZATION_FAILED; why letters were skipped, if all of them were
    */
-  async replayDeadLetters(
-    topic: TopicOrName,
-    options: DeadLetterOptions & Pick<DestructiveOptions, 'dryRun'> = {},
-  ): Promise<ReplayResult> {
+  async replayDeadLetters(topic: TopicOrName, options: ReplayOptions = {}): Promise<ReplayResult> {
     return replayDeadLetters(this.#sender, unwrapTopic(topic), options)
   }
 

@@ -1,5 +1,6 @@
 // Lists and replays dead letters, one page at a time (protocol.md 10.7).
 
+import { copyOfConfigKey } from '../../wire/copies.ts'
 import type { DeadLetter } from '../../wire/dead-letters.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
@@ -31,6 +32,15 @@ export interface DeadLetterOptions extends AdminOptions {
   readonly partition?: number
   /** Up to 10,000 offsets of the dead-letter topic. They need `partition` if it has several. */
   readonly offsets?: readonly number[]
+}
+
+/** Options of {@link Admin.replayDeadLetters}. */
+export interface ReplayOptions extends DeadLetterOptions, DryRunOption {
+  /**
+   * Required for the letters of a restored copy, which may have run since. The topic that they came from delivers them
+   * to its live group. A copy of that topic delivers them to the members that read the copy.
+   */
+  readonly into?: TopicOrName
 }
 
 /** The outcome of {@link Admin.replayDeadLetters}. */
@@ -71,27 +81,29 @@ export async function* listDeadLetters(
 export async function replayDeadLetters(
   sender: AdminSender,
   topic: string,
-  given: DeadLetterOptions & DryRunOption,
+  given: ReplayOptions,
 ): Promise<ReplayResult> {
   checkOptions(
-    { call: 'replayDeadLetters', names: { ...names, dryRun: trueOrFalse }, selectors },
+    { call: 'replayDeadLetters', names: { ...names, dryRun: trueOrFalse, into: true }, selectors },
     given,
   )
-  const { dryRun, ...options } = given
+  const { dryRun, into, ...options } = given
   // An empty selector would replay more than was meant, which cannot be undone.
   for (const [name, value] of Object.entries(options)) {
     if (value === '' && name !== 'key')
       throw invalidRequest(`replayDeadLetters: ${name} is empty`, { field: name })
   }
+  if (into !== undefined) await checkIsCopy(sender, topic, options)
   let [replayed, skipped] = [0, 0]
   if (dryRun) {
     for await (const page of pages(sender, 'listDeadLetters', topic, options))
       replayed += page.letters.length
     return { replayed, skipped, warnings: [] }
   }
+  const destination = into === undefined ? {} : { into: unwrapTopic(into) }
   let firstError: LogloomError | undefined
   const warnings = new Set<string>()
-  for await (const page of pages(sender, 'replayDeadLetters', topic, options)) {
+  for await (const page of pages(sender, 'replayDeadLetters', topic, options, destination)) {
     replayed += page.replayed
     const messages = [...page.warnings]
     for (const { count, error } of page.skipped) {
@@ -105,12 +117,27 @@ export async function replayDeadLetters(
   return { replayed, skipped, warnings: [...warnings] }
 }
 
+/** A broker of 0.24.0 has no copies, and would ignore `into`. */
+async function checkIsCopy(
+  sender: AdminSender,
+  topic: string,
+  { signal, timeoutMs }: AdminOptions,
+): Promise<void> {
+  const callOptions = withoutUndefined({ signal, timeoutMs }) as AdminOptions
+  const { config } = await sender.query('describeTopic', { topic }, callOptions)
+  if (!(copyOfConfigKey in config))
+    throw invalidRequest(`replayDeadLetters: into is for a copy, and ${topic} is none`, {
+      field: 'into',
+    })
+}
+
 /** Stops at the end offsets found at its start, so that a record that fails again is not replayed again. */
 async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
   sender: AdminSender,
   op: Op,
   topic: string,
   options: DeadLetterOptions,
+  more: Frame = {},
 ) {
   checkOptions({ call: op, names, selectors }, options)
   const { offsets, partition, signal, timeoutMs } = options
@@ -124,7 +151,7 @@ async function* pages<Op extends 'listDeadLetters' | 'replayDeadLetters'>(
     })
   for (const { partition: number, offset: to } of ends) {
     for (let from: number | undefined = 0; from !== undefined && from < to; ) {
-      const fields: Frame = { topic, partition: number, from, to, ...selection }
+      const fields: Frame = { topic, partition: number, from, to, ...selection, ...more }
       const page = await sender.query(op, fields, callOptions)
       from = page.next
       yield page

@@ -54,6 +54,8 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
   /** Do not retry LOG_UNAVAILABLE, since the broker has already waited before responding. */
   readonly failFast?: boolean | undefined
+  /** Transient errors that the caller retries itself. */
+  readonly failOn?: readonly string[] | undefined
   readonly route?: Route | undefined
 }
 
@@ -229,6 +231,7 @@ export class Connection {
         if (this.#closedBy) throw this.#closedBy
         const { code } = asLogloomError(error)
         if (!isTransient(error) || (o.failFast === true && code === 'LOG_UNAVAILABLE')) throw error
+        if (o.failOn?.includes(code) === true) throw error
         if (code !== 'TIMEOUT') brokerError = error as LogloomError
         const delayMs = this.retries.delayMs(attempt, retryAfterOf(error as LogloomError))
         const isLast = delayMs >= deadlineMs - this.clock.nowMs()

@@ -41,6 +41,8 @@ export interface TopicListing {
   readonly verifiable?: true
   /** Set if the topic has `logloom.jobs`, and so holds the jobs of a queue, or those that have failed. */
   readonly jobs?: 'queue' | 'failed'
+  /** For a restored copy: the name of its original. */
+  readonly copyOf?: string
 }
 
 export interface CreatedTable {

@@ -6,7 +6,7 @@ import {
   deadLettersConfigKey,
 } from '../../../wire/dead-letters.ts'
 import { invalidField } from '../../../wire/errors.ts'
-import { array, uint } from '../../../wire/frames/fields.ts'
+import { array, optStr, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { commandOf } from '../../core/state/application.ts'
 import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
@@ -27,7 +27,7 @@ import {
   parseSelection,
   readPending,
 } from './pending.ts'
-import { replayDeadLetters } from './replay.ts'
+import { type ReplayRequest, replayDeadLetters } from './replay.ts'
 import { returnReplays } from './return-replays.ts'
 import { deadLetterState, pageRowsMax } from './state/machine.ts'
 import { topicKeyBytes } from './state/replayed-ranges.ts'
@@ -41,11 +41,12 @@ const list: ApplicationOperation<LetterSelection> = {
 }
 
 // The handler checks the groups and topics that the letters name.
-const replay: ApplicationOperation<LetterSelection> = {
+const replay: ApplicationOperation<ReplayRequest> = {
   ...common,
+  parse: frame => ({ ...parseSelection(frame), into: optStr(frame, 'into') }),
   api: 'admin',
   handle: async (...call) => ({ ...(await replayDeadLetters(call[0], call[1], call[2])) }),
-  auditedFields: ['topic', 'partition', 'from', 'to', 'group', 'source'],
+  auditedFields: ['topic', 'partition', 'from', 'to', 'group', 'source', 'into'],
 }
 
 export const deadLetters: Application = {

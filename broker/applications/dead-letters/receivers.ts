@@ -5,6 +5,7 @@ import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
 import type { Group } from '../../core/state/groups/group.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
+import { failedJobsError } from './destination.ts'
 
 const needed = "only Logloom's SDK, from 0.24.0 on, receives replays"
 
@@ -18,14 +19,8 @@ export async function checkReceivers(
   source: TopicState,
   letters: TopicState,
 ): Promise<string | undefined> {
-  if (name === workersGroupName(source.name) && letters.name === failedTopicName(source.name)) {
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `${letters.name} holds failed jobs, which are retried instead of replayed`,
-      { topic: letters.name },
-      { hint: `run \`logloom job retry ${source.name} --all\`, or call jobs.retry()` },
-    )
-  }
+  if (name === workersGroupName(source.name) && letters.name === failedTopicName(source.name))
+    throw failedJobsError(letters.name, source.name)
   const group = broker.group(name)
   if (group !== undefined) return checkMembers(group, source)
   if (broker.shareGroup(name) === undefined) {

@@ -5,7 +5,9 @@ import { type ReplayPage, replayOffsetHeader } from '../../../wire/dead-letters.
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { commandOf } from '../../core/state/application.ts'
+import { undoInPlaceLevel } from '../../core/state/feature-level.ts'
 import { heapWeights } from '../../core/state/heap-size.ts'
+import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Caller } from '../../service/caller.ts'
@@ -16,6 +18,8 @@ import { chargeQuota } from '../../service/request-pipeline.ts'
 import { appendRecords } from '../../service/write/append.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
 import { batchesOf } from './batches.ts'
+import { checkReplayable, destinationOf } from './destination.ts'
+import { checkOriginals } from './originals.ts'
 import {
   type LetterSelection,
   numberField,
@@ -27,6 +31,11 @@ import {
 import { checkReceivers } from './receivers.ts'
 import { deadLetterState } from './state/machine.ts'
 import type { OffsetRange } from './state/replayed-ranges.ts'
+
+export interface ReplayRequest extends LetterSelection {
+  /** For the letters of a copy: their topic of origin, or a copy of that. */
+  readonly into?: string | undefined
+}
 
 type Replayable = PendingLetter & { readonly origin: Origin }
 /** The letters of one target, in the order of their offsets. */
@@ -44,11 +53,12 @@ const targetErrors = [
 
 export async function replayDeadLetters(
   context: ApplicationContext,
-  selection: LetterSelection,
+  selection: ReplayRequest,
   caller: Caller,
 ): Promise<ReplayPage> {
   await context.broker.fresh()
   const topic = await existingTopic(context, selection.topic)
+  checkReplayable(topic, selection.into)
   const { letters, next } = await readPending(context, topic, selection)
   const skipped: ReplayPage['skipped'][number][] = []
   const skip = (count: number, error: LogloomError) =>
@@ -68,11 +78,11 @@ export async function replayDeadLetters(
   const warnings: string[] = []
   for (const ofTarget of byTarget.values() as Iterable<TargetLetters>) {
     try {
-      const outcome = await replayTarget(context, caller, topic, selection.partition, ofTarget)
-      // Another request has replayed some of them. The client sends this one again, which then selects the rest.
+      const outcome = await replayTarget(context, caller, topic, selection, ofTarget)
+      // Another request has replayed some of them, or compaction has changed their originals. The client repeats this.
       if (outcome === undefined) return { replayed, skipped: [], warnings, next: selection.from }
-      replayed += ofTarget.length
-      if (outcome.warning !== undefined) warnings.push(outcome.warning)
+      replayed += outcome.replayed
+      warnings.push(...outcome.warnings)
     } catch (error) {
       if (!hasCode(error, targetErrors)) throw error
       skip(ofTarget.length, error)
@@ -86,25 +96,31 @@ async function replayTarget(
   context: ApplicationContext,
   caller: Caller,
   topic: TopicState,
-  partition: number,
+  { into, partition }: ReplayRequest,
   letters: TargetLetters,
-): Promise<{ readonly warning: string | undefined } | undefined> {
+): Promise<Pick<ReplayPage, 'replayed' | 'warnings'> | undefined> {
   const { target } = letters[0].origin
-  const [group, sourceName] = target
+  const [group, origin] = target
+  const sourceName = destinationOf(context, topic, origin, into)
   // Anyone who can write the dead-letter topic can forge a letter, so the caller vouches for the records.
   caller.access?.require('group', group, 'read')
   caller.access?.require('topic', sourceName, 'write')
   const source = await existingTopic(context, sourceName)
   const warning = await checkReceivers(context, group, source, topic)
+  const holder = context.topics.partition(topic, partition)
+  const isCompacted =
+    cleanupPolicy(source).compact || source.partitions.some(each => each.compacting !== undefined)
+  const originals = isCompacted ? await checkOriginals(context, source, holder, letters) : undefined
+  const delivered = letters.filter(letter => originals?.erased.has(letter) !== true)
   const policy = new WritePolicy(context, source, caller.access)
-  for (const [index, letter] of letters.entries()) {
+  for (const [index, letter] of delivered.entries()) {
     const { timestamp: _, ...record } = originalOf(letter)
     policy.checkRecord(record, index)
   }
   const batches = await batchesOf(
     context,
     await openReplayTopic(context, group, source),
-    letters.map(letter => [letter.origin.partition, originalOf(letter)]),
+    delivered.map(letter => [letter.origin.partition, originalOf(letter)]),
   )
   const ranges = rangesOf(letters)
   const mark = {
@@ -113,6 +129,10 @@ async function replayTarget(
     partition,
     targetId: targetIdOf(target),
     ranges,
+    ...(originals !== undefined &&
+      context.broker.levels.has(undoInPlaceLevel) && {
+        originals: { topicId: source.id, batches: originals.batches },
+      }),
   }
   const command = commandOf(deadLetterState, mark, { rows: 2 * ranges.length })
   const decision = await appendRecords(context, { batches, action: { command, batches: [] } })
@@ -120,7 +140,13 @@ async function replayTarget(
   if (!decision.ok) throw rejectionError(decision)
   const bytes = batches.reduce((sum, { batch }) => sum + batch.length, 0)
   chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', bytes)
-  return { warning }
+  const warnings = warning === undefined || delivered.length === 0 ? [] : [warning]
+  if (delivered.length < letters.length)
+    warnings.push(
+      'some letters were finished without a replay, because their keys were deleted or overwritten in ' +
+        `${source.name}, and compaction has erased their records`,
+    )
+  return { replayed: delivered.length, warnings }
 }
 
 async function openReplayTopic(

@@ -1,6 +1,7 @@
 // Before a group is deleted, its unprocessed replays become dead letters again. Their first letters are marked as
 // replayed, so the records would otherwise be lost with the group's replay topics.
 
+import { isCopy } from '../../../wire/copies.ts'
 import { memberCount } from '../../core/state/groups/classic.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { holdersIn, topicPartitionKey } from '../../core/state/share/share-group.ts'
@@ -53,7 +54,7 @@ export async function returnReplays(context: ApplicationContext, group: string):
   }
 }
 
-/** The topic from which the group's letters were replayed, or else the default one. */
+/** The topic from which the group's letters were replayed, or else the default one. A copy has its original's marks. */
 async function letterTopicOf(
   context: ApplicationContext,
   group: string,
@@ -65,6 +66,8 @@ async function letterTopicOf(
     partitions.some(({ partition, next }) =>
       machine.replayed(id, partition, targetId).overlaps([0, next]),
     )
-  const found = [...context.broker.topics()].find(topic => isMarked(topic) && hasMarks(topic))
+  const found = [...context.broker.topics()].find(
+    topic => isMarked(topic) && !isCopy(topic) && hasMarks(topic),
+  )
   return found ?? openDefaultTopic(context, await existingTopic(context, source))
 }

@@ -1,7 +1,14 @@
 // Job metrics (docs/reference/metrics.md). All brokers have the same state, so only the maintenance leader reports the
 // counts.
 
-import { type JobQueueListing, listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
+import { isCopy } from '../../../wire/copies.ts'
+import {
+  type JobQueueListing,
+  listedStates,
+  pausedConfigKey,
+  workersGroupName,
+} from '../../../wire/jobs.ts'
+import { type TopicState } from '../../core/state/topics/topics.ts'
 import { cappedSeries, type MetricRegistry } from '../../core/stats/metric-registry.ts'
 import { latencyBuckets } from '../../core/stats/stats.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -15,7 +22,12 @@ export function jobMetrics(
   scheduler: Scheduler,
 ): void {
   const { store } = broker.machineOf(jobState)
-  const reportedTopics = () => (broker.isLeader ? [...jobTopics(broker)] : [])
+  // The waiting and failed jobs of a copy would raise alerts before any worker has opened it.
+  const isInUse = (topic: TopicState): boolean => {
+    const workers = broker.shareGroup(workersGroupName(topic.name))
+    return !isCopy(topic) || (workers !== undefined && !broker.isInactiveIn(workers, topic.id))
+  }
+  const reportedTopics = () => (broker.isLeader ? [...jobTopics(broker)].filter(isInUse) : [])
   registry.gauge(
     'logloom_jobs',
     'Jobs that are scheduled, waiting, running or failed',

@@ -15,6 +15,7 @@ import { formatTable } from '../base/table.ts'
 interface Flags extends Omit<DeadLetterOptions, 'offsets'> {
   readonly offset?: readonly number[]
   readonly all?: true
+  readonly into?: string
   readonly dryRun?: true
   readonly limit?: number
 }
@@ -46,6 +47,10 @@ export function addDeadLetterCommand(program: Command): void {
     ),
   )
     .option('--all', 'replay all pending dead letters; required without a selection')
+    .option(
+      '--into <topic>',
+      'for a restored copy: the live topic that its letters came from, or a copy of that',
+    )
     .option('--dry-run', 'only list what would be replayed')
     .action((topic: string, flags: Flags, command: Command) =>
       (flags.dryRun ? list : replay)(topic, flags, globalsOf(command)),
@@ -131,7 +136,9 @@ function replay(topic: string, flags: Flags, { url, format }: GlobalOptions): Pr
       hint: 'add --all, or a selection such as --group',
     })
   return withBroker(url, async client => {
-    const result = await client.admin().replayDeadLetters(topic, selection)
+    const result = await client
+      .admin()
+      .replayDeadLetters(topic, { ...selection, ...withoutUndefined({ into: flags.into }) })
     const { replayed, skipped, warnings } = result
     for (const warning of warnings) printStderr(`warning: ${printableLine(warning)}\n`)
     await writeResult(

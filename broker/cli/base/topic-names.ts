@@ -3,7 +3,7 @@
 import { type Client, LogloomError } from '../../../client/index.ts'
 
 /**
- * Returns the named topics plus the existing topics that match `pattern`.
+ * Returns the named topics plus the existing topics that match `pattern`. As in a group, a copy never matches.
  * @throws UNKNOWN_TOPIC if there are none, INVALID_REQUEST for an invalid pattern
  */
 export async function resolveTopics(
@@ -15,7 +15,9 @@ export async function resolveTopics(
   const { checkPattern, matchesPattern } = await import('../../core/state/groups/pattern.ts')
   checkPattern(pattern)
   const all = await client.admin().listTopics()
-  const matching = all.map(({ topic }) => topic).filter(topic => matchesPattern(pattern, topic))
+  const matching = all
+    .filter(({ topic, copyOf }) => copyOf === undefined && matchesPattern(pattern, topic))
+    .map(({ topic }) => topic)
   const topics = [...new Set([...named, ...matching])]
   if (topics.length > 0) return topics
   throw new LogloomError(

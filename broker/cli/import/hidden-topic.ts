@@ -74,8 +74,9 @@ const requestTimeoutMs = 120_000
 
 export class HiddenTopic {
   readonly name: string
+  /** The id of its restore. */
+  readonly restore: string
   private readonly connection: Connection
-  private readonly restore: string
 
   constructor(connection: Connection, clusterId: string, name: string) {
     this.connection = connection
@@ -130,6 +131,7 @@ export class HiddenTopic {
     after: number,
     batches: readonly TimedBatch[],
     signal: AbortSignal,
+    failOn?: readonly string[],
   ): Promise<void> {
     const fields = {
       index: 0,
@@ -138,7 +140,7 @@ export class HiddenTopic {
       after,
       items: encodeItems(batches),
     }
-    await this.call('restoreBatches', fields, signal).catch(error => {
+    await this.call('restoreBatches', fields, signal, failOn).catch(error => {
       // A large batch has a request of its own.
       const isTooLarge = hasCode(error, ['MESSAGE_TOO_LARGE'])
       throw isTooLarge ? batchTooLarge(leader, batches[0] as TimedBatch, error) : error
@@ -198,8 +200,13 @@ export class HiddenTopic {
     return packPage([topicRow({ topic: this.name, config, createdAt: Date.now(), epochs, ranges })])
   }
 
-  private call(op: string, fields: Frame, signal?: AbortSignal): Promise<Frame> {
-    const options = { timeoutMs: requestTimeoutMs, ...(signal && { signal }) }
+  private call(
+    op: string,
+    fields: Frame,
+    signal?: AbortSignal,
+    failOn?: readonly string[],
+  ): Promise<Frame> {
+    const options = { timeoutMs: requestTimeoutMs, signal, failOn }
     return this.connection.call(op, { restore: this.restore, ...fields }, options)
   }
 }

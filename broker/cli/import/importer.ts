@@ -80,6 +80,12 @@ export class Importer {
     return [...this.copies.values()].reduce((sum, { lag }) => sum + lag, 0)
   }
 
+  /** The restore ids of the topics that it copies. An outage of Kafka does not change them. */
+  get restores(): readonly string[] {
+    const followed = [...this.names].filter(name => !this.paused.has(name))
+    return followed.map(name => this.hiddenTopic(name).restore)
+  }
+
   /** The selected topics. @throws UNKNOWN_TOPIC */
   async select(): Promise<readonly SourceTopic<Leader>[]> {
     const { topics: named = [], pattern } = this.options

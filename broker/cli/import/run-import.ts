@@ -11,6 +11,7 @@ import type { GlobalOptions } from '../base/options.ts'
 import { print, writeResult } from '../base/output.ts'
 import { printableJson, printableLine } from '../base/printable.ts'
 import { withProgress } from '../base/progress.ts'
+import { whileRenewing } from '../base/renew-restores.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import { forCommandLine } from './import-error.ts'
 import type { Importer } from './importer.ts'
@@ -50,10 +51,10 @@ export async function runImport(url: string, o: ImportFlags): Promise<void> {
     await withConnection(o.url, async connection => {
       const { topic: topics, pattern, group: groups } = o
       const options = { cluster: source, connection, topics, pattern, groups }
-      await run(
-        new Migration({ ...options, warn: text => warn(text, o.format), onWait: waitReporter(o) }),
-        o,
-      )
+      const reporting = { warn: (text: string) => warn(text, o.format), onWait: waitReporter(o) }
+      const migration = new Migration({ ...options, ...reporting })
+      const restores = (): readonly string[] => (o.dryRun ? [] : migration.importer.restores)
+      await whileRenewing(connection, restores, () => run(migration, o))
     })
   } catch (error) {
     throw forCommandLine(error)

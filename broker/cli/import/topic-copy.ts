@@ -222,7 +222,11 @@ export class TopicCopy {
       const [sent, after] = [batches, copy.next]
       copy.next = sent.at(-1)?.next ?? after
       if (sent.length > 0)
-        await window.run(bytes, signal => this.target.append(partition, after, sent, signal))
+        await window.run(
+          bytes,
+          (signal, failOn) => this.target.append(partition, after, sent, signal, failOn),
+          nameOf(partition),
+        )
       batches = []
       bytes = 0
     }

@@ -6,7 +6,7 @@ import { failedTopicName } from '../../../wire/jobs.ts'
 import { sourceTopicName } from '../../../wire/topic-name.ts'
 import { checkTarget, queueOf } from '../../core/snapshot/renames.ts'
 import type { TopicRow } from '../../core/snapshot/rows.ts'
-import { canaryTopic } from '../../metrics/canary.ts'
+import { roleOfName, roleRules } from '../../core/state/topics/topic-roles.ts'
 
 export interface TopicSelection {
   /** Topics to restore, by their names in the archive. Default: all. */
@@ -65,7 +65,8 @@ export function topicFilter(
   kept: readonly string[],
 ): (row: TopicRow) => boolean {
   if (topics.length === 0)
-    return ({ topic }) => topic !== canaryTopic || Object.hasOwn(rename, topic)
+    return ({ topic }) =>
+      roleRules[roleOfName(topic)].restored !== 'ifNamed' || Object.hasOwn(rename, topic)
   const names = new Set(topics)
   return row => {
     if (topics.includes(queueOf(row) ?? '') && !kept.includes(row.topic)) names.add(row.topic)

@@ -1,7 +1,9 @@
 // `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operate/backup.md).
 
 import { type Command, Option } from 'commander'
+import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withConnection } from '../base/broker-client.ts'
@@ -39,6 +41,8 @@ interface RestoreFlags extends GlobalOptions {
   readonly offsetJump?: number
   readonly move?: boolean
 }
+
+const copiesShown = 10
 
 export function addSnapshotCommand(program: Command): void {
   const snapshot = program.command('snapshot').description('back up and restore topics and groups')
@@ -248,7 +252,14 @@ function report(result: RestoreResult, o: RestoreFlags): Promise<void> {
     partitions,
     records,
   ])
-  return writeText(`${fields}\n${formatTable(['TOPIC', 'FROM', 'PARTITIONS', 'OFFSETS'], rows)}`)
+  const copies = topics.filter(({ copyOf }) => copyOf !== undefined).map(({ topic }) => topic)
+  const note =
+    copies.length === 0
+      ? ''
+      : `\nCopies, which groups read only by name: ${formatList(copies, copiesShown)}\n` +
+        `To make one an ordinary topic: logloom topic alter NAME --unset ${copyOfConfigKey}\n`
+  const table = formatTable(['TOPIC', 'FROM', 'PARTITIONS', 'OFFSETS'], rows)
+  return writeText(`${fields}\n${table}${note}`)
 }
 
 function counts({

@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import type { Connection } from '../../../client/connection/connection.ts'
+import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
@@ -33,8 +34,10 @@ import {
 } from '../../core/snapshot/rows.ts'
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { lostOffsets } from '../../core/state/topics/topics.ts'
+import { whileRenewing } from '../base/renew-restores.ts'
 import { RequestWindow } from '../base/request-window.ts'
 import { selectTopics, type TopicSelection, topicFilter } from './restore-names.ts'
+import { copyConfigs } from './restored-copies.ts'
 
 export interface RestoreOptions extends TopicSelection {
   /** Checks everything but writes nothing. */
@@ -66,6 +69,8 @@ export interface RestoredTopic {
   readonly partitions: number
   /** Number of offsets between start and end, without the lost ones. */
   readonly records: number
+  /** For a copy: the name of its original. */
+  readonly copyOf?: string
 }
 
 export interface RestoreResult {
@@ -123,7 +128,10 @@ export async function restoreSnapshot(
     restore,
     position: archive.head.position,
     time: archive.head.time,
-    topics: [...selected].map(([index, topic]) => listed(archive, index, topic)),
+    topics: [...selected].map(([index, topic]) => {
+      const copyOf = restorer.configOf(index)[copyOfConfigKey]
+      return { ...listed(archive, index, topic), ...(copyOf !== undefined && { copyOf }) }
+    }),
     totals: { ...archive.chosen, rights: o.security === true ? archive.totals.rights : 0 },
     archive: archive.totals,
     isOwnSnapshot,
@@ -140,14 +148,17 @@ export async function restoreSnapshot(
     return report('dry run')
   }
   if (isDone && selected.size > 0) return report('already restored')
-  // First, because an application rejects them if it has state of its own.
-  if (withApplications) await restorer.sendPages(['application'])
-  await restorer.createTopics()
-  await restorer.sendBatches(
-    (done, total) => progress('restoring', done, total),
-    o.past && pastBytesPerMs,
-  )
-  await restorer.sendState(o.security === true, o.past !== undefined)
+  const send = async (): Promise<void> => {
+    // First, because an application rejects them if it has state of its own.
+    if (withApplications) await restorer.sendPages(['application'])
+    await restorer.createTopics()
+    await restorer.sendBatches(
+      (done, total) => progress('restoring', done, total),
+      o.past && pastBytesPerMs,
+    )
+    await restorer.sendState(o.security === true, o.past !== undefined)
+  }
+  await whileRenewing(connection, () => [restore], send)
   // Both times restart retention. With a time that has not come yet, rows keep their expiry times.
   const asOfTime = o.past === undefined ? Number.MAX_SAFE_INTEGER : archive.head.time
   const finished = await restorer.finish({ ...jump, asOfTime })
@@ -308,6 +319,10 @@ class SnapshotRestorer {
   /** Known after {@link describe}. */
   isOwnSnapshot = false
   private hasDefaultRetention = false
+  /** Whether the brokers know the setting that marks a copy. */
+  private hasCopies = false
+  /** Known after {@link findConflicts}. */
+  private copyConfigs: ReadonlyMap<number, TopicRow['config']> = new Map()
   private readonly connection: Connection
   private readonly path: string
   private readonly archive: CheckedArchive
@@ -342,6 +357,7 @@ class SnapshotRestorer {
       }
       more = bool(response, 'more')
       this.hasDefaultRetention = optBool(response, 'hasDefaultRetention') ?? false
+      this.hasCopies = optBool(response, 'hasCopies') ?? false
       this.isOwnSnapshot = optBool(response, 'isOwnSnapshot') ?? false
     }
     return restored
@@ -353,7 +369,10 @@ class SnapshotRestorer {
   ): Promise<readonly [number, string][]> {
     const response = await this.call('listTopics', {})
     const names = new Set((array(response, 'topics') as Frame[]).map(row => str(row, 'topic')))
-    return [...this.selected].filter(
+    const { archive, isOwnSnapshot, selected } = this
+    if (this.hasCopies)
+      this.copyConfigs = copyConfigs(archive.topics, selected, { isOwnSnapshot, names })
+    return [...selected].filter(
       ([index, name]) => names.has(name) && restored.get(index)?.done !== true,
     )
   }
@@ -412,7 +431,11 @@ class SnapshotRestorer {
       }
       this.sentBytes += items.length
       const fields = { index, partition, after, items }
-      await window.run(items.length, signal => this.call('restoreBatches', fields, signal))
+      await window.run(
+        items.length,
+        (signal, failOn) => this.call('restoreBatches', fields, signal, failOn),
+        `${index} ${partition}`,
+      )
       // Storing rows is often throttled, and the requests after a throttled one would back off as out of order.
       if (tableConfigKey in (archive.topics[index]?.config ?? {})) await window.drained()
     }
@@ -453,9 +476,20 @@ class SnapshotRestorer {
 
   private pageOf(index: number, topic: string): Uint8Array {
     const row = this.archive.topics[index] as CheckedArchive['topics'][number]
-    return packPage([
-      topicRow({ ...row, topic, config: { ...this.inheritedRetention(row), ...row.config } }),
-    ])
+    return packPage([topicRow({ ...row, topic, config: this.configOf(index) })])
+  }
+
+  /** The settings with which a selected topic is created. */
+  configOf(index: number): TopicRow['config'] {
+    const row = this.archive.topics[index] as TopicRow
+    const config = {
+      ...this.inheritedRetention(row),
+      ...row.config,
+      ...this.copyConfigs.get(index),
+    }
+    // A copy that gets the name of its original is an ordinary topic.
+    if (config[copyOfConfigKey] === this.selected.get(index)) delete config[copyOfConfigKey]
+    return config
   }
 
   /** A topic keeps a long retention that it had from its broker, unless this broker has set one. */
@@ -485,11 +519,16 @@ class SnapshotRestorer {
     }
   }
 
-  private call(op: string, fields: Frame, signal?: AbortSignal): Promise<Frame> {
+  private call(
+    op: string,
+    fields: Frame,
+    signal?: AbortSignal,
+    failOn?: readonly string[],
+  ): Promise<Frame> {
     return this.connection.call(
       op,
       { restore: this.restore, ...fields },
-      { timeoutMs: requestTimeoutMs, ...(signal && { signal }) },
+      { timeoutMs: requestTimeoutMs, signal, failOn },
     )
   }
 }

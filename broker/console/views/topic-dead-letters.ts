@@ -1,6 +1,7 @@
 // The Dead letters tab of a topic: the letters that have not been replayed, and the buttons that replay them.
 
 import type { DeadLetter } from '../../../client/index.ts'
+import { originalNameOf } from '../../../wire/copies.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
 import { type Child, field, fill, form, h, note, panel, refill } from '../dom.ts'
@@ -10,6 +11,11 @@ import { refresh, repeat } from '../view.ts'
 import type { TopicContext } from './topic-context.ts'
 
 type Selection = Partial<Record<'group' | 'key' | 'error', string>>
+
+/** Set if the topic is a restored copy. */
+interface CopyStatus {
+  original: string | undefined
+}
 
 const listedMax = 200
 const replayedMax = 100_000
@@ -28,6 +34,10 @@ const textLengthMax = 120
 
 export function deadLettersTab(context: TopicContext): HTMLElement {
   const { client, signal, topic } = context
+  const copy: CopyStatus = { original: undefined }
+  context.watch(({ config }) => {
+    copy.original = originalNameOf({ name: topic, config })
+  })
   const controls = { group: input('group'), key: input('key'), error: input('error') }
   const selected = (): Selection =>
     Object.fromEntries(
@@ -50,7 +60,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
     actionsColumn(({ offset, origin, partition }) => {
       const describe = () =>
-        replayAction(context, 'this dead letter', new Map([[partition, [offset]]]))
+        replayAction(context, copy, 'this dead letter', new Map([[partition, [offset]]]))
       return (
         origin !== null &&
         actionButton(context, 'Replay', describe, { subject: `${partition}:${offset}` })
@@ -63,7 +73,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
       if (letters.push(letter) > listedMax) break
     const isCut = letters.length > listedMax
     const label = Object.keys(listed).length === 0 ? 'all' : 'all selected'
-    const describe = () => replayAllAction(context, selected())
+    const describe = () => replayAllAction(context, copy, selected())
     const canReplay = letters.some(({ origin }) => origin !== null)
     replayAll.replaceChildren(
       ...(canReplay ? [actionButton(context, `Replay ${label}`, describe, { isMain: true })] : []),
@@ -87,7 +97,11 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
 }
 
 /** Counts the letters when the dialog opens, and replays only those. */
-function replayAllAction(context: TopicContext, selection: Selection): DialogAction {
+function replayAllAction(
+  context: TopicContext,
+  copy: CopyStatus,
+  selection: Selection,
+): DialogAction {
   const { client, signal, topic } = context
   const what = h('span', {}, 'the dead letters, which are being counted,')
   const offsets = new Map<number, number[]>()
@@ -110,15 +124,29 @@ function replayAllAction(context: TopicContext, selection: Selection): DialogAct
       filters.length > 0 && ` with ${filters.join(' and ')}`,
     )
   }
-  return { ...replayAction(context, what, offsets), prepare }
+  return { ...replayAction(context, copy, what, offsets), prepare }
 }
 
 /** `offsets` are those of the letters, by partition. */
 function replayAction(
   { client, topic }: TopicContext,
+  { original }: CopyStatus,
   what: Child,
   offsets: ReadonlyMap<number, readonly number[]>,
 ): DialogAction {
+  const into = input('into', { required: true })
+  const choice =
+    original === undefined
+      ? []
+      : [
+          h(
+            'p',
+            {},
+            `This topic is a copy of ${original}, so its letters may have run since. To deliver them to the live ` +
+              'group, enter the topic that they came from. For a drill, enter a copy of that topic.',
+          ),
+          field('Replay into', into),
+        ]
   return {
     title: 'Replay dead letters?',
     submit: 'Replay',
@@ -135,6 +163,7 @@ function replayAction(
         {},
         'A replayed record arrives after the later records of its key that were already processed.',
       ),
+      ...choice,
     ],
     run: async () => {
       let [replayed, skipped] = [0, 0]
@@ -144,7 +173,10 @@ function replayAction(
           const selection = { partition, offsets: all.slice(at, at + offsetsPerCall) }
           const result = await client
             .admin()
-            .replayDeadLetters(topic, selection)
+            .replayDeadLetters(
+              topic,
+              original === undefined ? selection : { ...selection, into: into.value.trim() },
+            )
             .catch((error: unknown) => {
               // The SDK fails if it can replay none, which must not hold up the other partitions.
               if (!hasCode(error, letterErrors)) throw error

@@ -1,7 +1,10 @@
 // The topic settings of Kafka 4.4: their types, defaults and allowed values, and whether they have an effect here.
 // Validation, `describeTopic` and Kafka's DescribeConfigs all read this table, to which applications add theirs.
 
+import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { isTopicName } from '../../../wire/topic-name.ts'
 import type { Settings } from './settings.ts'
 
 type Config = Readonly<Record<string, string>>
@@ -158,6 +161,18 @@ const kafkaSettings: TopicSettings = {
 export const keyIndexSetting = 'logloom.key.index'
 
 const ownSettings: TopicSettings = {
+  [copyOfConfigKey]: {
+    type: 'string',
+    default: '',
+    isPublic: true,
+    doc: 'The topic that this one is a restored copy of. Patterns skip a copy, and it adds no lag until it is read.',
+    parse(text) {
+      if (isTopicName(text)) return text
+      const details = { key: copyOfConfigKey, actual: text.slice(0, 100) }
+      const message = `${details.key}=${details.actual}: use the name of a topic`
+      throw new LogloomError('INVALID_CONFIG', message, details)
+    },
+  },
   [deletionProtectionKey]: {
     type: 'boolean',
     default: 'false',

@@ -23,6 +23,7 @@ const consequences = {
   history: 'restores replay more of the log, and the history window does not free space',
   'producer-expiry': 'idle producers are not removed',
   'group-sweep': 'group members and queue locks do not expire',
+  'restore-sweep': 'abandoned restores and imports are not dropped',
   'token-sweep': 'expired API keys are not removed',
   'transaction-timeouts': 'overdue transactions block their readers',
   'orphan-cleanup': 'replaced segments are not deleted',

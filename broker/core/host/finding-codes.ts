@@ -90,6 +90,13 @@ export const findingCodes = {
       'stays](../develop/failures.md#unfinished-work-stays) until someone decides about it. A topic grows meanwhile. ' +
       'Finish the work, or give it up with the command that the finding names.',
   },
+  RESTORE_ABANDONED: {
+    level: 'note',
+    runbook:
+      'A `snapshot restore` or an `import` has stopped before its end. Its [hidden ' +
+      'topics](../operate/erase.md#hidden-and-internal-topics) reserve their names and keep their records. Repeat ' +
+      'the command to resume it, or discard it with the command that the finding names.',
+  },
 
   // The log
   LOG_UNAVAILABLE: {

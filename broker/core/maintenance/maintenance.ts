@@ -156,6 +156,7 @@ export class Maintenance {
         log: options.log,
         clock: options.clock,
         intervalMs: settings.groupSweepIntervalMs,
+        eraseIntervalMs: settings.logEraseIntervalMs,
         get retentionMs() {
           return settings.offsetsRetentionMs
         },

@@ -2,6 +2,7 @@
 
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import type { BackgroundTasks } from '../host/background-tasks.ts'
+import { sweepRestoresOnce } from './abandoned-restores.ts'
 import {
   abortOverdueOnce,
   type GroupSweepOptions,
@@ -17,10 +18,12 @@ export interface PeriodicTasksOptions extends GroupSweepOptions {
   readonly intervalMs: number
   /** Producers that are idle for this long are removed. */
   readonly producerIdleMs: () => number
+  readonly eraseIntervalMs: number
 }
 
 const sweepMs = 10 * 60_000
 const transactionCheckMs = 1000
+const restoreCheckMs = 1000
 
 /** Resolves when `tasks` is stopped. Never rejects. */
 export async function runPeriodicTasks(
@@ -34,6 +37,9 @@ export async function runPeriodicTasks(
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)
     }),
+    tasks.every('restore-sweep', restoreCheckMs, () =>
+      sweepRestoresOnce(options, options.eraseIntervalMs),
+    ),
     tasks.every('token-sweep', sweepMs, () => sweepTokensOnce(options)),
     tasks.every('transaction-timeouts', transactionCheckMs, () => abortOverdueOnce(options)),
     // Deletes replaced or trimmed loglets that were left behind because their storage backend was down.

@@ -3,7 +3,6 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
-import { isReplayTopicName } from '../../../wire/topic-name.ts'
 import {
   isChosen,
   isLongerThanDefault,
@@ -14,6 +13,7 @@ import type { TaskReporter } from '../host/background-tasks.ts'
 import type { RetainedPartition } from '../state/commands.ts'
 import { safeDefaultsLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
+import { rulesOf } from '../state/topics/topic-roles.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import type { TaskContext } from './task-context.ts'
 
@@ -113,8 +113,9 @@ export class Retention {
     let due: RetainedPartition[] = []
     const batchesMax = topics.isIndexMigrated ? retainBatchesMax : retainSinglesMax
     let budget = batchesMax
-    const replayTopics = [...topics.internal.values()].filter(({ name }) => isReplayTopicName(name))
-    for (const topic of [...topics.byName.values(), ...replayTopics])
+    for (const topic of [...topics.byName.values(), ...topics.internal.values()].filter(
+      hasRetention,
+    ))
       for (const partition of topic.partitions)
         for (let hasMore = true; hasMore; ) {
           if (slicer.step(partition.bytes === 0 ? 1 : partitionScanCost)) await slicer.next()
@@ -169,4 +170,10 @@ export class Retention {
     await propose({ type: 'retain', partitions, ...this.defaults, batchesMax })
     await clock.sleep(0)
   }
+}
+
+/** The retention of a replay topic deletes what its group has finished. */
+function hasRetention(topic: TopicState): boolean {
+  const { erasedBy } = rulesOf(topic)
+  return erasedBy === 'settings' || erasedBy === 'source'
 }

@@ -9,7 +9,7 @@ import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'
 import { downtimeMs, type TaskContext } from './task-context.ts'
-import { isGroupSpared, isQueueSpared } from './unread-groups.ts'
+import { groupSparedBy, queueSparedBy } from './unread-groups.ts'
 
 export interface GroupSweepOptions extends TaskContext {
   readonly clock: Clock
@@ -41,7 +41,7 @@ export function sweepGroupsOnce(options: GroupSweepOptions): Promise<number> {
     isUnused: (group, time, retentionMs) =>
       memberCount(group) === 0 &&
       isExpired(group, time, retentionMs) &&
-      !(sparesUnread && isGroupSpared(machine.topics, group)),
+      !(sparesUnread && groupSparedBy(machine.topics, group) !== undefined),
     limit: groupsPerSweepMax,
   })
 }
@@ -56,7 +56,7 @@ export function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<number
     isUnused: (group, time, retentionMs) =>
       time - group.usedAt >= retentionMs &&
       !machine.shares.isPermanent(group) &&
-      !(sparesUnread && isQueueSpared(machine.topics, group)),
+      !(sparesUnread && queueSparedBy(machine.topics, group) !== undefined),
     limit: shareGroupsPerSweepMax,
   })
 }
@@ -123,7 +123,7 @@ function hasMemberTimeout(group: Group, time: number): boolean {
 }
 
 /** Clients could not use their groups while the broker was down, so no group expires shortly after startup. */
-function effectiveRetention(options: GroupSweepOptions, time: number): number {
+export function effectiveRetention(options: GroupSweepOptions, time: number): number {
   const { machine, retentionMs, startedAt } = options
   // The same applies after a correction of the time, which may also be before `startedAt`.
   const correctedAt = machine.time.corrections.all.at(-1)?.to ?? startedAt

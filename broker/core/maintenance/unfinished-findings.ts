@@ -1,5 +1,6 @@
 // Reports what has outlived its retention because it is unfinished, since that grows until someone decides about it.
 
+import { originalNameOf } from '../../../wire/copies.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
@@ -12,7 +13,7 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import { numberOf } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
-import { isGroupSpared, isQueueSpared, tombstoneReader } from './unread-groups.ts'
+import { groupSparedBy, queueSparedBy, tombstoneReader } from './unread-groups.ts'
 
 const shownMax = 10
 
@@ -57,12 +58,12 @@ function* sparedGroups(
   }
   for (const group of groups.registry.byName.values()) {
     const isIdle = memberCount(group) === 0 && now() - group.emptySince >= retentionMs
-    if (isIdle && isGroupSpared(topics, group)) add('group', group.name)
+    if (isIdle && groupSparedBy(topics, group) === 'active') add('group', group.name)
     yield
   }
   for (const group of shares.registry.byName.values()) {
     const isIdle = now() - group.usedAt >= retentionMs && !shares.isPermanent(group)
-    if (isIdle && isQueueSpared(topics, group)) add('queue', group.name)
+    if (isIdle && queueSparedBy(topics, group) === 'active') add('queue', group.name)
     yield
   }
   return texts
@@ -80,14 +81,21 @@ function* describeTopic(
   const ms = numberOf(topic, 'retention.ms', settings.logRetentionMs)
   if (work === undefined || ms < 0) return undefined
   const isSpared = !isChosen(settings, 'logRetentionMs')
+  const original = originalNameOf(topic)
+  // The retention of a copy starts with its restore, and its work is not meant to be finished.
+  const copiedAt = original === undefined ? 0 : (topic.restore?.past?.time ?? 0)
+  const reason =
+    original === undefined
+      ? work
+      : `a copy of the unfinished work of ${original}: run \`logloom topic delete ${topic.name}\``
   for (const state of topic.partitions) {
     const from = Math.min(
       applications.trimLimit(topic, state.partition),
       isSpared ? applications.unfinishedFrom(topic, state.partition) : Infinity,
     )
     const appendedAt = oldestUnread(topics, state, from)
-    if (appendedAt !== undefined && now - appendedAt > ms)
-      return `${topic.name} keeps records for longer than ${formatDuration(ms)}, because it has ${work}`
+    if (appendedAt !== undefined && now - Math.max(appendedAt, copiedAt) > ms)
+      return `${topic.name} keeps records for longer than ${formatDuration(ms)}, because it has ${reason}`
     yield
   }
   return undefined

@@ -2,13 +2,8 @@
 // survive it. So the copy is stored in columns, and each topic's objects exist only while its row is packed.
 
 import type { Steps } from '../state/steps.ts'
-import {
-  compactedEnd,
-  isHidden,
-  isVisible,
-  type PartitionState,
-  type TopicState,
-} from '../state/topics/topics.ts'
+import { rulesOf } from '../state/topics/topic-roles.ts'
+import { compactedEnd, type PartitionState, type TopicState } from '../state/topics/topics.ts'
 
 export interface TopicCopy
   extends Readonly<Pick<TopicState, 'id' | 'name' | 'config' | 'createdAt' | 'epochs'>> {
@@ -19,11 +14,11 @@ export interface TopicCopy
 /** The offset at which the snapshot ends a partition. */
 export type EndOf = (partition: PartitionState) => number
 
-/** Skips the topics that clients cannot see. */
+/** Skips the topics that are never restored. */
 export function* copyTopics(all: Iterable<TopicState>, endOf: EndOf): Steps<Iterable<TopicCopy>> {
   const columns = new TopicColumns()
   for (const topic of all) {
-    if (isVisible(topic) && !isHidden(topic)) columns.add(topic, endOf)
+    if (rulesOf(topic).restored !== 'never') columns.add(topic, endOf)
     yield
   }
   return columns

@@ -85,6 +85,8 @@ export interface TopicView {
   readonly partitionCount: number
   readonly nextTopicId: number
   readonly timeCorrections: Pick<TimeCorrections, 'latest'>
+  /** The index entry that starts at `base`. Below the partition's start, the result differs between brokers. */
+  at(partition: PartitionState, base: number): { readonly count: number } | undefined
 }
 
 /**
@@ -93,7 +95,7 @@ export interface TopicView {
  */
 export interface InternalTopics {
   get(source: TopicState, suffix: string): TopicState | undefined
-  /** The suffix must be unused, and match `sourceTopicName`. A later rejection of the command does not undo this. */
+  /** The suffix must be unused, and have a role (topic-roles.ts). Rejecting the command later does not undo this. */
   create(
     source: TopicState,
     suffix: string,

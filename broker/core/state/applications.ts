@@ -4,7 +4,7 @@
 import { ByteCache } from '../../../loglets/cache/byte-cache.ts'
 import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
-import { isInternalTopicName, isReplayTopicName } from '../../../wire/topic-name.ts'
+import { isInternalTopicName } from '../../../wire/topic-name.ts'
 import {
   type ApplicationHost,
   type ApplicationMachine,
@@ -40,6 +40,7 @@ import type { StateStore } from './store/store.ts'
 import type { TimeCorrection } from './time/corrections.ts'
 import { internalTopicsIn, managedTopicsIn } from './topics/internal-topics.ts'
 import type { TopicRegistry } from './topics/topic-registry.ts'
+import { rulesOf } from './topics/topic-roles.ts'
 import type { TopicState } from './topics/topics.ts'
 import type { TouchedPartitions } from './topics/touched-partitions.ts'
 import { unpackTrusted } from './trusted-frame.ts'
@@ -251,7 +252,7 @@ export class Applications {
 
   /** The offset from which the partition's records must be kept; Infinity if all may be deleted. */
   trimLimit(topic: TopicState, partition: number): number {
-    if (isReplayTopicName(topic.name)) return this.deps.replays.trimLimit(topic, partition)
+    if (rulesOf(topic).erasedBy === 'source') return this.deps.replays.trimLimit(topic, partition)
     let limit = isInternalTopicName(topic.name) ? 0 : Number.POSITIVE_INFINITY
     for (const rules of this.rules) limit = Math.min(limit, rules.trimLimit(topic, partition))
     return limit

@@ -76,6 +76,10 @@ export const applyFlagLevels = {
   storesDeletionState: 35,
   /** An event has what an undo in place needs, and a second trim of a partition is an event of its own. */
   recordsUndoDetails: 36,
+  /** A pattern does not match a copy, and a group remembers the copies that it has used (topics/copies.ts). */
+  isolatesCopies: 36,
+  /** A hidden topic has the time of its client's latest request (restore/activity.ts). */
+  tracksRestoreActivity: 36,
 }
 
 export type ApplyFlag = keyof typeof applyFlagLevels

@@ -25,6 +25,7 @@ export function levelOf(command: Command): number {
 function isForUndoInPlace(command: Command): boolean {
   if (command.type === 'addRestorePoint') return command.epoch !== undefined
   if (command.type === 'setWindow' && (command.isCapped ?? command.expectedFrom)) return true
+  if (command.type === 'dropRestore') return command.idleMs !== undefined
   if (command.type === 'restoreTopic') return command.operation !== undefined
   return operationCommands.has(command.type) || command.event?.request !== undefined
 }

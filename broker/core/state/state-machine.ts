@@ -7,6 +7,7 @@
 import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { lostSpan } from '../../../loglets/chain.ts'
 import { runUnsliced } from '../../../wire/async/time-slice.ts'
+import { isCopy } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { RetentionTimes } from '../config/retention-defaults.ts'
@@ -36,6 +37,7 @@ import { LogMeter } from './index/log-meter.ts'
 import { ProducerMachine } from './producers/producer-machine.ts'
 import { Producers } from './producers/producers.ts'
 import { ReplayMachine } from './replay-machine.ts'
+import { isOutdatedDrop, recordActivity } from './restore/activity.ts'
 import { RestoreMachine } from './restore/restore-machine.ts'
 import { SecurityMachine } from './security/security-machine.ts'
 import { SecurityRegistry } from './security/security-registry.ts'
@@ -156,7 +158,8 @@ export class StateMachine {
     const topics = new TopicRegistry(store, statusOf)
     this.history = new History(store)
     const producers = new Producers(store, this.history, caches)
-    const groups = new GroupMachine(new GroupRegistry(store), topics, hash, flags, () =>
+    const registry = new GroupRegistry(store, topic => flags().isolatesCopies && isCopy(topic))
+    const groups = new GroupMachine(registry, topics, hash, flags, () =>
       this.history.findRecoveryId(topics.restores.size > 0),
     )
     const rules = (): readonly TopicRules[] => this.applications.rules
@@ -600,8 +603,14 @@ export class StateMachine {
       case 'restoreBatches':
       case 'restoreState':
       case 'finishRestore':
-      case 'dropRestore':
-        return toDecision(this.restores.apply(command, batchStarts, context), context)
+      case 'dropRestore': {
+        if (isOutdatedDrop(this.topics, command, context.time))
+          return accepted(context, { topics: 0 })
+        const outcome = this.restores.apply(command, batchStarts, context)
+        if (outcome.ok && this.flags.tracksRestoreActivity)
+          recordActivity(this.topics, command, context)
+        return toDecision(outcome, context)
+      }
       case 'startRestore':
       case 'updateRestore':
       case 'indexBatches':

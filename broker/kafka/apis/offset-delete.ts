@@ -1,6 +1,7 @@
 // OffsetDelete: deletes a group's offsets for topics that it no longer subscribes to.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
+import { isCopy } from '../../../wire/copies.ts'
 import { offsetDelete as api } from '../../../wire/kafka/messages/offsets.ts'
 import { isTopicName } from '../../../wire/topic-name.ts'
 import { readSubscription } from '../../core/state/groups/consumer-protocol.ts'
@@ -30,7 +31,8 @@ export const offsetDelete = defineHandler({
     const isSubscribed = subscriptionsOf(stored, classic?.subscriptions() ?? [])
     const found: (readonly [topicId: number, partition: number])[] = []
     const topics = await allSliced(requested, async ({ name, partitions }) => {
-      const isInUse = isSubscribed(name)
+      const known = context.broker.topicByName(name)
+      const isInUse = isSubscribed(name, known !== undefined && isCopy(known))
       const checkPartition = async (index: number): Promise<number> => {
         try {
           caller.access?.require('topic', name, 'read')
@@ -74,7 +76,7 @@ export const offsetDelete = defineHandler({
 function subscriptionsOf(
   group: Group | undefined,
   classic: readonly Uint8Array[],
-): (topic: string) => boolean {
+): (topic: string, isNamedOnly: boolean) => boolean {
   const members = [...(group?.members.values() ?? [])]
 
   const names = new Set([
@@ -82,7 +84,7 @@ function subscriptionsOf(
     ...classic.flatMap(subscription => readSubscription(subscription)),
   ])
   const patterns = [...new Set(members.flatMap(({ pattern }) => pattern ?? []))]
-  return topic =>
+  return (topic, isNamedOnly) =>
     names.has(topic) ||
-    (isTopicName(topic) && patterns.some(pattern => matchesPattern(pattern, topic)))
+    (!isNamedOnly && isTopicName(topic) && patterns.some(pattern => matchesPattern(pattern, topic)))
 }

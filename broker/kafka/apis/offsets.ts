@@ -277,11 +277,14 @@ function checkMember(
     throw new ApiError(kafkaError.staleMemberEpoch, `${memberId} is not at epoch ${epoch}`)
 }
 
+/** Lag tools list a group's offsets this way, whereas a consumer names its topics. So it omits inactive offsets. */
 function committedTopics(
   { caller, context }: RequestContext,
   group: Group | undefined,
 ): RequestedTopics {
-  return [...(group?.offsets ?? [])].flatMap(([id, topicOffsets]) => {
+  if (group === undefined) return []
+  return [...group.offsets].flatMap(([id, topicOffsets]) => {
+    if (context.broker.isInactiveIn(group, id)) return []
     const name = context.broker.topicById(id)?.name
     const isVisible = name !== undefined && caller.access?.mayDescribe('topic', name) !== false
     return isVisible ? [{ name, partitions: [...topicOffsets.keys()] }] : []

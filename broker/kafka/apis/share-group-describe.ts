@@ -39,7 +39,9 @@ function describe(ctx: RequestContext, group: ShareGroup) {
   const { caller, context, groups } = ctx
   const { broker } = context
   const { epoch = 1, members: consumers } = groups.shareMembers.group(group.name) ?? {}
-  const groupTopics = [...group.topics].flatMap(id => broker.topicById(id)?.name ?? [])
+  const groupTopics = [...group.topics]
+    .filter(id => !broker.isInactiveIn(group, id))
+    .flatMap(id => broker.topicById(id)?.name ?? [])
   const workers = [...holdersIn(group).keys()]
     .filter(id => consumers?.has(id) !== true)
     .map(id => ({

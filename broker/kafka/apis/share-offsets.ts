@@ -13,6 +13,7 @@ import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ClusterContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { activePartitions } from '../../service/share/share-admin.ts'
 import { requireNoShareConsumers } from '../../service/share/share-members.ts'
 import { eventBy } from '../../service/undo/event-note.ts'
 import { checkCount } from '../../service/validation.ts'
@@ -40,7 +41,7 @@ export const describeShareGroupOffsets = defineHandler({
           const group = context.broker.shareGroup(groupId)
           const queries =
             topics ??
-            byTopic(context.broker, group?.partitions.values() ?? [])
+            byTopic(context.broker, group ? activePartitions(context.broker, group) : [])
               .map(([{ name }, partitions]) => ({ name, partitions }))
               .filter(({ name }) => caller.access?.mayDescribe('topic', name) !== false)
           const described = await mapSliced(queries, query => describeTopic(ctx, group, query))

@@ -1,6 +1,7 @@
 // The two operations that an import needs besides those of a restore (protocol.md 13.4). Each imported topic is a
 // restore of its own, with the index 0.
 
+import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
@@ -14,7 +15,7 @@ import { checkId, checkTopicRow, invalid, restoredTopic } from './snapshots.ts'
 
 const readBytes = 1 << 20
 /** Logloom's other settings make a topic part of an application. */
-const plainSettings = new Set([keyIndexSetting, deletionProtectionKey])
+const plainSettings = new Set([keyIndexSetting, deletionProtectionKey, copyOfConfigKey])
 
 /** Creates the hidden topic, or updates it. */
 export const importTopic: OpHandler<'importTopic', ClusterContext & AdminContext> = async (

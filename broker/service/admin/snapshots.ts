@@ -6,6 +6,7 @@ import { runEvery } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
+import { restoreRenewalMs, restoreRenewalMsDefault } from '../../core/config/erasure-times.ts'
 import { isChosen } from '../../core/config/retention-defaults.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { chunkTypes } from '../../core/snapshot/format.ts'
@@ -24,9 +25,9 @@ import {
   parseTopics,
   RowsError,
 } from '../../core/snapshot/rows.ts'
-import { safeDefaultsLevel } from '../../core/state/feature-level.ts'
+import { safeDefaultsLevel, undoInPlaceLevel } from '../../core/state/feature-level.ts'
 import { lostProducerIds } from '../../core/state/history/recover.ts'
-import type { RestoredBatch, SnapshotCommand } from '../../core/state/restore/commands.ts'
+import type { RestoredBatch } from '../../core/state/restore/commands.ts'
 import { isImport } from '../../core/state/restore/hidden-topics.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import { isHidden, lostOffsets, type TopicState } from '../../core/state/topics/topics.ts'
@@ -38,6 +39,7 @@ import type { Requests, RestoreBatchesRequest, RestoreTopicRequest } from '../re
 import { checkTopicChange, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
 import { checkPartitions } from '../write/produce.ts'
 import { restoreCompactedEnds } from './restore-compaction.ts'
+import { proposeInOrder, type RestoreBatches } from './restore-order.ts'
 import { topicConfigOf } from './topic-config.ts'
 
 /** Default and maximum duration of a hold. The client renews it. */
@@ -234,21 +236,21 @@ export async function restoreBatches(
     ...fence,
   } as const
   try {
-    if (hooks !== undefined) return await restoreOwned(context, hooks, command)
-    return { ...(await proposeOrThrow(context, command)).result }
+    return await proposeInOrder(context, topic, command, async () => {
+      const parts = hooks === undefined ? [items] : await prepareOwned(hooks, command)
+      return () => proposeParts(context, command, parts)
+    })
   } catch (error) {
     if (isReplaced()) return restoreBatches(context, request)
     throw error
   }
 }
 
-/** Restores batches of an application's topic. The commands are proposed together, ahead of the next request's. */
-async function restoreOwned(
-  context: ClusterContext & AdminContext,
+/** Prepares the batches of an application's topic. @returns the items of each command */
+async function prepareOwned(
   hooks: TopicServiceHooks,
-  command: SnapshotCommand & { readonly type: 'restoreBatches' },
-): Promise<Frame> {
-  const { items, topicId } = command
+  { items, topicId }: RestoreBatches,
+): Promise<readonly (readonly RestoredBatch[])[]> {
   const batches = items.flatMap(({ batch, header }) => (header ? [{ topicId, batch, header }] : []))
   const prepared = await hooks.prepareBatches(batches, false)
   const parts: RestoredBatch[][] = []
@@ -262,6 +264,15 @@ async function restoreOwned(
     records += count
     parts.at(-1)?.push(item.header ? { ...item, ...prepared[next++] } : item)
   }
+  return parts
+}
+
+/** The commands are proposed together, ahead of the next request's. */
+async function proposeParts(
+  context: ClusterContext & AdminContext,
+  command: RestoreBatches,
+  parts: readonly (readonly RestoredBatch[])[],
+): Promise<Frame> {
   const decisions = await Promise.all(
     parts.map((part, i) =>
       proposeOrThrow(context, {
@@ -397,13 +408,14 @@ export const describeRestore: OpHandler<'describeRestore', ClusterContext & Admi
     topics,
     ...(source?.logId === history.logId && source.position <= applied && { isOwnSnapshot: true }),
     ...(!isChosen(context.settings, 'logRetentionMs') && { hasDefaultRetention: true }),
+    ...(context.broker.levels.has(undoInPlaceLevel) && { hasCopies: true }),
     more: restoredTopics.length > topics.length,
     ...(page !== undefined && { offsetsRetentionMs: context.settings.offsetsRetentionMs }),
     ...checkOffsetJump(offsetJump),
   }
 }
 
-async function listUnfinished({ broker }: ClusterContext & AdminContext): Promise<Frame> {
+async function listUnfinished({ broker, settings }: ClusterContext & AdminContext): Promise<Frame> {
   await broker.fresh()
   const restores = new Map<string, { topics: number; bytes: number }>()
   for (const { partitions, restore } of broker.hiddenTopics()) {
@@ -414,7 +426,11 @@ async function listUnfinished({ broker }: ClusterContext & AdminContext): Promis
     restores.set(id, { topics: topics + 1, bytes: bytes + more })
   }
   const rows = [...restores].map(([restore, row]) => ({ restore, ...row }))
-  return { restores: rows.slice(0, restoreRowsMax) }
+  const renewalMs = restoreRenewalMs(settings.logEraseIntervalMs)
+  return {
+    restores: rows.slice(0, restoreRowsMax),
+    ...(renewalMs !== restoreRenewalMsDefault && { renewalMs }),
+  }
 }
 
 function rowsOf(kind: string, page: Uint8Array) {

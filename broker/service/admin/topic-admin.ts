@@ -1,9 +1,11 @@
 // Operations on topics (protocol.md 2).
 
 import { mapSliced, nextSlice } from '../../../wire/async/time-slice.ts'
+import { originalNameOf } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { checkNewTopicName, checkTopicName } from '../../../wire/topic-name.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import type { ProposalResult } from '../../core/engine/proposal.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
 import { clusterName } from '../../core/security/grant.ts'
@@ -266,6 +268,7 @@ export const listTopics: OpHandler<'listTopics', ClusterContext> = async (
     ),
     bytes: sum(topic, p => p.bytes),
     ...impliedFields(context, topic, 'listTopics'),
+    ...withoutUndefined({ copyOf: originalNameOf(topic) }),
   }))
   return { topics: topics.sort((a, b) => (a.topic < b.topic ? -1 : 1)) }
 }

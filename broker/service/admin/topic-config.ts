@@ -1,5 +1,6 @@
 // Validates and describes topic configs; config/topic-settings.ts defines the keys.
 
+import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { deletionProtectionKey } from '../../../wire/deletion-protection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
@@ -16,6 +17,7 @@ import {
   keyIndexSetting,
   type TopicSetting,
 } from '../../core/config/topic-settings.ts'
+import { undoInPlaceLevel } from '../../core/state/feature-level.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { HandlerContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
@@ -77,6 +79,15 @@ export function topicConfigOf(
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
   checkMessageBytes(context.settings, config)
+  // An older broker would store the setting, but not enforce it. A snapshot's topic must still be restorable.
+  if (
+    copyOfConfigKey in config &&
+    source === 'stored' &&
+    !context.broker.levels.has(undoInPlaceLevel)
+  )
+    delete config[copyOfConfigKey]
+  if (copyOfConfigKey in config)
+    context.broker.levels.require(`the topic setting ${copyOfConfigKey}`, undoInPlaceLevel)
   return config
 }
 

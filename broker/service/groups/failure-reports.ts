@@ -3,12 +3,14 @@
 // Only members know that a handler has failed, so they report it. A report has no error message, because a message may
 // quote a record that those who describe the group may not read. The broker itself counts what members cannot report.
 
+import { isCopy } from '../../../wire/copies.ts'
 import type { FailureCount, GroupFailure } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import { hasSubscriber } from '../../core/state/topics/copies.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { callBrokers } from '../share/call-brokers.ts'
 import { checkGroupName } from '../validation.ts'
@@ -104,7 +106,8 @@ export function watchReadersOf(context: Counter, topicId: number): () => void {
   for (const group of groups) {
     const offsets = [...(group.offsets.get(topicId) ?? [])]
     const behind = offsets.find(([at, { offset }]) => broker.lagRecords(topicId, at, offset) > 0)
-    const hasMembers = group.holdings.hasTopic(topicId) || (group.classic?.members.size ?? 0) > 0
+    const hasMembers =
+      hasSubscriber(group, topic) || (!isCopy(topic) && (group.classic?.members.size ?? 0) > 0)
     const [partition = 0, commit] = behind ?? offsets[0] ?? []
     if (behind !== undefined || hasMembers)
       readers.push([group.name, partition, commit?.offset ?? 0])

@@ -19,6 +19,7 @@ import {
   partitionsIn,
 } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import { hasSubscriber } from '../../core/state/topics/copies.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
@@ -44,7 +45,7 @@ export const listGroups: OpHandler<'listGroups', GroupContext & ClusterContext> 
   const isVisible = ({ name }: { readonly name: string }): boolean =>
     access?.mayDescribe('group', name) !== false
   const groups = await mapSliced([...broker.groups()].filter(isVisible), group =>
-    only !== undefined && !reads(group, only)
+    only !== undefined && !reads(context, group, only)
       ? []
       : {
           group: group.name,
@@ -58,7 +59,7 @@ export const listGroups: OpHandler<'listGroups', GroupContext & ClusterContext> 
   )
   const consumers = await fetchShareConsumers(context)
   const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
-    only !== undefined && !group.topics.has(only.id)
+    only !== undefined && (!group.topics.has(only.id) || broker.isInactiveIn(group, only.id))
       ? []
       : shareListing(context, group, consumers, only?.id),
   )
@@ -218,18 +219,17 @@ function assignorOf({ assignor, classic, generation, members }: Group): string {
   return members.size === 0 && generation === 0 ? '' : assignor
 }
 
-/** Whether the group has offsets or partitions of the topic, or a classic member that subscribes to it. */
-function reads({ offsets, claims, classic }: Group, { id, name }: TopicState): boolean {
-  if (offsets.has(id) || claims.has(claimKey(id, 0))) return true
-  const members = [...(classic?.members.values() ?? [])]
-  return members.some(({ subscription }) => readSubscription(subscription).includes(name))
+/** Whether the group has active offsets in the topic, or a member that reads it. */
+function reads({ broker }: GroupContext, group: Group, topic: TopicState): boolean {
+  const hasOffsets = group.offsets.has(topic.id) && !broker.isInactiveIn(group, topic.id)
+  return hasOffsets || hasSubscriber(group, topic)
 }
 
 /** Records that the group has not committed, in all topics or in the one with the id `only`. */
 function lagOf({ broker }: GroupContext & ClusterContext, group: Group, only?: number): number {
   let sum = 0
   for (const [topicId, topicOffsets] of group.offsets)
-    if (only === undefined || topicId === only)
+    if ((only ?? topicId) === topicId && !broker.isInactiveIn(group, topicId))
       for (const [partition, { offset }] of topicOffsets)
         sum += broker.lagRecords(topicId, partition, offset)
   return sum
@@ -257,7 +257,7 @@ async function describePartitions(
     .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
 }
 
-/** Undefined if the partition no longer exists. */
+/** Undefined if the partition no longer exists, or the group's offset in it is inactive. */
 function describePartition(
   { broker }: GroupContext & ClusterContext,
   group: Group,
@@ -268,7 +268,8 @@ function describePartition(
 ): Unbranded<GroupPartition> | undefined {
   const topic = broker.topicById(topicId)
   const state = topic?.partitions[partition]
-  if (topic === undefined || state === undefined) return undefined
+  if (topic === undefined || state === undefined || broker.isInactiveIn(group, topicId))
+    return undefined
   const commit = committed(group, topicId, partition)
   const offset = commit?.offset
   const claim = group.claims.get(claimKey(topicId, partition))
@@ -316,7 +317,9 @@ function committedPartitions(
   { broker }: GroupContext & ClusterContext,
   group: Group | undefined,
 ): readonly PartitionState[] {
-  return [...(group?.offsets ?? [])].flatMap(([topicId, topicOffsets]) =>
+  if (group === undefined) return []
+  const active = [...group.offsets].filter(([topicId]) => !broker.isInactiveIn(group, topicId))
+  return active.flatMap(([topicId, topicOffsets]) =>
     [...topicOffsets.keys()].flatMap(partition => {
       const state = broker.topicById(topicId)?.partitions[partition]
       return state === undefined ? [] : [state]

@@ -19,7 +19,7 @@ export function shareListing(
 ): GroupListing {
   const members = shareMembersOf(group, consumers).length
   let lag = 0
-  for (const [topicId, partition] of partitionIdsOf(group))
+  for (const { topicId, partition } of activePartitions(context.broker, group))
     if (only === undefined || topicId === only)
       lag += context.broker.shareLag(group, topicId, partition)
   return { group: group.name, type: 'share', state: stateOf(members), members, lag }
@@ -33,7 +33,7 @@ export async function shareDescription(
   const { broker } = context
   const members = shareMembersOf(group, await fetchShareConsumers(context, group.name))
   const replayTopics = broker.replayTopics(group.name)
-  const found = await mapSliced([...group.partitions.values()], partition => {
+  const found = await mapSliced(activePartitions(broker, group), partition => {
     const { topicId, partition: number } = partition
     const topic = broker.topicById(topicId)
     if (topic === undefined || !isVisible(topic.name)) return undefined
@@ -85,13 +85,17 @@ export function sharePartitions(
   group: ShareGroup | undefined,
 ): readonly PartitionState[] | undefined {
   if (group === undefined) return undefined
-  return partitionIdsOf(group).flatMap(([topicId, partition]) => {
+  return activePartitions(broker, group).flatMap(({ topicId, partition }) => {
     const state = broker.topicById(topicId)?.partitions[partition]
     return state === undefined ? [] : [state]
   })
 }
 
-const partitionIdsOf = (group: ShareGroup): readonly (readonly [number, number])[] =>
-  [...group.partitions.values()].map(({ topicId, partition }) => [topicId, partition])
+/** The group's partitions, without those of the copies that it has not used. */
+export function activePartitions(broker: BrokerCore, group: ShareGroup): readonly SharePartition[] {
+  return [...group.partitions.values()].filter(
+    ({ topicId }) => !broker.isInactiveIn(group, topicId),
+  )
+}
 
 const stateOf = (members: number): 'stable' | 'empty' => (members === 0 ? 'empty' : 'stable')

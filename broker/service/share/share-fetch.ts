@@ -152,7 +152,7 @@ function pausedField(
   return {}
 }
 
-/** The group's topics, restricted to the requested ones. A member that takes replays also gets their replay topics. */
+/** The requested topics of the group, or its active ones. A member that takes replays also gets their replay topics. */
 function subscribedTopics(
   { broker }: ReadContext & ShareContext,
   group: ShareGroup,
@@ -161,7 +161,9 @@ function subscribedTopics(
   return [...group.topics]
     .flatMap(id => broker.deliveredTopic(id) ?? [])
     .filter(({ name }) => replays === true || !isReplayTopicName(name))
-    .filter(({ name }) => names?.includes(replayedTopicName(name)) !== false)
+    .filter(
+      ({ id, name }) => names?.includes(replayedTopicName(name)) ?? !broker.isInactiveIn(group, id),
+    )
 }
 
 /** The ids of the topics that the member may read. @throws AUTHORIZATION_FAILED if it may read none of them */

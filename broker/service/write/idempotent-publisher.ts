@@ -22,6 +22,7 @@ import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { userKey } from '../../core/security/subject.ts'
+import { systemTopics } from '../../core/state/topics/topic-roles.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
@@ -38,9 +39,9 @@ import {
 } from './idempotency-markers.ts'
 import { publish } from './publish.ts'
 
-export const keyTopic = '__idempotency'
+export const keyTopic = systemTopics.idempotencyKeys.name
 /** After this time, a key may be reused. */
-export const keyLifetimeMs = 24 * 3_600_000
+export const keyLifetimeMs = systemTopics.idempotencyKeys.retentionMs
 const keyCharactersMax = 255
 /** A write with one marker partition reserves it only after this many conflicts. */
 const singleConflictsMax = 3

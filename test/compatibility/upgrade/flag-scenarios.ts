@@ -283,4 +283,11 @@ export const scenarios: Readonly<Record<ApplyFlag, (log: ScenarioLog) => void>> 
     log.append(createTopic(), openWorkers, produce, { ...acquire, kafka })
   },
   storesDeletionState: log => log.append(createTopic(), produce, trim),
+  tracksRestoreActivity: log => log.append(...restore(['t']).slice(0, -1)),
+  isolatesCopies: log =>
+    log.append(
+      { ...join('m'), topics: [], pattern: 't.*' } as Command,
+      ...restore(['t'], { 'logloom.copy.of': 'original' }),
+      openWorkers,
+    ),
 }

@@ -42,7 +42,11 @@ export interface MarkReplayed {
   readonly partition: number
   readonly targetId: Uint8Array
   readonly ranges: readonly OffsetRange[]
+  /** For a compacted source: the batches in which the proposer found the originals. Requires `undoInPlaceLevel`. */
+  readonly originals?: { readonly topicId: number; readonly batches: readonly CheckedBatch[] }
 }
+
+export type CheckedBatch = readonly [partition: number, base: number, records: number]
 
 /** Rows in a page of a snapshot, which becomes one command. */
 export const pageRowsMax = 200
@@ -102,13 +106,22 @@ export class DeadLetterMachine implements ApplicationMachine {
     return done
   }
 
-  prepare({ partition, ranges, targetId, topicId }: MarkReplayed): PreparedAction | Rejection {
+  prepare({
+    originals,
+    partition,
+    ranges,
+    targetId,
+    topicId,
+  }: MarkReplayed): PreparedAction | Rejection {
     const state = this.host.topics.byId.get(topicId)?.partitions[partition]
     if (state === undefined) return unknownTopic(topicId)
     const replayed = this.replayed(topicId, partition, targetId)
     // The marks of trimmed letters are deleted, so a request that has read such a letter must not replay it.
     if (ranges.some(range => range[0] < state.start || replayed.overlaps(range)))
       return rejected('CONFLICT', 'a dead letter has been replayed or deleted', { topicId })
+    // Compaction removes only the replayed records that exist when it removes their originals.
+    if (originals?.batches.some(batch => this.hasChanged(originals.topicId, batch)))
+      return rejected('CONFLICT', 'the original of a dead letter has been compacted', { topicId })
     return () => {
       replayed.trim(state.start)
       for (const range of ranges) {
@@ -117,6 +130,12 @@ export class DeadLetterMachine implements ApplicationMachine {
       }
       return {}
     }
+  }
+
+  private hasChanged(topicId: number, [partition, base, records]: CheckedBatch): boolean {
+    const { topics } = this.host
+    const state = topics.byId.get(topicId)?.partitions[partition]
+    return state !== undefined && base >= state.start && topics.at(state, base)?.count !== records
   }
 
   snapshot(): ApplicationSnapshot | undefined {

@@ -13,11 +13,13 @@ import { AbortedBatches } from './aborted-batches.ts'
 import { Compaction, type CompactionOptions } from './compaction.ts'
 import { type ErasureOptions, eraseOldSegments } from './erasure.ts'
 import { Relocation } from './relocation.ts'
+import { ExpiredReplays, type ExpiredReplaysOptions } from './replay-erasure.ts'
 import { WeeklyCleanup, type WeeklyCleanupOptions } from './weekly-cleanup.ts'
 
 export interface CleanerOptions
   extends Omit<CompactionOptions, 'onPass'>,
     ErasureOptions,
+    ExpiredReplaysOptions,
     WeeklyCleanupOptions {
   readonly window: HistoryWindow
   readonly liveBatches: LiveBatches
@@ -64,6 +66,7 @@ export class Cleaner {
   private readonly relocation: Relocation
   private readonly compaction: Compaction
   private readonly aborted: AbortedBatches
+  private readonly replays: ExpiredReplays
   private readonly weekly: WeeklyCleanup
   private wake = new AbortController()
   private checkpointBytes = 0
@@ -93,6 +96,7 @@ export class Cleaner {
       },
     })
     this.aborted = new AbortedBatches(options)
+    this.replays = new ExpiredReplays(options)
     this.weekly = new WeeklyCleanup(options, this.relocation)
     this.compactedAt = options.clock.now()
   }
@@ -143,6 +147,7 @@ export class Cleaner {
     if (clock.now() - this.compactedAt >= compactionIntervalMs) {
       this.compactedAt = clock.now()
       await this.aborted.run(signal)
+      await this.replays.run(signal)
       await this.compact(signal)
     }
     await eraseOldSegments(this.options, this.relocation, signal)

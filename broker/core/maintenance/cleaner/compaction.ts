@@ -42,6 +42,7 @@ import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'
 import { flushMoves, MoveGroup, type MoverOptions } from './mover.ts'
+import { SupersededReplays } from './replay-erasure.ts'
 
 export interface CompactionOptions extends MoverOptions {
   /** Whether the position is in tiered storage, which is slow to read. */
@@ -70,6 +71,7 @@ interface Run {
   /** Start of the key map, if it also covers the clean section. */
   readonly mapFrom: number | undefined
   readonly keys: KeyMap
+  readonly hash: KeyHash
   readonly batchKeys: BatchKeys
   readonly slicer: TimeSlicer
   readonly signal: AbortSignal
@@ -145,8 +147,9 @@ export class Compaction {
     const mapFrom = mapsAll ? partition.start : undefined
     const keyBytes = bytesForKeys(mapsAll ? partition.records : records)
     const keys = new KeyMap(Math.min(keyBytesMax, keyBytes))
-    const batchKeys = new BatchKeys(new KeyHash())
-    const run: Run = { topic, partition, end, mapFrom, keys, batchKeys, slicer, signal }
+    const hash = new KeyHash()
+    const batchKeys = new BatchKeys(hash)
+    const run: Run = { topic, partition, end, mapFrom, keys, hash, batchKeys, slicer, signal }
     do {
       const { to } = partition.compaction
       for (const _ of keys.clear(mapStartOf(run))) if (slicer.isOver) await slicer.next(signal)
@@ -167,7 +170,9 @@ export class Compaction {
     const neededFrom = swept ? this.tombstonesNeededFrom(topic, partition) : 0
     let sweepBelow = Math.min(horizon, neededFrom)
     const group = new MoveGroup<Move>()
-    const flush = (): Promise<boolean> => flushMoves(this.options, group)
+    const replays = this.replaysOf(run)
+    const flush = async (): Promise<boolean> =>
+      (await replays.remove(run.signal)) && flushMoves(this.options, group)
     let bytes = 0
     let tombstones = 0
     let removed = 0
@@ -209,7 +214,8 @@ export class Compaction {
       if (group.add(moveOf(partition, entry, compacted), compacted.length) && !(await flush()))
         return false
     }
-    if (!(await flush())) return false
+    // A replay may have come just before the last removal.
+    if (!(await flush()) || !(await replays.remove(run.signal))) return false
     const { topicId, partition: number } = partition
     const decision = await propose({
       type: 'compacted',
@@ -224,6 +230,16 @@ export class Compaction {
     onPass(removed)
     if (swept && neededFrom < horizon) this.keptFrom.set(partition, neededFrom)
     return decision.ok && decision.result?.installed === true
+  }
+
+  /** The replayed records whose keys have a newer record in the key map. */
+  private replaysOf({ hash, keys, partition, topic }: Run): SupersededReplays {
+    const words = new Uint32Array(hashWords)
+    return new SupersededReplays(this.options, topic, partition.partition, (key, offset) => {
+      if (key === null) return false
+      hash.write(key, words, 0)
+      return keys.get(words, 0) > offset
+    })
   }
 
   /** Logs the start of a pass, so that past reads can report missing records. @returns whether it may proceed */

@@ -4,6 +4,7 @@
 // A partition has one owner at a time. A commit is atomic, and accepted only from the owner in the current generation.
 // A member keeps its partitions while it is disconnected for less than its session timeout.
 
+import { isCopy } from '../../../../wire/copies.ts'
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
 import type { ApplyFlags } from '../apply-flags.ts'
 import {
@@ -15,6 +16,7 @@ import {
   rejected,
 } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
+import { markCopyUsed } from '../topics/copies.ts'
 import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
@@ -143,6 +145,19 @@ export class GroupMachine {
     for (const group of this.registry.topicCreated(topic)) {
       this.starts.topicCreated(group, topic, time)
       if (group.balance?.add(topic, this.registry.patterns) === false) group.balance = undefined
+      this.scheduleRebalance(group, time)
+    }
+  }
+
+  /** Must be called when a topic has become a copy or an ordinary topic, which changes the patterns that match it. */
+  copyStatusChanged(topic: TopicState, time: number): void {
+    if (!this.flags().isolatesCopies || this.topics.byName.get(topic.name) !== topic) return
+    const becameCopy = isCopy(topic)
+    if (becameCopy) this.registry.patterns.topicDeleted(topic.id)
+    const groups = becameCopy ? this.registry.onTopic(topic) : this.registry.topicCreated(topic)
+    for (const group of groups) {
+      if (!becameCopy) this.starts.topicCreated(group, topic, time)
+      group.balance = undefined
       this.scheduleRebalance(group, time)
     }
   }
@@ -391,12 +406,23 @@ export class GroupMachine {
   private advance(group: BalancedGroup, offsets: Offsets, time: number, write: () => void): void {
     const ending = this.topicsFinishingEpoch(group, offsets)
     write()
+    this.markCopiesUsed(group, offsets)
     // Finishing a partition epoch makes the next epoch's partitions assignable, and the last one has no claim yet.
     const hasNewPartitions = (topic: TopicState): boolean =>
       !group.claims.has(claimKey(topic.id, readablePartitions(group, topic) - 1))
     if (group.members.size > 0 && ending.some(hasNewPartitions)) {
       this.notifyAll(group)
       this.scheduleRebalance(group, time)
+    }
+  }
+
+  private markCopiesUsed(group: BalancedGroup, offsets: Offsets): void {
+    if (!this.flags().isolatesCopies) return
+    let previous: number | undefined
+    for (const [topicId] of offsets) {
+      if (topicId !== previous && markCopyUsed(group, this.topics.byId.get(topicId)))
+        this.registry.changed(group)
+      previous = topicId
     }
   }
 

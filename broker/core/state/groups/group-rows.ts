@@ -22,6 +22,7 @@ export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {
     ...(group.hadKafkaMember ? { h: 1 } : {}),
     ...(history && { s: [history.topics, history.patterns, history.excluded] }),
     ...(group.hasOnlyStarts && { o: 1 }),
+    ...(group.usedCopies?.size ? { u: [...group.usedCopies] } : {}),
   }
   return packLongRow(fields, { m: listOf(members, rowOfMember), c: listOf(claims, rowOfClaim) })
 }
@@ -105,6 +106,8 @@ interface GroupRow {
   h?: unknown
   /** Present if `hasOnlyStarts`. */
   o?: unknown
+  /** `usedCopies` */
+  u?: readonly number[]
 }
 
 export function decodeGroup(value: Uint8Array): BalancedGroup {
@@ -167,6 +170,7 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
     hadKafkaMember: row.h !== undefined,
     history: history && { topics: history[0], patterns: history[1], excluded: history[2] },
     hasOnlyStarts: row.o !== undefined,
+    ...(row.u && { usedCopies: new Set(row.u) }),
     classic: classic && {
       protocolType: classic[0],
       protocol: classic[1],

@@ -90,6 +90,8 @@ export interface Group {
   history: SubscriptionHistory | undefined
   /** True while its only offsets are the starts that the broker has stored, so it has made no progress. */
   hasOnlyStarts: boolean
+  /** The ids of the copies in which it has committed (topics/copies.ts). */
+  usedCopies?: Set<number>
 }
 
 /** Maximum lifetime of a group without members or offsets (Kafka's offsets.retention.check.interval.ms). */

@@ -55,7 +55,7 @@ export class GroupRegistry {
   memberBytes = 0
   /** Groups with members that use Kafka's classic protocol. */
   readonly classic = new Set<BalancedGroup>()
-  readonly patterns = new SubscribedPatterns<BalancedGroup>()
+  readonly patterns: SubscribedPatterns<BalancedGroup>
   private readonly store: StateStore
   private readonly byTopicName = new Map<string, Set<BalancedGroup>>()
   private readonly bySession = new Map<number, Set<BalancedGroup>>()
@@ -68,8 +68,10 @@ export class GroupRegistry {
   private deletions: StoreOp[] = []
   private offsetsBytes = 0
 
-  constructor(store: StateStore) {
+  /** No pattern matches a topic that `isExcluded`. */
+  constructor(store: StateStore, isExcluded: (topic: TopicState) => boolean) {
     this.store = store
+    this.patterns = new SubscribedPatterns(isExcluded)
   }
 
   /** The heap that groups and their offsets take. */
@@ -358,6 +360,7 @@ export class GroupRegistry {
     for (const { metadata } of group.offsets.get(topicId)?.values() ?? [])
       this.offsetsBytes -= offsetBytes(metadata)
     if (group.offsets.delete(topicId)) this.offsetsBytes -= heapWeights.groupTopic
+    group.usedCopies?.delete(topicId)
   }
 
   private watchTopics(group: BalancedGroup): void {

@@ -15,6 +15,12 @@ interface PatternEntry<G> {
 
 export class SubscribedPatterns<G = unknown> {
   private readonly byPattern = new Map<string, PatternEntry<G>>()
+  private readonly isExcluded: (topic: TopicState) => boolean
+
+  /** When `isExcluded` changes for a topic, the caller reports the topic as deleted or created. */
+  constructor(isExcluded: (topic: TopicState) => boolean) {
+    this.isExcluded = isExcluded
+  }
 
   /** Whether the pattern is already subscribed to, or the limit allows another one. */
   canSubscribe(pattern: string): boolean {
@@ -39,7 +45,8 @@ export class SubscribedPatterns<G = unknown> {
     const entry = this.byPattern.get(pattern)
     if (entry?.topicIds !== undefined) return entry.topicIds
     const topicIds = new Set<number>()
-    for (const { id, name } of topics) if (matchesPattern(pattern, name)) topicIds.add(id)
+    for (const topic of topics)
+      if (!this.isExcluded(topic) && matchesPattern(pattern, topic.name)) topicIds.add(topic.id)
     if (entry !== undefined) entry.topicIds = topicIds
     return topicIds
   }
@@ -53,8 +60,10 @@ export class SubscribedPatterns<G = unknown> {
   }
 
   /** Adds a new topic. @returns the groups that subscribe to it by a pattern */
-  topicCreated({ id, name }: TopicState): Set<G> {
+  topicCreated(topic: TopicState): Set<G> {
+    const { id, name } = topic
     const groups = new Set<G>()
+    if (this.isExcluded(topic)) return groups
     for (const [pattern, entry] of this.byPattern) {
       if (!matchesPattern(pattern, name)) continue
       entry.topicIds?.add(id)

@@ -146,4 +146,9 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       /** Restarts retention, and postpones the expiry of rows by the time since then. */
       readonly asOfTime?: number
     }
-  | { readonly type: 'dropRestore'; readonly restore: string }
+  | {
+      readonly type: 'dropRestore'
+      readonly restore: string
+      /** Drops it only if its client has been idle for this long. Requires `undoInPlaceLevel`. */
+      readonly idleMs?: number
+    }

@@ -25,6 +25,8 @@ export interface ShareGroup extends DeliveryRules {
   usedAt: number
   /** By topic id, for the topics that have had a rate limit. */
   rateWindows?: Map<number, RateWindow>
+  /** The ids of the copies that it has opened, fetched from or been reset in (topics/copies.ts). */
+  usedCopies?: Set<number>
   /** Increases with each offset reset. Not part of the replicated state. */
   resets: number
 }

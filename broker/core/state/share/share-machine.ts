@@ -9,6 +9,7 @@ import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../d
 import { rememberedTopicsMax, withLatest } from '../groups/subscription-history.ts'
 import type { StateHash } from '../state-hash.ts'
 import { clockLeadMsMax } from '../time/corrections.ts'
+import { markCopyUsed } from '../topics/copies.ts'
 import { deleteReplayTopics } from '../topics/replay-topics.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../topics/topics.ts'
@@ -182,6 +183,7 @@ export class ShareMachine {
     let next = inOrder.next().value
     for (const [topicId, number, offset] of offsets) {
       if (!group.topics.has(topicId)) this.registry.subscribe(group, topicId)
+      this.useTopic(group, topicId)
       const isNext = next?.topicId === topicId && next.partition === number
       const partition =
         (isNext ? next : group.partitions.get(topicPartitionKey(topicId, number))) ??
@@ -245,6 +247,7 @@ export class ShareMachine {
     }
     this.hash.string(name)
     for (const id of topics) {
+      this.useTopic(group, id)
       if (group.topics.has(id)) continue
       this.registry.subscribe(group, id)
       const topic = this.topics.byId.get(id) as TopicState
@@ -273,6 +276,8 @@ export class ShareMachine {
   ): Outcome {
     const { registry, topics, hash, limitOf } = this
     if (this.flags().marksKafkaShareGroups) group.isKafka = command.kafka !== undefined
+    for (const [topicId] of command.partitions)
+      if (group.topics.has(topicId)) this.useTopic(group, topicId)
     const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
     const context: AcquireContext = {
       registry,
@@ -288,6 +293,11 @@ export class ShareMachine {
       countsExpired: this.flags().countsExpired,
     }
     return { ok: true, result: acquireRecords(context, group, { ...command, partitions }) }
+  }
+
+  /** The caller marks the group as changed. */
+  private useTopic(group: ShareGroup, topicId: number): void {
+    if (this.flags().isolatesCopies) markCopyUsed(group, this.topics.byId.get(topicId))
   }
 
   private findRule<T>(

@@ -43,6 +43,8 @@ interface ShareGroupRow {
   f?: 1
   /** `rateWindows` */
   w?: [number, RateWindow][]
+  /** `usedCopies` */
+  c?: number[]
 }
 
 /** Records of a share partition. */
@@ -112,6 +114,7 @@ export class ShareRegistry {
         resets: 0,
       }
       if (row.w !== undefined) group.rateWindows = new Map(row.w)
+      if (row.c !== undefined) group.usedCopies = new Set(row.c)
       byId.set(group.id, group)
       this.subscribedBytes += namesBytes(group.subscribed)
       this.byName.set(group.name, group)
@@ -197,6 +200,7 @@ export class ShareRegistry {
   dropTopic(group: ShareGroup, topicId: number): void {
     group.topics.delete(topicId)
     group.rateWindows?.delete(topicId)
+    group.usedCopies?.delete(topicId)
     removeFrom(this.byTopic, topicId, group)
     const wasLastTopic = group.topics.size === 0
     const isStored = this.dirtyPartitions.size === 0 && this.paged.size === 0
@@ -268,6 +272,7 @@ export class ShareRegistry {
         ...(rateWindows && { w: [...rateWindows] }),
         ...(group.subscribed.length > 0 && { s: group.subscribed }),
         ...(group.isKafka && { f: 1 }),
+        ...(group.usedCopies?.size ? { c: [...group.usedCopies] } : {}),
       })
       ops.push({ type: 'put', key: shareGroupKey(id), value })
       yield

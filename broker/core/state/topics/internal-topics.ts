@@ -1,11 +1,13 @@
 // Creates and deletes the internal and the managed topics of applications (application.ts). Runs inside apply.
 
+import { assert } from '../../../../wire/assert.ts'
 import { sourceTopicName } from '../../../../wire/topic-name.ts'
 import type { InternalTopics, ManagedTopics } from '../application.ts'
 import { limitReached } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import { firstOffsetConfig } from './managed-topics.ts'
 import type { TopicRegistry } from './topic-registry.ts'
+import { hasRole } from './topic-roles.ts'
 import { partitionsMax, type TopicState } from './topics.ts'
 import type { TouchedPartitions } from './touched-partitions.ts'
 
@@ -13,6 +15,7 @@ export function internalTopicsIn(topics: TopicRegistry, hash: StateHash): Intern
   return {
     get: (source, suffix) => topics.internal.get(`${source.name}/${suffix}`),
     create(source, suffix, { partitions, config }, { time, effectLsn }) {
+      assert(hasRole(suffix), 'an internal topic has a role in topic-roles.ts')
       const count = topics.partitionCount + partitions
       if (count > partitionsMax)
         return limitReached('partitions', partitionsMax, 'partitionsMax', count - 1)

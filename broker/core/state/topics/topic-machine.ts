@@ -2,6 +2,7 @@
 //
 // Records that a snapshot still has to read are never dropped, and a relocated batch keeps its identity.
 
+import { isCopy } from '../../../../wire/copies.ts'
 import { isProtected, protectionMessage } from '../../../../wire/deletion-protection.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
 import { isLongerThanDefault } from '../../config/retention-defaults.ts'
@@ -186,7 +187,7 @@ export class TopicMachine {
   private alter({ topicId, config, unset }: Of<'alterTopic'>, context: ApplyContext): Decision {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
-    this.topics.configure(topic, mergeConfig(topic.config, config, unset))
+    this.configure(topic, mergeConfig(topic.config, config, unset), context)
     this.deps.shares.topicConfigured(topic)
     return accepted(context, {
       topic: topic.name,
@@ -215,10 +216,10 @@ export class TopicMachine {
     if (tooMany !== undefined) return tooMany
     this.topics.addPartitions(topic, partitions, context.effectLsn)
     this.topics.skipToFirstOffset(topic.partitions.slice(length))
-    this.topics.configure(topic, mergeConfig(topic.config, config, unset))
     this.hash.number(topicId)
     this.hash.number(partitions)
     this.deps.groups.partitionsAdded(topic, length, context.time)
+    this.configure(topic, mergeConfig(topic.config, config, unset), context)
     // Readers of the old partitions must learn of the new ones.
     this.deps.touched.addAll(topic.partitions)
     return accepted(context, {
@@ -226,6 +227,12 @@ export class TopicMachine {
       config: topic.config,
       partitions,
     } satisfies ServiceResponse<'alterTopic'>)
+  }
+
+  private configure(topic: TopicState, config: TopicState['config'], { time }: ApplyContext): void {
+    const wasCopy = isCopy(topic)
+    this.topics.configure(topic, config)
+    if (isCopy(topic) !== wasCopy) this.deps.groups.copyStatusChanged(topic, time)
   }
 
   private tooManyPartitions(added: number): Decision | undefined {

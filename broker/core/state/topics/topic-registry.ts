@@ -207,6 +207,11 @@ export class TopicRegistry {
     this.dirtyTopics.add(topic.id)
   }
 
+  setActivity(topic: TopicState, activity: NonNullable<TopicState['activity']>): void {
+    topic.activity = activity
+    this.dirtyTopics.add(topic.id)
+  }
+
   /** Completes a restore: makes the topic visible, as if created at `lsn`, and sets its partitions' ranges. */
   reveal(
     topic: TopicState,
@@ -223,6 +228,7 @@ export class TopicRegistry {
     const ranges = restore.source === undefined ? new Uint8Array() : restore.ranges
     topic.restore = { ...restore, done: true, ranges }
     topic.epochs = topic.epochs.map(epoch => ({ ...epoch, lsn }))
+    delete topic.activity
     this.hidden.delete(topic.name)
     this.addName(topic)
     this.dirtyTopics.add(topic.id)

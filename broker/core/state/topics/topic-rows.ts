@@ -32,6 +32,8 @@ interface TopicRow {
   /** The partition epochs. */
   e?: EpochRow[]
   r?: RestoreRow
+  /** `activity` */
+  a?: [time: number, lsn: number]
 }
 
 /** A stored `PartitionState`. The keys are short, because each partition has a row. */
@@ -69,7 +71,7 @@ export interface PartitionRow {
 }
 
 export function encodeTopic(topic: TopicState): Uint8Array {
-  const { id, name, config, createdAt, epochs, restore } = topic
+  const { id, name, config, createdAt, epochs, restore, activity } = topic
   const e = epochs.map(({ partitions, lsn, ends }): EpochRow => [partitions, lsn, [...ends]])
   const r = restore && { r: encodeRestore(restore) }
   return packFrame({
@@ -80,6 +82,7 @@ export function encodeTopic(topic: TopicState): Uint8Array {
     createdAt,
     e,
     ...r,
+    ...(activity && { a: [activity.time, activity.lsn] }),
   } satisfies TopicRow)
 }
 
@@ -97,6 +100,7 @@ export function decodeTopic(value: Uint8Array): TopicState {
     config: row.config,
     createdAt: row.createdAt,
     ...(row.r === undefined ? {} : { restore: decodeRestore(row.r) }),
+    ...(row.a && { activity: { time: row.a[0], lsn: row.a[1] } }),
   }
 }
 

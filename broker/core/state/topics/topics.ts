@@ -150,6 +150,8 @@ export interface TopicState {
   createdAt: number
   /** Undefined if no restore created it. */
   restore?: TopicRestore
+  /** For a hidden topic: the log time and position of a recent request of its client (restore/activity.ts). */
+  activity?: { readonly time: number; readonly lsn: number }
   /** Only a managed topic has one. It is derived from `config`, and not stored. */
   status?: TopicStatus
 }

@@ -67,6 +67,7 @@ describe('a task that fails', () => {
       })
       const times = {
         intervalMs: 1000,
+        eraseIntervalMs: -1,
         producerIdleMs: () => 1,
         retentionMs: 1,
         sparesUnread: true,
@@ -79,6 +80,7 @@ describe('a task that fails', () => {
       expect([...tasks.failures].flatMap(([task, count]) => (count > 0 ? [task] : []))).toEqual([
         'producer-expiry',
         'group-sweep',
+        'restore-sweep',
         'token-sweep',
         'transaction-timeouts',
         'orphan-cleanup',

@@ -65,7 +65,10 @@ describe('a cluster of three nodes', () => {
       await restoreSnapshot(connection, two, { prefix: 'again-' })
       const after = await dump(connection)
       for (const [name, topic] of Object.entries(before.topics))
-        expect(after.topics[`again-${name}`]).toEqual(topic)
+        expect(after.topics[`again-${name}`]).toEqual({
+          ...topic,
+          config: { ...(topic['config'] as object), 'logloom.copy.of': name },
+        })
       const offsets = after.groups['g'] as string[]
       expect(offsets.filter(row => row.includes('again-t1'))).toHaveLength(1)
     })

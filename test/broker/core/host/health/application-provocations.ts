@@ -11,6 +11,7 @@ import { ZooKeeperClient } from '../../../../support/broker/applications/zookeep
 import { op } from '../../../../support/broker/applications/zookeeper/requests.ts'
 import { send, withClient } from '../../../../support/broker/cluster/storage-brokers.ts'
 import { connected } from '../../../../support/broker/core/snapshot/dump.ts'
+import { importRequest } from '../../../../support/broker/core/snapshot/imports.ts'
 import { until } from '../../../../support/until.ts'
 import { overHttp, type Provocations } from './provocation.ts'
 import { startStandalone } from './real-brokers.ts'
@@ -37,6 +38,14 @@ export const applicationProvocations = {
   UNFINISHED_WORK_KEPT: overHttp(async () => {
     const running = await startStandalone({ logRetentionMs: 1000 })
     await withClient(running, client => client.jobs('reports').add({}))
+    return running
+  }),
+
+  RESTORE_ABANDONED: overHttp(async () => {
+    const running = await startStandalone({ logEraseIntervalMs: 20_000 })
+    await connected(running.url, connection =>
+      connection.call('importTopic', importRequest('orders', [[0, 0]])),
+    )
     return running
   }),
 
