@@ -1,9 +1,10 @@
 // What a topic is to its users, for listings that cover topics, tables, job queues and streams alike.
 
-import { failedTopicName, jobsConfigKey } from './jobs.ts'
+import { failedTopicName, jobsConfigKey, pausedConfigKey } from './jobs.ts'
 import type { TopicKind } from './responses/history.ts'
 import { isStreamTopic, streamNameOf } from './streams.ts'
 import { tableConfigKey } from './tables.ts'
+import { verifiableConfigKey } from './verifiable.ts'
 
 export interface NamedConfig {
   readonly name: string
@@ -30,4 +31,16 @@ export function describeKind({
 /** The names of the topics that are restored with this one, if they exist. */
 export function companionTopics(topic: NamedConfig): readonly string[] {
   return topicKind(topic) === 'queue' ? [failedTopicName(topic.name)] : []
+}
+
+/** The setting with which a topic delivers nothing to its workers. */
+export const pausedConfig = { [pausedConfigKey]: 'true' } as const
+
+/** Such as `queue mail`, if the topic's rows or proofs refer to its offsets, so that its records cannot get others. */
+export function describeIfBoundToOffsets(topic: NamedConfig): string | undefined {
+  if (topic.config[verifiableConfigKey] === 'true') return `verifiable topic ${topic.name}`
+  const kind = topicKind(topic)
+  return kind === 'queue' || kind === 'stream'
+    ? describeKind({ name: topic.name, kind })
+    : undefined
 }

@@ -2,10 +2,11 @@
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { isVersionBefore } from '../../wire/text/version.ts'
 import { previousRelease } from '../core/host/release-level.ts'
 
 export function isOldRelease(version: string): boolean {
-  return version.localeCompare(previousRelease, 'en', { numeric: true }) < 0
+  return isVersionBefore(version, previousRelease)
 }
 
 /** The error of a start that has found such nodes running. */

@@ -1,13 +1,13 @@
 // Proposes commands to the log on behalf of a request.
 
 import { LogloomError } from '../../wire/errors.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { ProposalResult } from '../core/engine/proposal.ts'
 import type { Command } from '../core/state/commands.ts'
 import type { Rejection } from '../core/state/decisions.ts'
 import type { ProducerIdentity } from '../core/state/producers/producer-identity.ts'
 import type { ApplicationContext } from './application-context.ts'
 import type { Caller } from './caller.ts'
-import type { HandlerContext } from './context.ts'
 import { checkProducerOwner } from './write/producer-owner.ts'
 
 /** Throws a rejected command as a client error. */
@@ -54,7 +54,7 @@ export const noPreparation = (): undefined => undefined
  * `prepare`: `run` MUST propose before its first await, so that the lane keeps its order.
  */
 export async function runOnLane<T, R>(
-  { broker }: HandlerContext,
+  { broker }: { readonly broker: BrokerCore },
   { producer }: { readonly producer?: ProducerIdentity | undefined },
   caller: Caller,
   prepare: () => T | Promise<T>,

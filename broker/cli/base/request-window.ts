@@ -15,9 +15,6 @@ const orderErrors = ['OUT_OF_ORDER_SEQUENCE', 'THROTTLED'] as const
 export class RequestWindow {
   private readonly countMax: number
   private readonly bytesMax: number
-  private readonly bytesPerMs: number | undefined
-  /** The shortest time that a request has taken. */
-  private roundTripMs: number | undefined
   private readonly running = new Set<Promise<void>>()
   /** The latest request of each lane, while it is running. */
   private readonly lanes = new Map<string, Promise<void>>()
@@ -26,9 +23,7 @@ export class RequestWindow {
   private bytes = 0
   private readonly failure = new AbortController()
 
-  /** With `bytesPerMs`, no more is in flight than that rate needs, so other clients wait behind a short queue. */
-  constructor(countMax: number, bytesMax: number, bytesPerMs?: number) {
-    this.bytesPerMs = bytesPerMs
+  constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax
     this.bytesMax = bytesMax
     setMaxListeners(0, this.failure.signal)
@@ -40,20 +35,16 @@ export class RequestWindow {
       this.running.size > 0 &&
       (this.resending > 0 ||
         this.running.size >= this.countMax ||
-        this.bytes + bytes > this.windowBytes)
+        this.bytes + bytes > this.bytesMax)
     )
       await Promise.race(this.running)
     this.failure.signal.throwIfAborted()
     this.bytes += bytes
-    const startedAt = performance.now()
     const settled: Promise<void> = this.send(
       request,
       lane === undefined ? undefined : this.lanes.get(lane),
     ).then(
-      () => {
-        this.roundTripMs = Math.min(this.roundTripMs ?? Infinity, performance.now() - startedAt)
-        this.end(settled, bytes, lane)
-      },
+      () => this.end(settled, bytes, lane),
       (error: unknown) => {
         this.failure.abort(error)
         this.end(settled, bytes, lane)
@@ -66,11 +57,6 @@ export class RequestWindow {
   async drained(): Promise<void> {
     await Promise.all(this.running)
     this.failure.signal.throwIfAborted()
-  }
-
-  private get windowBytes(): number {
-    if (this.bytesPerMs === undefined) return this.bytesMax
-    return Math.min(this.bytesMax, this.bytesPerMs * (this.roundTripMs ?? 0))
   }
 
   private async send(request: Request, predecessor: Promise<void> | undefined): Promise<unknown> {

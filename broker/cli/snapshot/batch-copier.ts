@@ -43,7 +43,7 @@ interface PartitionRange extends SweptRange {
 export const requestTimeoutMs = 120_000
 const fetchBytes = 4 << 20
 const firstFetchBytes = 1 << 20
-/** The past is read and restored beside running clients, which would wait behind larger requests. */
+/** The past is read beside running clients, which would wait behind larger requests. */
 const pastRequestBytes = 256 << 10
 /** On a slow link or storage, the reads grow to keep this rate. */
 const pastBytesPerMsMin = 32 << 10

@@ -3,8 +3,8 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
+import { checkTarget, queueOf } from '../../../wire/renames.ts'
 import { sourceTopicName } from '../../../wire/topic-name.ts'
-import { checkTarget, queueOf } from '../../core/snapshot/renames.ts'
 import type { TopicRow } from '../../core/snapshot/rows.ts'
 import { roleOfName, roleRules } from '../../core/state/topics/topic-roles.ts'
 

@@ -10,6 +10,7 @@ import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { renamedGroups } from '../../../wire/renames.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { formatList } from '../../../wire/text/list.ts'
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
@@ -24,7 +25,7 @@ import {
 } from '../../core/snapshot/check-archive.ts'
 import { type ChunkType, chunkBytesMax, corrupt } from '../../core/snapshot/format.ts'
 import { parseItems } from '../../core/snapshot/items.ts'
-import { renamedGroups, renameGroups } from '../../core/snapshot/renames.ts'
+import { renameGroups } from '../../core/snapshot/rename-groups.ts'
 import {
   packPage,
   parseTopicStatePage,
@@ -51,13 +52,6 @@ export interface RestoreOptions extends TopicSelection {
    * each topic gets a new name, under which no reader has seen any. Default: none.
    */
   readonly offsetJump?: number | 'auto' | undefined
-  /** For a snapshot of the cluster's own past. */
-  readonly past?: {
-    /** The id of the restore, which must not depend on the file. */
-    readonly restore: string
-    /** Settings to add, by the topic's name in the archive. */
-    readonly configs: ReadonlyMap<string, Readonly<Record<string, string>>>
-  }
   readonly onProgress?: (stage: 'checking' | 'restoring', done: number, total: number) => void
 }
 
@@ -100,8 +94,6 @@ export interface RestoreResult {
 const requestTimeoutMs = 120_000
 const inFlightBytesMax = 8 << 20
 const inFlightMax = 32
-/** A restore of the past shares the log with running producers. */
-const pastBytesPerMs = 128 << 10
 const topicsInFlightMax = 16
 const conflictsShown = 10
 
@@ -152,16 +144,12 @@ export async function restoreSnapshot(
     // First, because an application rejects them if it has state of its own.
     if (withApplications) await restorer.sendPages(['application'])
     await restorer.createTopics()
-    await restorer.sendBatches(
-      (done, total) => progress('restoring', done, total),
-      o.past && pastBytesPerMs,
-    )
-    await restorer.sendState(o.security === true, o.past !== undefined)
+    await restorer.sendBatches((done, total) => progress('restoring', done, total))
+    await restorer.sendState(o.security === true)
   }
   await whileRenewing(connection, () => [restore], send)
-  // Both times restart retention. With a time that has not come yet, rows keep their expiry times.
-  const asOfTime = o.past === undefined ? Number.MAX_SAFE_INTEGER : archive.head.time
-  const finished = await restorer.finish({ ...jump, asOfTime })
+  // Any time restarts retention. With one that has not come yet, rows keep their expiry times.
+  const finished = await restorer.finish({ ...jump, asOfTime: Number.MAX_SAFE_INTEGER })
   return report(finished || selected.size === 0 ? 'restored' : 'already restored')
 }
 
@@ -201,14 +189,13 @@ async function planRestore(
   o: RestoreOptions,
   kept: readonly string[] = [],
 ): Promise<RestorePlan> {
-  const checked = await checkArchive(
+  const archive = await checkArchive(
     path,
     (done, total) => o.onProgress?.('checking', done, total),
     topicFilter(o, kept),
   )
-  const archive = o.past === undefined ? checked : withConfigs(checked, o.past.configs)
   const selected = selectTopics(archive.topics, o, kept)
-  const restore = o.past?.restore ?? restoreId(archive, selected, o)
+  const restore = restoreId(archive, selected, o)
   const restorer = new SnapshotRestorer(connection, path, archive, selected, restore)
   const restored = await restorer.describe()
   const conflicts = await restorer.findConflicts(restored)
@@ -230,17 +217,6 @@ async function planRestore(
     conflicts: conflicts.map(([, name]) => name),
     kept,
   }
-}
-
-function withConfigs(
-  archive: CheckedArchive,
-  configs: NonNullable<RestoreOptions['past']>['configs'],
-): CheckedArchive {
-  const topics = archive.topics.map(row => ({
-    ...row,
-    config: { ...row.config, ...configs.get(row.topic) },
-  }))
-  return { ...archive, topics }
 }
 
 function topicsExist(conflicts: readonly string[]): LogloomError {
@@ -404,13 +380,10 @@ class SnapshotRestorer {
     }
   }
 
-  async sendBatches(
-    onProgress: (done: number, total: number) => void,
-    bytesPerMs?: number,
-  ): Promise<void> {
+  async sendBatches(onProgress: (done: number, total: number) => void): Promise<void> {
     const { selected, archive } = this
     const restored = await this.describe()
-    const window = new RequestWindow(inFlightMax, inFlightBytesMax, bytesPerMs)
+    const window = new RequestWindow(inFlightMax, inFlightBytesMax)
     const total = archive.totals.batchBytes
     let at = { index: -1, partition: -1, next: 0 }
     let done = 0
@@ -445,10 +418,9 @@ class SnapshotRestorer {
   }
 
   /** Restores groups, producers and the state that applications keep for the topics. */
-  async sendState(security: boolean, isOwnLog: boolean): Promise<void> {
+  async sendState(security: boolean): Promise<void> {
     // Do this first, so that no restored producer id is issued again.
-    if (!isOwnLog)
-      await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
+    await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
     const types: ChunkType[] = ['groups', 'shares', 'producers', 'groupConfigs', 'topicState']
     await this.sendPages(security ? [...types, 'security'] : types)
   }

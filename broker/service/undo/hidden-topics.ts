@@ -5,11 +5,12 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import { joinBytes } from '../../../wire/bytes/join-bytes.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { renamedGroups } from '../../../wire/renames.ts'
 import type { PastState } from '../../core/engine/undo/rebuild-past.ts'
 import { inCommands } from '../../core/maintenance/cleaner/mover.ts'
 import { type ImagePage, packImage } from '../../core/snapshot/image.ts'
 import { itemHeader } from '../../core/snapshot/items.ts'
-import { renamedGroups, renameGroups } from '../../core/snapshot/renames.ts'
+import { renameGroups } from '../../core/snapshot/rename-groups.ts'
 import {
   packPage,
   parseTopicStatePage,

@@ -1,7 +1,6 @@
 // Restores topics and groups as they were at a past moment. The topics are hidden until they are complete, and appear
 // together (docs/internals/design/restore.md).
 
-import { pausedConfigKey } from '../../../wire/jobs.ts'
 import type { RestoredTopic, RestoreReport } from '../../../wire/responses/restores.ts'
 import { topicKind } from '../../../wire/topic-kind.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
@@ -117,7 +116,7 @@ async function skipIssuedOffsets(
 }
 
 function describeTopic(
-  { past, name, config }: SelectedTopic,
+  { past, name, isPaused = false }: SelectedTopic,
   appended: number | undefined,
   { undeleted }: RecreatePlan,
 ): RestoredTopic {
@@ -127,7 +126,7 @@ function describeTopic(
     kind: topicKind(past),
     partitions: past.partitions.length,
     ...sizeOf(past),
-    paused: pausedConfigKey in config,
+    paused: isPaused,
     ...(name === undeleted && appended !== undefined && { appended }),
   }
 }

@@ -3,13 +3,12 @@
 
 import { createHash } from 'node:crypto'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
+import { checkTarget } from '../../../wire/renames.ts'
 import type { RestoreSelection, TopicKind } from '../../../wire/responses/history.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
-import { describeKind, topicKind } from '../../../wire/topic-kind.ts'
+import { describeIfBoundToOffsets, describeKind, topicKind } from '../../../wire/topic-kind.ts'
 import { sourceTopicName } from '../../../wire/topic-name.ts'
-import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import type { StateView } from '../../core/api.ts'
-import { checkTarget } from '../../core/snapshot/renames.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { PastTarget, RestoreRequest } from '../../core/state/undo/commands.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
@@ -172,9 +171,9 @@ function isNamed({ topics: subjects = [] }: StoredEvent, topics: readonly TopicS
 /** The records of the newer topic must mean the same at other offsets. @throws TOPIC_EXISTS */
 export function checkReplaceable(deleted: TopicKind, live: TopicState): void {
   const kind = topicKind(live)
-  const isVerifiable = live.config[verifiableConfigKey] === 'true'
-  if (!isVerifiable && (kind === 'topic' || (kind === 'table' && deleted === 'table'))) return
-  const subject = isVerifiable ? `verifiable topic ${live.name}` : describeKind({ ...live, kind })
+  const bound = describeIfBoundToOffsets(live)
+  if (bound === undefined && (kind === 'topic' || kind === deleted)) return
+  const subject = bound ?? describeKind({ ...live, kind })
   throw topicExists(
     live.name,
     live,

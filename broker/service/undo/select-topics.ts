@@ -2,14 +2,13 @@
 
 import { copyOfConfigKey } from '../../../wire/copies.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { failedTopicName, pausedConfigKey } from '../../../wire/jobs.ts'
+import { checkTarget } from '../../../wire/renames.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
-import { companionTopics, topicKind } from '../../../wire/topic-kind.ts'
+import { companionTopics, pausedConfig, topicKind } from '../../../wire/topic-kind.ts'
 import { sourceTopicName } from '../../../wire/topic-name.ts'
 import type { PastState } from '../../core/engine/undo/rebuild-past.ts'
 import { restorableTopics } from '../../core/snapshot/past-snapshot.ts'
-import { checkTarget } from '../../core/snapshot/renames.ts'
 import { cleanupPolicy, numberOf } from '../../core/state/topics/topic-policy.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { RestoreRequest } from '../../core/state/undo/commands.ts'
@@ -24,6 +23,7 @@ export interface SelectedTopic {
   readonly config: Readonly<Record<string, string>>
   /** Whether an equal request has restored it. */
   readonly isDone: boolean
+  readonly isPaused?: boolean
 }
 
 export interface Selection {
@@ -56,9 +56,9 @@ export function selectPastTopics(
       warnings.push(
         `${name} has a longer retention than ${past.name} had, so that it keeps its records`,
       )
-    const config = { ...copy, ...(isPaused && { [pausedConfigKey]: 'true' }) }
+    const config = { ...copy, ...(isPaused && pausedConfig) }
     const isDone = isRestoredBy(findTopic(broker, name), request)
-    sources.set(past.name, { past, name, config, isDone })
+    sources.set(past.name, { past, name, config, isDone, isPaused })
   }
   for (const from of request.topics) {
     const past = all.get(from)
@@ -71,11 +71,11 @@ export function selectPastTopics(
   for (const { past: queue, name: queueName } of [...sources.values()]) {
     const past = all.get(companionTopics(queue)[0] ?? '')
     if (past === undefined || sources.has(past.name)) continue
-    const name = failedTopicName(queueName)
+    const [name = ''] = companionTopics({ ...queue, name: queueName })
     if (name !== past.name) checkTarget(past.name, name)
     const live = findTopic(broker, name)
     if (live === undefined || isRestoredBy(live, request)) add(past, name, false)
-    // Deleting a queue leaves its failed jobs, which must not prevent its restore.
+    // A topic's deletion leaves its companion, which must not prevent its restore.
     else if (name === past.name) kept.push(name)
     else throw topicExists(past.name, live)
   }
@@ -109,7 +109,7 @@ function copyConfig({ settings }: HandlerContext, past: TopicState): Record<stri
   const ms = numberOf(past, 'retention.ms', settings.logRetentionMs)
   const bytes = numberOf(past, 'retention.bytes', settings.logRetentionBytes)
   return {
-    [copyOfConfigKey]: past.name,
+    [copyOfConfigKey]: past.config[copyOfConfigKey] ?? past.name,
     ...(expires &&
       ms >= 0 &&
       ms < copyRetentionMsMin && { 'retention.ms': `${copyRetentionMsMin}` }),

@@ -11,12 +11,17 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { everyone } from '../../core/security/acl.ts'
+import type { Authorizer } from '../../core/security/authorizer.ts'
 import type { Principal } from '../../core/security/principal.ts'
 import { hashOf } from '../../core/security/secrets.ts'
 import type { Producer } from '../../core/state/producers/producers.ts'
 import { subjectOwner } from '../../core/state/producers/subject-owner.ts'
 import type { Caller } from '../caller.ts'
-import type { HandlerContext } from '../context.ts'
+
+interface OwnerContext {
+  readonly authorizer: Authorizer
+  readonly broker: BrokerCore
+}
 
 /** Saves a hash for each batch. */
 const subjectOwners = new WeakMap<Principal, string>()
@@ -53,7 +58,7 @@ function encode(id: string): string {
 
 /** The qualified id if the principal shares it with others, otherwise undefined. */
 export function sharedTransactionalId(
-  { authorizer }: HandlerContext,
+  { authorizer }: OwnerContext,
   { mechanism }: Principal,
   id: string,
 ): string | undefined {
@@ -67,7 +72,7 @@ export function sharedTransactionalId(
  * @throws AUTHORIZATION_FAILED
  */
 export async function idsToInitialize(
-  context: HandlerContext,
+  context: OwnerContext,
   { access, principal }: Caller,
   id: string,
   own: string,

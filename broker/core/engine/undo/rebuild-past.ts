@@ -1,6 +1,6 @@
 // Rebuilds the state that the brokers had at a past moment, in a store of its own (docs/internals/design/history.md).
-// It loads the newest base before that moment, and replays the entries in between. It skips an unreadable entry only for
-// a caller that can verify the result.
+// It loads the newest base before that moment, and replays the entries in between. It skips an unreadable entry only
+// for a caller that can verify the result.
 
 import { CachePool } from '../../../../loglets/cache/cache-pool.ts'
 import { isPromotionGap, resumePosition } from '../../../../loglets/chain.ts'

@@ -323,7 +323,7 @@ export class TopicRegistry {
     }
   }
 
-  /** Like {@link append}, for batches that were dead. They took effect at `lsn`, and the partition then ends at `to`. */
+  /** Like {@link append}, for dead batches. They take effect at `lsn`, and the partition then ends at `to`. */
   appendRevived(partition: PartitionState, entries: IndexEntries, to: number, lsn: number): void {
     for (const entry of entries.entries()) this.append(partition, { ...entry, effectLsn: lsn })
     this.skipTo(partition, to)

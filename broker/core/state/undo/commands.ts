@@ -127,7 +127,7 @@ export type IndexedRange = readonly [
   rows: readonly IndexRow[],
 ]
 
-/** A topic that was created under a deleted one's name, and whose records a restore has appended to the restored one. */
+/** A topic that took a deleted one's name, and whose records a restore has appended to the restored one. */
 export interface ReplacedTopic {
   readonly topicId: number
   /** The hidden topic that takes its name. */

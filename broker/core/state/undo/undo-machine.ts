@@ -127,7 +127,7 @@ export class UndoMachine {
     const [topic] = affected
     if (kind !== 'deleteTopic' || topic === undefined) return { ...shared, digest: '' }
     const ends = topic.partitions.map(({ next }) => next)
-    // The digest does not cover the rows of jobs and streams.
+    // The digest does not cover the rows that applications keep for a topic.
     const isCovered = ['topic', 'table'].includes(topicKind(topic))
     return {
       ends: ends.length <= listedEndsMax ? ends : ends.reduce((a, b) => Math.max(a, b)),

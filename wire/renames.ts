@@ -1,18 +1,14 @@
 // What a restore under another name must check and rename: the workers' group of a job queue is named after it.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
-import { checkStreamName, isStreamTopic, streamNameOf } from '../../../wire/streams.ts'
-import { checkNewTopicName } from '../../../wire/topic-name.ts'
-import type { ChunkType } from './format.ts'
-import {
-  groupConfigRow,
-  packPage,
-  parseGroupConfigs,
-  parseShareGroups,
-  shareGroupRow,
-  type TopicRow,
-} from './rows.ts'
+import { LogloomError } from './errors.ts'
+import { failedTopicName, jobsConfigKey, workersGroupName } from './jobs.ts'
+import { checkStreamName, isStreamTopic, streamNameOf } from './streams.ts'
+import { checkNewTopicName } from './topic-name.ts'
+
+interface TopicRow {
+  readonly topic: string
+  readonly config: Readonly<Record<string, string>>
+}
 
 /** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */
 export function checkTarget(source: string, target: string): void {
@@ -37,25 +33,6 @@ export function renamedGroups(
       groups.set(workersGroupName(topic), workersGroupName(target))
   }
   return groups
-}
-
-/** Applies the result of {@link renamedGroups} to a page of any type. */
-export function renameGroups(
-  type: ChunkType,
-  page: Uint8Array,
-  names: ReadonlyMap<string, string>,
-): Uint8Array {
-  if (names.size === 0) return page
-  const rename = (group: string): string => names.get(group) ?? group
-  if (type === 'shares') {
-    return packPage(
-      parseShareGroups(page).map(row => shareGroupRow({ ...row, group: rename(row.group) })),
-    )
-  }
-  if (type !== 'groupConfigs') return page
-  return packPage(
-    parseGroupConfigs(page).map(([group, config]) => groupConfigRow([rename(group), config])),
-  )
 }
 
 /** The job queue whose failed jobs the topic holds, if any. */
