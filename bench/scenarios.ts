@@ -17,6 +17,7 @@ import { historyWindow } from './scale/history-window.ts'
 import { logLength } from './scale/log-length.ts'
 import { retainedBatches } from './scale/retained-batches.ts'
 import { topics } from './scale/topics.ts'
+import { undo } from './scale/undo.ts'
 import type { Scenario } from './scenario.ts'
 import { sdk } from './sdk/scenario.ts'
 import { storage } from './storage/scenario.ts'
@@ -46,6 +47,7 @@ export const scenarios: readonly Scenario[] = [
   logLength,
   retainedBatches,
   historyWindow,
+  undo,
   compaction,
   storage,
   mirrorCost,
