@@ -54,6 +54,13 @@ export type {
   SharePartitionDescription,
 } from '../wire/responses/groups.ts'
 export type {
+  HistoryDescription,
+  HistoryEventKind,
+  HistoryWindow,
+  ListedEvent,
+  RestoreSelection,
+} from '../wire/responses/history.ts'
+export type {
   DiskCondition,
   LinkState,
   LinkStatus,
@@ -75,6 +82,13 @@ export type {
   SegmentMove,
   SwitchCheck,
 } from '../wire/responses/log.ts'
+export type {
+  RestoreDescription,
+  RestoredGroup,
+  RestoredTopic,
+  RestoreOutcome,
+  RestoreProgress,
+} from '../wire/responses/restores.ts'
 export type {
   AclBinding,
   ClientQuota,
@@ -104,6 +118,7 @@ export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-options.ts'
 export type { DeadLetterOptions, ReplayOptions, ReplayResult } from './admin/dead-letter-admin.ts'
 export type { ResetOffsetsOptions } from './admin/group-admin.ts'
+export type { RestoreOptions } from './admin/restores.ts'
 export type { SearchOptions } from './admin/search-records.ts'
 export type {
   AclFilter,

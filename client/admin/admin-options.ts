@@ -45,6 +45,10 @@ export const adminOptions = {
     },
     selectors: ['id', 'offset'],
   },
+  describeHistory: {
+    names: { topic: true, group: true, limit: true },
+    selectors: ['topic', 'group'],
+  },
   switchLog: { names: { expectedIndex: true }, selectors: ['expectedIndex'] },
   describeLoad: { names: { since: true } },
   mirrorLog: { names: { acks: true } },

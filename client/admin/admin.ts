@@ -31,6 +31,7 @@ import type {
   OffsetReset,
   ShareGroupDescription,
 } from '../../wire/responses/groups.ts'
+import type { HistoryDescription } from '../../wire/responses/history.ts'
 import type {
   ClusterNodeStatus,
   DrainStatus,
@@ -45,6 +46,7 @@ import type {
   SegmentMove,
   SwitchCheck,
 } from '../../wire/responses/log.ts'
+import type { RestoreDescription } from '../../wire/responses/restores.ts'
 import type {
   AclBinding,
   ClientQuota,
@@ -96,6 +98,7 @@ import {
   resetOffsets,
 } from './group-admin.ts'
 import { listJobs } from './job-admin.ts'
+import { type RestoreOptions, restore } from './restores.ts'
 import { type SearchOptions, searchRecords } from './search-records.ts'
 import {
   type AclFilter,
@@ -321,6 +324,47 @@ export class Admin {
    */
   async replayDeadLetters(topic: TopicOrName, options: ReplayOptions = {}): Promise<ReplayResult> {
     return replayDeadLetters(this.#sender, unwrapTopic(topic), options)
+  }
+
+  /**
+   * Returns the history window, and the latest `limit` destructive changes (default 50), newest first. `topic` and
+   * `group` select the changes of one topic or group.
+   */
+  async describeHistory(
+    options: AdminOptions & {
+      readonly topic?: TopicOrName
+      readonly group?: string
+      readonly limit?: number | undefined
+    } = {},
+  ): Promise<HistoryDescription> {
+    const common = commonOptions('describeHistory', options)
+    const { topic, group, limit } = options
+    const fields = withoutUndefined({ topic: unwrapTopic(topic), group, limit })
+    return this.#sender.query('describeHistory', fields, common)
+  }
+
+  /**
+   * Undoes a mistake, or restores topics and groups as of a past moment, and waits until that is done. The broker runs
+   * the restore, so it continues after a restart, a failover or an abort. A repeated call follows the same restore.
+   * @throws HISTORY_UNAVAILABLE, TOPIC_EXISTS, STORAGE_FULL, GROUP_NOT_EMPTY; CONFLICT if it was cancelled, or if a
+   * group has other offsets and `replaceOffsets` is not set
+   */
+  restore(options: RestoreOptions): Promise<RestoreDescription> {
+    return restore(this.#sender, this.#connection, options)
+  }
+
+  /** Lists the restores that are running or have ended in the last hour, newest first. Dry runs are left out. */
+  listRestores(options: AdminOptions = {}): Promise<readonly RestoreDescription[]> {
+    return this.#sender.list('listRestores', 'restores', {}, options)
+  }
+
+  /**
+   * Stops a restore, and drops what it has not made visible yet.
+   * @returns the restore, whose `outcome` is `cancelled` unless it had already ended
+   * @throws INVALID_REQUEST for an unknown id
+   */
+  cancelRestore(id: number, options: AdminOptions = {}): Promise<RestoreDescription> {
+    return this.#sender.list('cancelRestore', 'restore', { restoreId: id }, options)
   }
 
   /** Returns the shared log's chain of segments, with its tail and trim point. */

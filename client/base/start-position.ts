@@ -28,7 +28,8 @@ export function toWirePosition(field: string, given: unknown): unknown {
   return isDate(timestamp) ? { timestamp: timeOf(field, timestamp) } : given
 }
 
-function timeOf(field: string, date: Date): number {
+/** @throws INVALID_REQUEST for an invalid date */
+export function timeOf(field: string, date: Date): number {
   const ms = date.getTime()
   if (!Number.isNaN(ms)) return ms
   throw invalidRequest(`${field}: the date is invalid`, { field })

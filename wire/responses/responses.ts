@@ -25,6 +25,7 @@ import type {
   RejectedRange,
   ShareGroupDescription,
 } from './groups.ts'
+import type { HistoryDescription } from './history.ts'
 import type {
   ClusterNodeStatus,
   DrainStatus,
@@ -62,9 +63,6 @@ import type {
 } from './topics.ts'
 
 export interface Responses {
-  startRestore: { restore: RestoreDescription }
-  listRestores: { restores: readonly RestoreDescription[] }
-  cancelRestore: { restore: RestoreDescription }
   produce: Appended & { offset: Offset; duplicate?: true }
   publish: Appended & { offsets: readonly PartitionOffset[] }
   /** A replayed record has a position only if this broker process wrote it. */
@@ -147,6 +145,10 @@ export interface Responses {
   closeConnection: { closed: boolean }
   listTransactions: { total: number; transactions: readonly TransactionDescription[] }
   abortTransaction: { aborted: boolean }
+  describeHistory: HistoryDescription
+  startRestore: { restore: RestoreDescription }
+  listRestores: { restores: readonly RestoreDescription[] }
+  cancelRestore: { restore: RestoreDescription }
 
   createToken: Omit<TokenListing, 'expiresAt'> & { expiresAt?: number }
   listTokens: { tokens: readonly TokenListing[]; more: boolean }

@@ -28,14 +28,12 @@ export interface UndoNotice {
   readonly text: string
 }
 
-type PreviewResponses = Responses & { describeHistory: HistoryDescription }
-
-export async function query<Op extends keyof PreviewResponses>(
+export async function query<Op extends keyof Responses>(
   source: PreviewSource,
   op: Op,
   fields: Frame = {},
-): Promise<PreviewResponses[Op]> {
-  return (await source.call(op, fields, { failFast: true })) as unknown as PreviewResponses[Op]
+): Promise<Responses[Op]> {
+  return (await source.call(op, fields, { failFast: true })) as unknown as Responses[Op]
 }
 
 /** Undefined if the caller lacks the permission. */
