@@ -382,7 +382,10 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       refused: 'SNAPSHOT_EXPIRED',
     },
   ],
-  restoreOffsets: [{ fields: () => ({ group: 'restored', offsets: [] }) }],
+  // A restore loads the past state in the same way.
+  startRestore: [{ fields: () => ({ asOf: { event: 1e9 } }), refused: 'HISTORY_UNAVAILABLE' }],
+  listRestores: plain,
+  cancelRestore: [{ fields: () => ({ restoreId: 1e9 }), refused: 'INVALID_REQUEST' }],
   describeHistory: [{ fields: () => ({ limit: 1000 }) }],
   setHistory: [
     {

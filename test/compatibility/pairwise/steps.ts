@@ -3,7 +3,6 @@
 import { join } from 'node:path'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
-import { restorePast } from '../../../broker/cli/undo/restore-past.ts'
 import { pausedConfigKey } from '../../../wire/jobs.ts'
 import { FakeTieredStorage } from '../../support/broker/core/maintenance/tiering/tiered-storage.ts'
 import { connected } from '../../support/broker/core/snapshot/dump.ts'
@@ -94,20 +93,12 @@ const restore: Step = {
 const undoneDeletion: Step = {
   name: 'a deletion that is undone',
   startsNewLog: true,
-  async run({ client, running }, topics) {
+  async run({ client }, topics) {
     const position = await client.snapshot()
     const names = topics.map(({ topic }) => topic)
     for (const topic of names) await client.admin().deleteTopic(topic)
-    const options = {
-      asOf: { position },
-      topics: names,
-      groups: [],
-      rename: {},
-      replaceOffsets: false,
-      dryRun: false,
-    }
-    const restored = await connected(running.url, to => restorePast(to, options))
-    for (const { topic, paused } of restored.topics)
+    const restored = await client.admin().restore({ asOf: position, topics: names })
+    for (const { topic, paused } of restored.topics ?? [])
       if (paused) await client.admin().alterTopic(topic, { [pausedConfigKey]: 'false' })
     for (const model of topics) model.restore()
   },

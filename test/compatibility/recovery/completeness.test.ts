@@ -28,7 +28,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
     'Admin.switchLog.checkSwitch.sealLog.moveSegment.drainLogDir.trimLog.verifyLog.confirmTime',
     'Admin.mirrorLog.pauseMirror.resumeMirror.removeMirror.handOverToMirror.forgetMirrors.retirePrefix',
     'Admin.describeCluster.addNode.removeNode.drainNode.describeDrain.cancelDrain',
-    'Admin.closeConnection.abortTransaction',
+    'Admin.closeConnection.abortTransaction.cancelRestore',
   ],
   'is called by the share consumer in kafka/': ['Admin.describeShareGroup'],
   'needs authentication or a schema registry, which these brokers lack': [

@@ -34,7 +34,7 @@ const recordIn = (topicId: number): PartitionBatch => ({
   header: readBatchHeader(batch),
 })
 const produce: Command = { type: 'produce', ...recordIn(1) }
-const trim: Command = { type: 'deleteRecords', topicId: 1, partition: 0, before: 1 }
+const trim = { type: 'deleteRecords', topicId: 1, partition: 0, before: 1 } satisfies Command
 
 function createTopic(config: Config = {}, partitions = 1, topic = 't'): Command {
   return { type: 'createTopic', topic, partitions, config, ifNotExists: false }
@@ -290,4 +290,16 @@ export const scenarios: Readonly<Record<ApplyFlag, (log: ScenarioLog) => void>> 
       ...restore(['t'], { 'logloom.copy.of': 'original' }),
       openWorkers,
     ),
+  recordsUndoDetails(log) {
+    const event = { kind: 'trimTopic' } as const
+    log.append(
+      createTopic(),
+      produce,
+      produce,
+      produce,
+      { ...trim, event },
+      { ...trim, before: 2, event },
+      { type: 'deleteTopic', topicId: 1, event: { kind: 'deleteTopic' } },
+    )
+  },
 }

@@ -5,8 +5,6 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { restorePast } from '../../../broker/cli/undo/restore-past.ts'
-import { connected } from '../../support/broker/core/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../support/broker/core/snapshot/fixture.ts'
 import { afterDowntime } from './fixture-clock.ts'
 
@@ -26,11 +24,8 @@ it.each(['with', 'without'])('a history opens %s the state store', async store =
   expect(broker.topicByName('restored')?.restore?.past).toMatchObject({ end: 2 })
   // The checkpoint of the trim would do as a base too.
   rmSync(join(data, 'state/checkpoints'), { recursive: true })
-  const flags = { groups: [], rename: {}, replaceOffsets: false, dryRun: false }
-  await connected(url, connection =>
-    restorePast(connection, { ...flags, topics: ['orders'], asOf: { event: 3 } }),
-  )
   const client = await scene.clientOf(url)
+  await client.admin().restore({ before: 3 })
   const values: unknown[] = []
   for await (const { value } of client.read('orders', {
     from: 'beginning',

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { resetFields } from '../../../client/admin/group-admin.ts'
+import { restoreOptions } from '../../../client/admin/restores.ts'
 import { newScopedTokenFields, newTokenFields } from '../../../client/admin/security-admin.ts'
 import { newTopicFields } from '../../../client/admin/topic-admin.ts'
 import { cloudEventOptions } from '../../../client/cloud-event.ts'
@@ -148,6 +149,7 @@ describe('options in docs/reference/sdk.md', () => {
     newTokenFields,
     newScopedTokenFields,
     resetFields,
+    restoreOptions,
     cloudEventOptions,
   ]
   const small = new Map(

@@ -1,10 +1,8 @@
 // The protocol's response types, with the fields that the SDK's types leave open or lack.
 
-import type { PastGroup } from '../../../broker/core/snapshot/past-snapshot.ts'
 import type { WireError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { JobDescription, JobEntry } from '../../../wire/jobs.ts'
-import type { HistoryDescription } from '../../../wire/responses/history.ts'
 import type { Responses } from '../../../wire/responses/responses.ts'
 
 export interface TopicPartition {
@@ -53,11 +51,9 @@ interface Refined {
   openPastSnapshot: Refined['openSnapshot'] & {
     index: number
     time: number
-    groups: PastGroup[]
     progress?: Frame
   }
   readPastBatches: Refined['fetchMany']
-  describeHistory: HistoryDescription
   readSnapshot: { kind: string; page: Uint8Array }
   describeRestore: {
     topics: {

@@ -100,11 +100,14 @@ export class Restorer {
     const moment = cluster.rng.pick(this.states.entries.slice(-100))
     const line = moment.state.offsets.find(each => each.startsWith(`${group} `))
     if (line === undefined) return
-    const selection = { asOf: { position: moment.position }, topics: [], groups: [group] }
-    const past = await this.open(selection, moment)
-    if (past === undefined) return
+    const asOf = { position: moment.position }
+    if ((await this.open({ asOf }, moment)) === undefined) return
     const restored = { group: `restored-${this.pasts.length}` }
-    await client.write('restoreOffsets', { ...restored, offsets: past.opened.groups[0]?.offsets })
+    await client.write('startRestore', {
+      asOf,
+      groups: [group],
+      rename: { [group]: restored.group },
+    })
     checkFields('the restored offsets', await client.read('fetchOffsets', restored), {
       offsets: [{ ...plain, offset: Number(line.split(' ').at(-1)) }],
     })

@@ -295,6 +295,23 @@ describe('the audit log', () => {
     for (const line of lines('createToken')) expect(line['subject']).not.toContain('hash')
   })
 
+  it('has the selection of a restore, and the id of a cancelled one', async () => {
+    const selection = { asOf: { event: 2 ** 40 }, topics: ['a'], rename: { a: 'b' }, dryRun: true }
+    await admin.errorOf('startRestore', selection)
+    await admin.errorOf('cancelRestore', { restoreId: 7 })
+    await admin.call('listRestores', {})
+    expect(
+      lines('Restore').map(({ op, subject, outcome }) => [
+        op,
+        JSON.parse(subject as string),
+        outcome,
+      ]),
+    ).toEqual([
+      ['startRestore', selection, 'HISTORY_UNAVAILABLE'],
+      ['cancelRestore', { restoreId: 7 }, 'INVALID_REQUEST'],
+    ])
+  })
+
   it.each(['retryJobs', 'discardJobs'])('has the selection of %s', async op => {
     await admin.call('openJobs', { topic: 'mails', worker: true })
     const selections = [{ jobId: 'a' }, { from: 1, to: 3 }, { all: true }]

@@ -1,64 +1,23 @@
 // Restores of the past into a running broker: what comes back, and what a restore refuses to do.
 
-import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it } from 'vitest'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
-import { type PastRestoreOptions, restorePast } from '../../../../broker/cli/undo/restore-past.ts'
 import { retained } from '../../../../broker/core/state/topics/retained-batches.ts'
 import type { PartitionState, TopicState } from '../../../../broker/core/state/topics/topics.ts'
 import type { StartBrokerOptions } from '../../../../broker/index.ts'
-import type { Connection } from '../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { str, uint } from '../../../../wire/frames/fields.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import type { HistoryDescription } from '../../../../wire/responses/history.ts'
 import { dump } from '../../../support/broker/core/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
+import { setUpUndo } from '../../../support/broker/service/undo/undo-scene.ts'
 import { metric } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
 
 const scene = useSnapshotFixture()
-const nothing = { topics: [], groups: [], rename: {}, replaceOffsets: false, dryRun: false }
-const eager = { reclaimBytesMin: 1024, retentionCheckIntervalMs: 50, historyMs: 0 }
-
-async function setUp(options: StartBrokerOptions = {}) {
-  const running = await scene.broker({ data: join(scene.directory, 'data'), ...eager, ...options })
-  const client = await scene.clientOf(running.url)
-  const connection = await openConnection(running.url, {})
-  scene.open.push(connection)
-  const admin = client.admin()
-  const history = async () =>
-    (await connection.call('describeHistory')) as unknown as HistoryDescription
-  const lastEvent = async () => ({ event: (await history()).events[0]?.id ?? 0 })
-  const fill = async (topic: string, count: number, config = {}): Promise<void> => {
-    await admin.createTopic(topic, { partitions: 4, config, ifNotExists: true })
-    const producer = client.producer()
-    await Promise.all(
-      Array.from({ length: count }, (_, i) =>
-        producer.send(topic, { key: `k${i}`, value: `${i}`.padEnd(100) }),
-      ),
-    )
-  }
-  const restore = (o: Partial<PastRestoreOptions> & Pick<PastRestoreOptions, 'asOf'>) =>
-    restorePast(connection, { ...nothing, ...o })
-  const recordsOf = async (name: string) =>
-    (await admin.listTopics()).find(({ topic }) => topic === name)?.records
-  const trimPoint = () => running.broker.describeLog().trim
-  return {
-    running,
-    client,
-    connection,
-    admin,
-    history,
-    lastEvent,
-    fill,
-    restore,
-    recordsOf,
-    trimPoint,
-  }
-}
+const setUp = (options: StartBrokerOptions = {}) => setUpUndo(scene, options)
 
 describe('a deleted topic', () => {
   it('comes back with its records, settings and offsets, once', async () => {
@@ -70,7 +29,7 @@ describe('a deleted topic', () => {
     const before = await dump(connection)
     await admin.deleteTopic('orders')
     await until(async () => (await metric(running, 'logloom_history_bytes{place="log"}')) > 1e6)
-    const request = { topics: ['orders'], asOf: await lastEvent() }
+    const request = { topics: ['orders'], before: await lastEvent() }
     expect(await restore({ ...request, dryRun: true })).toMatchObject({
       outcome: 'dry run',
       topics: [{ records: 12_000 }],
@@ -95,30 +54,23 @@ describe('a deleted topic', () => {
       [change, change, deletion].map(each => running.broker.propose(each)),
     )
     expect(decisions[1]).toMatchObject({ lsn: decisions[2]?.ok && decisions[2].lsn })
-    await restore({ topics: ['orders'], asOf: await lastEvent() })
+    await restore({ topics: ['orders'], before: await lastEvent() })
     expect(await recordsOf('orders')).toBe(1)
     expect(await connection.call('describeTopic', { topic: 'orders' })).toMatchObject({
       config: change.config,
     })
   })
 
-  it('is kept beside the one that a producer has created again', async () => {
+  it('can be restored as a copy beside the one that a producer has created again', async () => {
     const { admin, fill, history, lastEvent, restore, recordsOf } = await setUp({
       historyMs: 3_600_000,
     })
     await fill('orders', 20)
     await admin.deleteTopic('orders')
     await fill('orders', 3)
-    const request = { topics: ['orders'], asOf: await lastEvent() }
-    await expect(restore(request)).rejects.toMatchObject({
-      code: 'TOPIC_EXISTS',
-      hint: expect.stringContaining('--rename orders='),
-    })
-    expect((await history()).events[0]?.undo).toEqual([
-      'logloom restore --topic orders --before 1 --rename orders=orders-before-1',
-    ])
-    await restore({ ...request, rename: { orders: 'old' } })
+    await restore({ before: await lastEvent(), rename: { orders: 'old' } })
     expect([await recordsOf('orders'), await recordsOf('old')]).toEqual([3, 20])
+    expect((await history()).events[0]?.undo).toEqual(['logloom restore --topic orders --before 1'])
   })
 
   it('is an error without a window, once the log is trimmed', async () => {
@@ -126,7 +78,7 @@ describe('a deleted topic', () => {
     await fill('orders', 2000)
     await admin.deleteTopic('orders')
     await until(() => trimPoint() > 0)
-    await expect(restore({ topics: ['orders'], asOf: await lastEvent() })).rejects.toMatchObject({
+    await expect(restore({ topics: ['orders'], before: await lastEvent() })).rejects.toMatchObject({
       code: 'HISTORY_UNAVAILABLE',
     })
     expect(await admin.listTopics()).toEqual([])
@@ -159,7 +111,7 @@ describe('restored data does not expire at once', () => {
     const writtenAt = running.broker.now
     await admin.deleteTopic('orders')
     await until(() => running.broker.now > writtenAt + 1)
-    await restore({ topics: ['orders'], asOf: await lastEvent() })
+    await restore({ topics: ['orders'], before: await lastEvent() })
     const { topics } = running.broker['engine'].machine
     const topic = topics.byName.get('orders') as TopicState
     const startAfter = (ms: number): number => {
@@ -174,26 +126,19 @@ describe('restored data does not expire at once', () => {
   })
 
   it('in a table, whose rows have the TTL that they had left', async () => {
-    const { running, client, connection } = await setUp({ historyMs: 3_600_000 })
+    const { running, client, connection, restore } = await setUp({ historyMs: 3_600_000 })
     await connection.call('createTable', { table: 'sessions' })
     const table = client.table('sessions')
-    await table.put('a', 'alive', { ttlMs: 100 })
-    const [put] = running.broker.entriesFrom(
-      running.broker.topicByName('sessions')?.partitions[0] as PartitionState,
-      0,
-    )
-    const asOf = { position: (put?.effectLsn ?? 0) + 1 }
-    await until(async () => (await table.get('a')) === undefined)
-    // As if that moment had been an hour ago, so that the test need not be faster than the TTL.
-    const call: Connection['call'] = (op, fields = {}, options) => {
-      const earlier = op === 'finishRestore' && { asOfTime: Number(fields['asOfTime']) - 3_600_000 }
-      return connection.call(op, { ...fields, ...earlier }, options)
-    }
-    const options = { ...nothing, topics: ['sessions'], asOf, rename: { sessions: 'old' } }
-    await restorePast({ call } as Connection, options)
+    await table.put('a', 'alive', { ttlMs: 3_600_000 })
+    const expiresAt = Number((await table.get('a'))?.expiresAt)
+    const asOf = running.broker.applied
+    await table.put('b', 'later')
+    const pausedFrom = running.broker.now
+    await until(() => running.broker.now > pausedFrom + 20)
+    await restore({ topics: ['sessions'], asOf, rename: { sessions: 'old' } })
     const row = await client.table('old').get('a')
     expect(row?.value).toBe('alive')
-    expect(Number(row?.expiresAt) - running.broker.now).toBeGreaterThan(3_500_000)
+    expect(Number(row?.expiresAt)).toBeGreaterThanOrEqual(expiresAt + 20)
   })
 })
 
@@ -205,10 +150,10 @@ it('a cleared queue comes back paused, with its waiting and scheduled jobs', asy
   await mail.clear()
   const result = await restore({
     topics: ['mail'],
-    asOf: await lastEvent(),
+    before: await lastEvent(),
     rename: { mail: 'old' },
   })
-  expect(result.topics[0]).toMatchObject({ topic: 'old', kind: 'queue', paused: true })
+  expect(result.topics?.[0]).toMatchObject({ topic: 'old', kind: 'queue', paused: true })
   expect(await client.jobs('old').counts()).toMatchObject({
     waiting: 1,
     scheduled: 1,
@@ -226,7 +171,7 @@ describe('a group', () => {
       ((await connection.call('fetchOffsets', { group }))['offsets'] as Frame[])
         .map(row => `${str(row, 'topic')}@${uint(row, 'offset')}`)
         .sort()
-    const now = () => ({ position: running.broker.applied })
+    const now = () => running.broker.applied
     return { ...scope, offsetsOf, now }
   }
   const times = (count: number, text: string) => Array<string>(count).fill(text)
@@ -234,7 +179,7 @@ describe('a group', () => {
   it('gets its offsets back only if it may replace the others, or under another name', async () => {
     const { admin, history, lastEvent, offsetsOf, restore } = await setUpGroup()
     await admin.resetOffsets('billing', { to: 'end' })
-    const request = { groups: ['billing'], asOf: await lastEvent() }
+    const request = { groups: ['billing'], before: await lastEvent() }
     await expect(restore(request)).rejects.toMatchObject({ code: 'CONFLICT' })
     await restore({ ...request, rename: { billing: 'audit' } })
     expect(await offsetsOf('audit')).toEqual(times(4, 'orders@2'))
@@ -286,7 +231,7 @@ describe('a group', () => {
     const send = (...values: string[]) =>
       client.producer().sendBatch(values.map(value => ({ topic: 'orders', value })))
     await send('a')
-    const asOf = { position: running.broker.applied }
+    const asOf = running.broker.applied
     await send('b', 'c')
     const kafka = new Kafka({ brokers: [new URL(running.url).host], logLevel: logLevel.NOTHING })
     const consumer = kafka.consumer({

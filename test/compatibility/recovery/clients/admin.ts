@@ -67,6 +67,8 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
         admin.describeLoad(),
         admin.adviseLog(),
       ]),
+    'Admin.describeHistory.listRestores': admin =>
+      Promise.all([admin.describeHistory({ limit: 1 }), admin.listRestores()]),
     'Admin.listConnections.listTransactions.listScramCredentials': admin =>
       Promise.all([
         admin.listConnections({ limit: 1 }),

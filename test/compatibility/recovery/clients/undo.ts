@@ -2,13 +2,18 @@
 // after it. The first restore is also in flight during the event.
 
 import assert from 'node:assert/strict'
-import { restorePast } from '../../../../broker/cli/undo/restore-past.ts'
+import { Admin } from '../../../../client/admin/admin.ts'
 import type { Connection } from '../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { checkError, createTopic, readTopic, settle } from '../oracle/checks.ts'
 import type { ClientContext, RecoveryClient, RunningClient } from '../types.ts'
 
-export const undoClient: RecoveryClient = { name: 'undo', kind: 'SDK', start }
+export const undoClient: RecoveryClient = {
+  name: 'undo',
+  kind: 'SDK',
+  covers: ['Admin.restore'],
+  start,
+}
 
 async function start(context: ClientContext): Promise<RunningClient> {
   const { event, inspector, name } = context
@@ -75,12 +80,6 @@ async function start(context: ClientContext): Promise<RunningClient> {
 }
 
 function restore(connection: Connection, topic: string, time: number): Promise<unknown> {
-  return restorePast(connection, {
-    asOf: { time },
-    topics: [topic],
-    groups: [],
-    rename: { [topic]: `${topic}.restored` },
-    replaceOffsets: false,
-    dryRun: false,
-  })
+  const rename = { [topic]: `${topic}.restored` }
+  return new Admin(connection).restore({ asOf: new Date(time), topics: [topic], rename })
 }

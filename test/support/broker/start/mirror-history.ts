@@ -1,8 +1,5 @@
 // A broker in this process whose log has no history window, and whose mirror has one.
 
-import { withConnection } from '../../../../broker/cli/base/broker-client.ts'
-import { restorePast } from '../../../../broker/cli/undo/restore-past.ts'
-import type { AsOf } from '../../../../broker/core/config/as-of.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../../broker/index.ts'
 import type { HistoryWindow } from '../../../../wire/responses/history.ts'
 import { until } from '../../until.ts'
@@ -49,9 +46,12 @@ export async function deleteAndTrim(running: RunningBroker): Promise<{ readonly 
 }
 
 /** Restores the topic `t`. */
-export async function restoreTopic({ url }: RunningBroker, asOf: AsOf): Promise<void> {
-  const options = { topics: ['t'], groups: [], rename: {}, replaceOffsets: false, dryRun: false }
-  await withConnection(url, connection => restorePast(connection, { asOf, ...options }))
+export async function restoreTopic(
+  running: RunningBroker,
+  asOf: { readonly event: number } | { readonly position: number },
+): Promise<void> {
+  const moment = 'event' in asOf ? { before: asOf.event } : { asOf: asOf.position }
+  await withClient(running, client => client.admin().restore({ topics: ['t'], ...moment }))
 }
 
 export function shortenings({ broker }: RunningBroker): readonly string[] {

@@ -7,6 +7,7 @@ import { clusterProvocations } from './cluster-provocations.ts'
 import { logProvocations } from './log-provocations.ts'
 import { mirrorProvocations } from './mirror-provocations.ts'
 import type { Provocation } from './provocation.ts'
+import { restoreProvocations } from './restore-provocations.ts'
 import { securityProvocations } from './security-provocations.ts'
 import { storageProvocations } from './storage-provocations.ts'
 
@@ -16,6 +17,7 @@ export const provocations: Readonly<Record<FindingCode, Provocation>> = {
   ...clusterProvocations,
   ...logProvocations,
   ...mirrorProvocations,
+  ...restoreProvocations,
   ...securityProvocations,
   ...storageProvocations,
 }
