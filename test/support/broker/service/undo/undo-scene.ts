@@ -3,7 +3,12 @@
 import { join } from 'node:path'
 import type { StartBrokerOptions } from '../../../../../broker/index.ts'
 import { openConnection } from '../../../../../client/connection/open-connection.ts'
-import type { RestoreOptions } from '../../../../../client/index.ts'
+import type {
+  Admin,
+  Client,
+  RestoreDescription,
+  RestoreOptions,
+} from '../../../../../client/index.ts'
 import type { SnapshotFixture } from '../../core/snapshot/fixture.ts'
 
 const eager = { reclaimBytesMin: 1024, retentionCheckIntervalMs: 50, historyMs: 0 }
@@ -41,4 +46,25 @@ export async function setUpUndo(scene: SnapshotFixture, options: StartBrokerOpti
     recordsOf,
     trimPoint,
   }
+}
+
+/** Undoes the latest event in the way that the history lists. */
+export async function undoLatest(
+  admin: Admin,
+  options: Pick<RestoreOptions, 'dryRun'> = {},
+): Promise<RestoreDescription> {
+  const [event] = (await admin.describeHistory({ limit: 1 })).events
+  if (event?.restore === undefined) throw new Error(`no undo is listed: ${JSON.stringify(event)}`)
+  return admin.restore({ before: event.id, ...event.restore, ...options })
+}
+
+export function readRecords(client: Client, topic: string) {
+  return Array.fromAsync(
+    client.read(topic, { from: 'beginning', until: 'end', as: 'text', onTrimmed: 'skip' }),
+    ({ partition, offset, key, value }) => ({ partition, offset, key, value }),
+  )
+}
+
+export async function valuesOf(client: Client, topic: string): Promise<readonly unknown[]> {
+  return (await readRecords(client, topic)).map(({ value }) => value)
 }
