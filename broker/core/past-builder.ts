@@ -29,6 +29,8 @@ export interface PastSource extends Pick<RebuildOptions, 'log' | 'tail' | 'bases
 export interface ReplayOptions extends Pick<RebuildOptions, 'follower'> {
   /** Whether a state that was replayed without the unreadable entries is right. Without it, they are an error. */
   readonly verify?: ((machine: StateMachine) => boolean) | undefined
+  /** What `verify` checks, for the error. */
+  readonly subject?: string
 }
 
 /** In bytes of the log. */
@@ -72,7 +74,7 @@ export class PastBuilder {
   async replay(
     { isBehind, isMirror, ...source }: PastSource,
     target: PastTarget,
-    { follower, verify }: ReplayOptions = {},
+    { follower, verify, subject = 'the selection' }: ReplayOptions = {},
   ): Promise<PastState> {
     const { engine, store, signal } = this
     const { bases, tail } = source
@@ -95,7 +97,10 @@ export class PastBuilder {
     }
     const state = await rebuildPast(options, target)
     if (skipped.length > 0 && verify?.(state.machine) !== true)
-      throw unavailable(`the log is unreadable at position ${skipped[0]}, which this restore needs`)
+      throw unavailable(
+        `a part of ${subject} is lost: the log is corrupt at position ${skipped[0]}`,
+        `to get what was written before that, restore with --as-of ${skipped[0]} and --rename`,
+      )
     const isAtTail = 'position' in target && target.position === tail && target.index === 0
     const isComplete = follower?.isDone() ?? (state.moment.position < tail || isAtTail)
     if (!isBehind || isComplete) return state

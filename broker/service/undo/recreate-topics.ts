@@ -8,6 +8,7 @@ import type { PastState } from '../../core/engine/undo/rebuild-past.ts'
 import type { ReplayOptions } from '../../core/past-builder.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
+import { describeSubject } from '../../core/state/undo/operations.ts'
 import { digestGroup, digestTopics } from '../../core/state/undo/subject-digest.ts'
 import type { ServiceContext } from '../context.ts'
 import { BatchIndexer } from './batch-indexer.ts'
@@ -24,7 +25,10 @@ type Attempt = RestoreAttempt<ServiceContext>
 export function recreateTopics(attempt: Attempt, plan: RecreatePlan): Promise<RestoreResult> {
   const { context, operation } = attempt
   return attempt.withPast(async (builder, source) => {
-    const state = await builder.replay(source, operation.target, { verify: verifierOf(plan.event) })
+    const state = await builder.replay(source, operation.target, {
+      verify: verifierOf(plan.event),
+      subject: describeSubject(operation),
+    })
     await context.broker.undo.checks.refresh()
     const selection = selectPastTopics(context, operation, state, plan.undeleted)
     const indexer = new BatchIndexer(attempt, source)

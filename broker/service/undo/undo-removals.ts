@@ -11,6 +11,7 @@ import type { PastBuilder, PastSource } from '../../core/past-builder.ts'
 import { cleanupPolicy, numberOf } from '../../core/state/topics/topic-policy.ts'
 import { endOf, mergeConfig, type TopicState } from '../../core/state/topics/topics.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
+import { describeSubject } from '../../core/state/undo/operations.ts'
 import { digestTopics } from '../../core/state/undo/subject-digest.ts'
 import type { HandlerContext } from '../context.ts'
 import { checkTopicChange } from '../topic-hooks.ts'
@@ -126,6 +127,7 @@ async function prependRemoved(
   const { moment } = await builder.replay(source, attempt.operation.target, {
     follower: removed,
     verify: machine => digestTopics(machine, ids) === digest,
+    subject: describeSubject(attempt.operation),
   })
   const newer = topics.find(({ id }) => removed.missing.has(id))
   if (newer !== undefined) throw topicExists(newer.name, newer)

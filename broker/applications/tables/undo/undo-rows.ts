@@ -7,6 +7,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import type { RestoredTopic } from '../../../../wire/responses/restores.ts'
 import { compareKeys, tableLimits } from '../../../../wire/tables.ts'
 import type { TopicState } from '../../../core/state/topics/topics.ts'
+import { describeSubject } from '../../../core/state/undo/operations.ts'
 import { digestTopics } from '../../../core/state/undo/subject-digest.ts'
 import type { RestoreAttempt, RestoreResult } from '../../../service/undo/restore-attempt.ts'
 import type { InPlacePlan } from '../../../service/undo/restore-plan.ts'
@@ -42,6 +43,7 @@ export function undoRows(
     const { moment } = await builder.replay(source, attempt.operation.target, {
       follower: replaced,
       verify: machine => digestTopics(machine, ids) === digest,
+      subject: describeSubject(attempt.operation),
     })
     const scan = async (write?: RowWriter) => {
       const tallies: Tally[] = []
