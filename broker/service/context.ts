@@ -130,6 +130,8 @@ export interface Restorer {
   checkRestore?(restore: string): void
   /** Undoes the statement of the plan's event. */
   undoRows?(attempt: RestoreAttempt, plan: InPlacePlan): Promise<RestoreResult>
+  /** Called once a group has its past offsets and replay topics again. It must be idempotent. */
+  groupRestored?(attempt: RestoreAttempt, group: string): Promise<void>
 }
 
 /** What each handler has. One that needs more takes one of the contexts below. */

@@ -28,7 +28,7 @@ import {
   readPending,
 } from './pending.ts'
 import { type ReplayRequest, replayDeadLetters } from './replay.ts'
-import { returnReplays } from './return-replays.ts'
+import { returnReplays, withdrawLetters } from './return-replays.ts'
 import { deadLetterState, pageRowsMax } from './state/machine.ts'
 import { topicKeyBytes } from './state/replayed-ranges.ts'
 
@@ -77,6 +77,7 @@ export const deadLetters: Application = {
       },
       prepareGroupDeletion: group => returnReplays(context, group),
     },
+    groupRestored: withdrawLetters,
     tasks: [expiryTask(context)],
     restorePage: (_restore, page) => restorePage(context, page),
   }),

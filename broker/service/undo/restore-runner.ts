@@ -14,7 +14,7 @@ import type { RestoreOperation } from '../../core/state/undo/operations.ts'
 import type { ServiceContext } from '../context.ts'
 import { recreateTopics } from './recreate-topics.ts'
 import { RestoreAttempt, type RestoreResult } from './restore-attempt.ts'
-import { type InPlacePlan, planRestore, selectsEvent } from './restore-plan.ts'
+import { type InPlacePlan, planRestore, selectsEvent, targetName } from './restore-plan.ts'
 import { undoRemovals } from './undo-removals.ts'
 
 type Ending = Omit<OperationCommand & { readonly type: 'endRestore' }, 'type' | 'id'>
@@ -130,6 +130,9 @@ export class RestoreRunner {
     const { report } = result
     if (operation.isDryRun) return { outcome: 'dry run', report }
     const hasChanged = result.hasChanges || operation.report !== undefined
+    for (const group of hasChanged ? operation.groups : [])
+      for (const restorer of context.applications.restorers.values())
+        await restorer.groupRestored?.(attempt, targetName(operation, group))
     const undoes = selectsEvent(operation, event) && operation.rename.length === 0
     return {
       outcome: hasChanged ? 'restored' : 'already restored',
