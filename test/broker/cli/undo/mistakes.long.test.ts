@@ -9,7 +9,8 @@ import { type Client, connect } from '../../../../client/index.ts'
 import type { HistoryDescription } from '../../../../wire/responses/history.ts'
 import { run, start, startBroker } from '../../../support/broker/cli/cli-process.ts'
 import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
-import { temporaryDirectory } from '../../../support/test-directory.ts'
+import { holdRestore, untilHeld } from '../../../support/broker/service/undo/held-restore.ts'
+import { valuesOf } from '../../../support/broker/service/undo/undo-scene.ts'
 import { until } from '../../../support/until.ts'
 
 const eagerFlags = ['--reclaim-bytes-min=64KiB', '--retention-check-interval-ms=100']
@@ -46,7 +47,7 @@ function operate(url: string) {
     for (const args of await undoCommands()) output = await logloom([...args, '--format', 'json'])
     return (JSON.parse(output) as { topics: { topic: string }[] }).topics[0]?.topic ?? ''
   }
-  return { logloom, undo, undoCommands }
+  return { logloom, undo }
 }
 
 /** @returns a function that stops writing, and resolves with the number of acknowledged records */
@@ -83,7 +84,7 @@ describe.each(Object.entries(deployments))('on %s', (_, deploy) => {
 
     await logloom(['topic', 'alter', 'orders', '--config', 'retention.ms=7ms'])
     await until(async () => (await recordsOf('orders')) === 0)
-    expect(await recordsOf(await undo())).toBe(5000)
+    expect([await undo(), await recordsOf('orders')]).toEqual(['orders', 5000])
     expect((await client.admin().describeTopic('orders')).config).toEqual({})
 
     await logloom([
@@ -91,12 +92,8 @@ describe.each(Object.entries(deployments))('on %s', (_, deploy) => {
       'create table stock (sku int primary key, n int); insert into stock select i, i from range(500) t(i)',
     ])
     await logloom(['sql', 'update stock set n = 0'])
-    const sum = await logloom([
-      'sql',
-      `select sum(n)::int as n from ${await undo()}`,
-      '--format',
-      'json',
-    ])
+    expect(await undo()).toBe('stock')
+    const sum = await logloom(['sql', 'select sum(n)::int as n from stock', '--format', 'json'])
     expect(sum).toContain('124750')
 
     for (let i = 0; i < 20; i++) await client.jobs('mail').add(i)
@@ -108,29 +105,64 @@ describe.each(Object.entries(deployments))('on %s', (_, deploy) => {
   }, 180_000)
 })
 
-it('a restore resumes after kill -9 of the command and of the broker', async () => {
-  const first = await startBroker({ args: [...eagerFlags, '--history-ms=24h'] })
-  const { logloom, undoCommands } = operate(first.url)
-  const client = await connect(first.url)
-  onTestFinished(() => client.close())
-  await logloom(['produce', 'orders'], lines(300_000))
-  await logloom(['topic', 'delete', 'orders'])
-  const [command = []] = await undoCommands()
-  const args = [...command, '--temp-dir', temporaryDirectory(), '--format', 'json']
-  const killed = start([...args, '--url', first.url])
-  // The name is reserved from the first write on.
-  const isStarted = async (): Promise<boolean> =>
-    (await client.admin().listTopics()).length > 0 ||
-    (await logloom(['snapshot', 'unfinished'])).includes('MiB')
-  await until(isStarted, 120_000)
-  killed.child.kill('SIGKILL')
-  await first.stop('SIGKILL')
-  await startBroker({
-    data: first.data,
-    port: first.port,
-    args: [...eagerFlags, '--history-ms=24h'],
+describe('a restore that is halfway done', () => {
+  const args = [...eagerFlags, '--history-ms=24h']
+
+  async function setUp() {
+    const broker = await startBroker({ args })
+    const client = await connect(broker.url)
+    onTestFinished(() => client.close())
+    const { before, release } = await holdRestore(broker, client)
+    const restore = () => start(['restore', '--before', `${before}`, '--url', broker.url])
+    const command = restore()
+    const id = await untilHeld(client.admin())
+    return { ...operate(broker.url), broker, client, command, id, release, restore }
+  }
+
+  it('continues after Ctrl-C, and the same command follows it', async () => {
+    const { client, command, id, logloom, release, restore } = await setUp()
+    command.child.kill('SIGINT')
+    expect(await command.exited).toMatchObject({
+      code: 130,
+      stderr: expect.stringContaining(`\`logloom restore --cancel ${id}\` stops it`),
+    })
+    expect(await logloom(['restore', '--list'])).toMatch(/held +running +appending/)
+    expect(await logloom(['history'])).toContain(`restore ${id} is running`)
+    const again = restore()
+    await release()
+    expect(await again.exited).toMatchObject({ code: 0 })
+    expect(await client.admin().listRestores()).toContainEqual(
+      expect.objectContaining({ id, outcome: 'restored' }),
+    )
+    expect(await valuesOf(client, 'held')).toEqual(['old', 'new'])
   })
-  expect(JSON.parse(await logloom(args))).toMatchObject({ topics: [{ records: 300_000 }] })
-  expect(await client.admin().listTopics()).toMatchObject([{ topic: 'orders', records: 300_000 }])
-  expect(await logloom(['snapshot', 'unfinished', '--format', 'json'])).toContain('[]')
-}, 240_000)
+
+  it.each([
+    ['while the command waits', false],
+    ['and of the command', true],
+  ])('continues after kill -9 of the broker, %s', async (_, killsCommand) => {
+    const { broker, client, command, id, logloom, release } = await setUp()
+    if (killsCommand) command.child.kill('SIGKILL')
+    await broker.stop('SIGKILL')
+    await startBroker({ data: broker.data, port: broker.port, args })
+    await release()
+    await expect
+      .poll(() => client.admin().listRestores())
+      .toMatchObject([{ id, outcome: 'restored' }])
+    expect(await command.exited).toMatchObject({ code: killsCommand ? 'SIGKILL' : 0 })
+    expect(await valuesOf(client, 'held')).toEqual(['old', 'new'])
+    expect(await logloom(['snapshot', 'unfinished', '--format', 'json'])).toContain('[]')
+  })
+
+  it('is cancelled from another terminal, which fails the command', async () => {
+    const { client, command, id, logloom, release } = await setUp()
+    expect(await logloom(['restore', '--cancel', `${id}`])).toBe(`cancelled restore ${id}\n`)
+    expect(await command.exited).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(`restore ${id} was cancelled`),
+    })
+    await release()
+    expect(await valuesOf(client, 'held')).toEqual(['new'])
+    expect(await logloom(['snapshot', 'unfinished', '--format', 'json'])).toContain('[]')
+  })
+})

@@ -12,7 +12,7 @@ import { str, uint } from '../../../../wire/frames/fields.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { dump } from '../../../support/broker/core/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
-import { setUpUndo } from '../../../support/broker/service/undo/undo-scene.ts'
+import { readRecords, setUpUndo } from '../../../support/broker/service/undo/undo-scene.ts'
 import { metric } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
 
@@ -129,16 +129,23 @@ describe('restored data does not expire at once', () => {
     const { running, client, connection, restore } = await setUp({ historyMs: 3_600_000 })
     await connection.call('createTable', { table: 'sessions' })
     const table = client.table('sessions')
-    await table.put('a', 'alive', { ttlMs: 3_600_000 })
-    const expiresAt = Number((await table.get('a'))?.expiresAt)
-    const asOf = running.broker.applied
-    await table.put('b', 'later')
-    const pausedFrom = running.broker.now
-    await until(() => running.broker.now > pausedFrom + 20)
+    await table.put('a', 'alive', { ttlMs: 100 })
+    const [put] = running.broker.entriesFrom(
+      running.broker.topicByName('sessions')?.partitions[0] as PartitionState,
+      0,
+    )
+    const asOf = (put?.effectLsn ?? 0) + 1
+    await until(async () => (await table.get('a')) === undefined)
+    // As if that moment had been an hour ago, so that the test need not be faster than the TTL.
+    const propose = running.broker.propose.bind(running.broker)
+    running.broker.propose = (command, ...rest) =>
+      command.type === 'revealTopics'
+        ? propose({ ...command, asOfTime: command.asOfTime - 3_600_000 }, ...rest)
+        : propose(command, ...rest)
     await restore({ topics: ['sessions'], asOf, rename: { sessions: 'old' } })
     const row = await client.table('old').get('a')
     expect(row?.value).toBe('alive')
-    expect(Number(row?.expiresAt)).toBeGreaterThanOrEqual(expiresAt + 20)
+    expect(Number(row?.expiresAt) - running.broker.now).toBeGreaterThan(3_500_000)
   })
 })
 
@@ -206,8 +213,8 @@ describe('a group', () => {
     ])
   })
 
-  it('gets no offsets in another topic of the same name, or beyond a restored one', async () => {
-    const { admin, fill, now, offsetsOf, restore } = await setUpGroup()
+  it('misses no record of a topic that has come back shorter', async () => {
+    const { admin, client, fill, now, restore } = await setUpGroup()
     await fill('refunds', 0)
     const beforeRefunds = now()
     await fill('refunds', 80)
@@ -215,6 +222,22 @@ describe('a group', () => {
     const request = { groups: ['billing'], asOf: now(), rename: { billing: 'audit' } }
     await admin.deleteTopic('refunds')
     await restore({ topics: ['refunds'], asOf: beforeRefunds })
+    await fill('refunds', 80)
+    await restore(request)
+    const { offsets } = await admin.fetchOffsets('audit')
+    const firstNew = Math.min(...(await readRecords(client, 'refunds')).map(({ offset }) => offset))
+    expect(offsets.filter(({ topic }) => topic === 'refunds').map(({ offset }) => offset)).toEqual([
+      3, 3, 3, 3,
+    ])
+    expect(firstNew).toBeGreaterThan(3)
+  })
+
+  it('gets no offsets in another topic of the same name', async () => {
+    const { admin, fill, now, offsetsOf, restore } = await setUpGroup()
+    await fill('refunds', 80)
+    await admin.resetOffsets('billing', { topics: ['refunds'], to: 3 })
+    const request = { groups: ['billing'], asOf: now(), rename: { billing: 'audit' } }
+    await admin.deleteTopic('refunds')
     await fill('refunds', 80)
     expect((await restore(request)).groups).toMatchObject([{ partitions: 4, skipped: ['refunds'] }])
     expect(await offsetsOf('audit')).toEqual(times(4, 'orders@2'))

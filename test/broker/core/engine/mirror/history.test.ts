@@ -1,7 +1,8 @@
 // The mirror's history window, on a log that has none.
 
 import { beforeEach, expect, it } from 'vitest'
-import { readAll, send } from '../../../../support/broker/cluster/storage-brokers.ts'
+import { readAll, send, withClient } from '../../../../support/broker/cluster/storage-brokers.ts'
+import { undoLatest } from '../../../../support/broker/service/undo/undo-scene.ts'
 import {
   deleteAndTrim,
   historyEndOf,
@@ -41,6 +42,27 @@ it('keeps what the primary has trimmed for a restore, until the window is turned
   await setMirrorWindow(primary, 0)
   await until(() => !isInBucket(setup, 'deleted by mistake'))
   await expect(restoreTopic(primary, again)).rejects.toMatchObject({ code: 'HISTORY_UNAVAILABLE' })
+})
+
+it('undoes a trim in place, and a deletion of a topic that was created again', async () => {
+  const { primary } = await withMirrorWindow()
+  const { broker } = primary
+  await send(primary, 'a')
+  await send(primary, 'b')
+  await withClient(primary, client => client.admin().deleteRecords('t', 0, 2))
+  const { applied } = broker
+  await send(primary, 'c')
+  await until(async () => (await broker.trimLog(applied, false)) >= applied)
+  expect(await withClient(primary, client => undoLatest(client.admin()))).toMatchObject({
+    topics: [{ topic: 't', records: 2 }],
+  })
+  expect(await readAll(primary)).toEqual(['a', 'b', 'c'])
+
+  const asOf = await deleteAndTrim(primary)
+  await send(primary, 'd')
+  await restoreTopic(primary, asOf)
+  await primary.broker.changeMirror({ action: 'remove' })
+  expect(await readAll(primary)).toEqual(['a', 'b', 'c', 'd'])
 })
 
 it('does not mistake the end of a paused mirror for a later moment', async () => {

@@ -137,10 +137,10 @@ it('undoes four mistakes on a cluster from its mirror, which then serves the pas
     for (const command of undo)
       await logloom(cluster.urls[i % 3] as string, ...command.split(' ').slice(1))
   }
-  const [deletion, retention, update, clearing] = mistakes.map(({ id }) => id)
+  const [deletion, , , clearing] = mistakes.map(({ id }) => id)
   expect(await readAll(client, 'orders')).toEqual(stored.orders)
-  expect(await readAll(client, `logs-before-${retention}`)).toEqual(stored.logs)
-  expect(await sum(url, `users_before_${update}`)).toContain('666')
+  expect(await readAll(client, 'logs')).toEqual(stored.logs)
+  expect(await sum(url, 'users')).toContain('666')
   const queue = `emails-before-${clearing}`
   await logloom(url, 'job', 'resume', queue)
   const worked = new Set<number>()
