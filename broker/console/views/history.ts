@@ -1,25 +1,32 @@
-// The History view: how far back the log and its mirror can be restored, and the destructive changes with the commands
-// that undo them.
+// The History view: how far back the log and its mirror can be restored, the destructive changes with the buttons and
+// commands that undo them, and the restores.
 
 import type {
   HistoryDescription,
   HistoryWindow,
   ListedEvent,
 } from '../../../wire/responses/history.ts'
+import type { RestoreDescription } from '../../../wire/responses/restores.ts'
 import { formatChange } from '../../../wire/text/history.ts'
-import { query } from '../../../wire/text/previews/preview.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
 import { copyText } from '../clipboard.ts'
-import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
+import { actionsColumn, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { card, fill, h, heading, note, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime } from '../format.ts'
 import { toast } from '../submission.ts'
 import { clusterDenial, polled, showError, type View } from '../view.ts'
+import { restoresCard } from './restores.ts'
+import { undoButton } from './undo-dialog.ts'
 
 const eventsMax = 1000
 
+type Loaded = readonly [HistoryDescription, readonly RestoreDescription[]]
+
 export const historyView: View = context => {
+  const admin = context.client.admin()
+  const mayRestore = context.stats.may('alter')
   const windows = h('div')
+  const restores = h('div')
   const list = pagedTable<ListedEvent>(
     'Events',
     [
@@ -32,16 +39,23 @@ export const historyView: View = context => {
       numberColumn('Position', e => e.position, String),
       textColumn('Principal', e => e.principal),
       { title: 'Change', value: e => e.summary, cell: changeCell },
+      ...(mayRestore ? [actionsColumn<ListedEvent>(e => undoButton(context, e))] : []),
     ],
     'No events. Deletions, trims, resets and changes of settings are listed here.',
   )
-  const render = (history: HistoryDescription): void => {
+  const load = (): Promise<Loaded> =>
+    Promise.all([
+      admin.describeHistory({ limit: eventsMax }),
+      mayRestore ? admin.listRestores() : [],
+    ])
+  const render = ([history, latest]: Loaded): void => {
     const { mirror, events } = history
     refill(
       windows,
       windowCard('Log', history, 'logloom history set 24h'),
       mirror && windowCard('Mirror', mirror, 'logloom history set 7d --mirror'),
     )
+    refill(restores, restoresCard(context, latest))
     list.show(events.map(event => ({ ...event, summary: formatChange(event, history) })))
   }
   fill(
@@ -50,13 +64,18 @@ export const historyView: View = context => {
     clusterDenial(context, 'the history') ??
       polled(
         context,
-        () => query(context.connection, 'describeHistory', { limit: eventsMax }),
+        load,
         render,
         windows,
+        restores,
         card(
           'Events',
           list.element,
-          note('To undo a change, run its commands in a terminal, in order.'),
+          note(
+            mayRestore
+              ? 'To undo a change that has no button, run its commands in a terminal, in order.'
+              : 'Undoing a change needs the alter permission on the cluster.',
+          ),
         ),
       ),
   )
@@ -92,7 +111,7 @@ function windowCard(title: string, window: HistoryWindow, command: string): HTML
   )
 }
 
-function changeCell({ id, summary, undo }: ListedEvent): HTMLElement {
+function changeCell({ id, summary, undo, obstacle, restoring }: ListedEvent): HTMLElement {
   const commands = undo.map((command, i) => {
     const label = `Copy command ${i + 1} of event ${id}`
     const onclick = (): void => void copy(command)
@@ -105,7 +124,14 @@ function changeCell({ id, summary, undo }: ListedEvent): HTMLElement {
       h('code', {}, command),
     )
   })
-  return h('div', { class: 'change' }, summary, ...commands)
+  return h(
+    'div',
+    { class: 'change' },
+    summary,
+    restoring !== undefined && h('div', { class: 'warn' }, `Restore ${restoring} is running.`),
+    obstacle !== undefined && h('div', { class: 'warn' }, `Note: ${obstacle}`),
+    ...commands,
+  )
 }
 
 async function copy(command: string): Promise<void> {

@@ -1,9 +1,12 @@
-// The console's History view, and the previews in its dialogs, in a real browser.
+// The console's History view with its Undo buttons, and the previews in its dialogs, in a real browser.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { openConnection } from '../../../client/connection/open-connection.ts'
-import type { Client } from '../../../client/index.ts'
+import { type Client, connect } from '../../../client/index.ts'
 import { SecureBroker } from '../../support/broker/core/security/secure-broker.ts'
+import { holdRestore, startRestore } from '../../support/broker/service/undo/held-restore.ts'
+import { valuesOf } from '../../support/broker/service/undo/undo-scene.ts'
 import { seriousViolations } from '../../support/browser/axe.ts'
 import {
   type Browser,
@@ -11,6 +14,8 @@ import {
   hasChromium,
   openBrowser,
 } from '../../support/browser/chromium.ts'
+import { suiteDirectory } from '../../support/test-directory.ts'
+import { until } from '../../support/until.ts'
 import { ConsolePage } from './console-page.ts'
 
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
@@ -108,7 +113,7 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
       .poll(() => ui.rows('Events'), { timeout: 50_000 })
       .toEqual([
         expect.stringMatching(
-          /^5\|.* UTC\|\d+\|User:admin\|deleted topic orders Copy logloom restore --topic orders --before 5$/,
+          /^5\|.* UTC\|\d+\|User:admin\|deleted topic orders Copy logloom restore --topic orders --before 5\|Undo…$/,
         ),
         expect.stringContaining('protection from true to the default'),
         expect.stringContaining('protection from the default to true'),
@@ -132,6 +137,17 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
     expect(await ui.button('Copy command 1 of event 6').count()).toBe(0)
   })
 
+  it('has an Undo button only for a principal who may alter the cluster', async () => {
+    const admin = client.admin()
+    const principal = 'User:bob'
+    await admin.createAcls([{ principal, resource: 'cluster', operation: 'describe' }])
+    await open('history', (await admin.createToken({ principal })).token)
+    await ui.page.getByText('Undoing a change needs the alter permission').waitFor()
+    expect(await ui.rows('Events')).toHaveLength(6)
+    expect(await ui.button(/^Undo/).count()).toBe(0)
+    expect(await ui.page.getByRole('alert').count()).toBe(0)
+  })
+
   it('names the permission that the history needs', async () => {
     const admin = client.admin()
     const principal = 'User:ann'
@@ -143,5 +159,148 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
     await ui.button('Delete topic…').click()
     await dialogText().toContain('It is unknown whether this can be undone')
     expect(browser.errors.filter(error => !error.includes('status of 401'))).toEqual([])
+  })
+})
+
+describe.skipIf(isSkipped)(`the Undo button (needs ${chromiumPath})`, () => {
+  const hostile = '<img src=x>'
+  const data = suiteDirectory()
+  let broker: RunningBroker
+  let client: Client
+  let browser: Browser
+  let ui: ConsolePage
+
+  beforeAll(async () => {
+    broker = await startBroker({
+      port: 0,
+      data,
+      historyMs: 3_600_000,
+      retentionCheckIntervalMs: 50,
+      logCleanerBackoffMs: 50,
+      sql: true,
+    })
+    client = await connect(broker.url)
+    browser = await openBrowser()
+    ui = new ConsolePage(browser.page)
+    await ui.open(broker.url, 'history')
+  })
+
+  afterAll(async () => {
+    await browser.close()
+    await client.close()
+    await broker.close()
+  })
+
+  const values = ['a', 'b', 'c']
+  const fill = (topic: string) =>
+    client.producer().sendBatch(values.map(value => ({ topic, key: 'k', value })))
+  const read = (topic: string) => valuesOf(client, topic)
+  const latestRestore = () => expect.poll(async () => (await ui.rows('Restores'))[0])
+  const dialogText = () => expect.poll(() => ui.dialog.innerText())
+
+  /** Opens the dialog of the latest event. @returns its id */
+  async function openUndo(): Promise<number> {
+    const [{ id } = { id: 0 }] = (await client.admin().describeHistory()).events
+    await ui.button(`Undo event ${id}`).click()
+    return id
+  }
+
+  /** Undoes the latest event. Both the dry run and the result must have the texts. */
+  async function undo(subject: string, ...texts: readonly string[]): Promise<void> {
+    const restores = await client.admin().listRestores()
+    const id = await openUndo()
+    for (const text of texts) await dialogText().toContain(text)
+    expect(await client.admin().listRestores()).toEqual(restores)
+    await ui.submit({})
+    await ui.page.getByText(`Restored ${subject}.`).waitFor()
+    await latestRestore().toContain(`|${subject}|restored|`)
+    for (const text of texts) await latestRestore().toContain(text)
+    await ui.button(`Undo event ${id}`).waitFor({ state: 'detached' })
+    expect(await ui.page.locator('img').count()).toBe(0)
+  }
+
+  it('undeletes a topic that a producer has created again', async () => {
+    await fill('orders')
+    await client.admin().deleteTopic('orders')
+    await client.producer().send('orders', { value: 'd' })
+    await undo('orders', 'The topic orders has 3 records', 'Its 1 newer record follows')
+    expect(await read('orders')).toEqual([...values, 'd'])
+    expect(await seriousViolations(ui.page)).toEqual([])
+  })
+
+  it('undoes a trim', async () => {
+    await fill('inbox')
+    await client.admin().deleteRecords('inbox', 0, 2)
+    await undo('inbox', 'The topic inbox has 2 records')
+    expect(await read('inbox')).toEqual(values)
+  })
+
+  it('undoes a wrong retention', async () => {
+    await fill('logs')
+    await client.admin().alterTopic('logs', { 'retention.ms': '7ms' })
+    await until(async () => (await read('logs')).length === 0)
+    await undo('logs', 'The topic logs has 3 records', 'logs has the default retention.ms again.')
+    expect(await read('logs')).toEqual(values)
+    expect((await client.admin().describeTopic('logs')).config).toEqual({})
+  })
+
+  it('undoes an UPDATE, and lists the row that was changed since', async () => {
+    await client.sql('create table stock (sku text primary key, n int)')
+    await client.sql("insert into stock values ('tea', 5), ($1, 2)", [hostile])
+    await client.sql('update stock set n = 0')
+    await client.sql('update stock set n = 7 where sku = $1', [hostile])
+    await undo('stock', 'The table stock has 1 row', `stays as it is: "${hostile}"`)
+    expect((await client.sql('select n from stock order by n')).rows).toEqual([{ n: 5 }, { n: 7 }])
+  })
+
+  it('undeletes a group', async () => {
+    await client.admin().resetOffsets(hostile, { topics: ['inbox'], to: 2 })
+    await client.admin().deleteGroup(hostile)
+    await undo(`group ${hostile}`, `Group ${hostile} has its offsets in 1 partition again.`)
+    expect(await client.admin().fetchOffsets(hostile)).toMatchObject({ offsets: [{ offset: 2 }] })
+  })
+
+  it('shows an obstacle, and the error of the dry run and of a restore', async () => {
+    await client.admin().resetOffsets(hostile, { to: 'end' })
+    const consumer = client.consumer({ groupId: hostile, topics: 'inbox' })
+    const running = consumer.run(() => {})
+    await ui.page.getByText("Note: stop the group's 1 member first").first().waitFor()
+    const before = await openUndo()
+    await dialogText().toContain('GROUP_NOT_EMPTY')
+    expect(await ui.dialog.locator('button.main').isDisabled()).toBe(true)
+    await ui.button('Cancel').click()
+    await expect(client.admin().restore({ before, replaceOffsets: true })).rejects.toThrow()
+    await latestRestore().toContain(`|failed|GROUP_NOT_EMPTY: group ${hostile} has 1 member`)
+    await consumer.close()
+    await running
+  })
+
+  it('reverts a compaction although its records cannot return', async () => {
+    await fill('users')
+    const config = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1ms' }
+    await client.admin().alterTopic('users', config)
+    await client.producer().send('users', { key: 'other', value: 'd' })
+    await until(async () => (await read('users')).length === 2)
+    await openUndo()
+    await dialogText().toContain('compaction has removed 2 records')
+    await ui.submit({})
+    await latestRestore().toContain('|users|failed|HISTORY_UNAVAILABLE')
+    expect((await client.admin().describeTopic('users')).config).toEqual({})
+  })
+
+  it('shows and cancels a restore that another client has started', async () => {
+    const { before, release } = await holdRestore(broker, client)
+    await startRestore(client.admin(), { before })
+    await latestRestore().toMatch(/\|held\|running\| ?appending/)
+    await ui.page.getByText(/^Restore \d+ is running/).waitFor()
+    expect(await ui.button(`Undo event ${before}`).count()).toBe(0)
+    expect(await seriousViolations(ui.page)).toEqual([])
+    await ui.act(/^Cancel restore/, {}, /^Cancelled restore/)
+    await latestRestore().toContain('|held|cancelled|')
+    await release()
+    expect(await read('held')).toEqual(['new'])
+    await undo('held', 'The topic held has 1 record')
+    expect(await read('held')).toEqual(['old', 'new'])
+    expect(browser.errors).toEqual([])
   })
 })
