@@ -83,6 +83,8 @@ export class Lane {
   #decidedBelow = 0
   #recovering = false
   #lostId = false
+  /** Set if the next attempt needs only a new producer ID, and no backoff. */
+  #retriesAtOnce = false
   /** Consecutive OUT_OF_ORDER_SEQUENCE errors for the oldest item, which has no predecessor left to resend. */
   #headRejections = 0
   #retries = 0
@@ -359,7 +361,14 @@ export class Lane {
         if (error.code === 'OUT_OF_ORDER_SEQUENCE' && entry === this.#head()) {
           // The broker's and the lane's sequence numbers have diverged, for example because the topic was recreated or
           // the broker has forgotten the decision.
-          if (++this.#headRejections >= headRejectionsMax) this.#lostId = true
+          // If the broker has none of this lane's sequence numbers, a retry cannot succeed.
+          this.#retriesAtOnce =
+            error.details['expected'] === 0 &&
+            entry.sequence > 0 &&
+            this.#ids?.isAnonymous === true &&
+            !entry.inDoubt
+          if (this.#retriesAtOnce || ++this.#headRejections >= headRejectionsMax)
+            this.#lostId = true
         }
     }
   }
@@ -372,7 +381,9 @@ export class Lane {
     }
     if (this.#window.some(entry => entry.inFlight)) return
     if (this.#lostId) this.#resetProducerId()
-    this.#retryLater()
+    if (this.#retriesAtOnce && !this.#cancelRetry) this.#pumpAfter(0)
+    else this.#retryLater()
+    this.#retriesAtOnce = false
   }
 
   #retryLater(): void {

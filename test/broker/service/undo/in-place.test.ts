@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { StartBrokerOptions } from '../../../../broker/index.ts'
+import { connect } from '../../../../client/index.ts'
 import { partitionForKey } from '../../../../wire/batches/partitioner.ts'
 import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
 import {
@@ -64,10 +65,12 @@ it('a wrong retention gives back all that it has deleted while a producer was ru
 })
 
 it('a topic that a producer has created again has its partitions and settings back', async () => {
-  const { admin, client } = await setUp()
+  const { admin, client, running } = await setUp()
   const config = { 'cleanup.policy': 'compact' }
   await admin.createTopic('profiles', { partitions: 6, config })
-  const producer = client.producer()
+  // Neither the deletion nor the undo may make the producer back off.
+  await using writer = await connect(running.url, { retryBackoffMs: 3e6, retryBackoffMaxMs: 3e6 })
+  const producer = writer.producer()
   const keys = numbers(0, 20)
   const send = (value: string) =>
     Promise.all(keys.map(key => producer.send('profiles', { key, value })))
