@@ -9,10 +9,8 @@ import { checkpointsDir } from '../../../broker/cluster/cluster-node.ts'
 import type { PartitionState } from '../../../broker/core/state/topics/topics.ts'
 import { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { KeyIndexes } from '../../../broker/service/read/key-index/key-indexes.ts'
-import { followRestore } from '../../../client/admin/restores.ts'
 import { type Client, connect, type ReadOptions } from '../../../client/index.ts'
 import { compressBatch, encodeBatch } from '../../../wire/batches/batch.ts'
-import type { RestoreDescription } from '../../../wire/responses/restores.ts'
 import {
   copyAfterPowerCut,
   corrupt,
@@ -291,8 +289,7 @@ class History {
     await this.writeNative()
     await this.indexes.update()
     const [event] = (await this.client.admin().describeHistory({ limit: 1 })).events
-    const { restore } = await this.raw.call('startRestore', { asOf: { event: event?.id } })
-    await followRestore(this.raw, restore as RestoreDescription)
+    await this.client.admin().restore({ before: event?.id ?? 0 })
     expect(this.partitions[partition]?.start).toBe(start)
     if (this.random.oneIn(3)) await this.restart()
     for (let i = 0; i < 5; i++) await this.compare()
