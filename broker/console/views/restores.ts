@@ -76,7 +76,7 @@ function describeTopic(restored: RestoredTopic): readonly string[] {
   const amount = `${counted(records, kind === 'table' ? 'row' : 'record')} (${bytes(restored.bytes)})`
   const text =
     from === topic
-      ? `The ${name} has ${amount} again.`
+      ? `The ${name} has ${amount} back.`
       : `The ${name} is a copy of ${from}, with ${amount}.`
   return [
     ...(records > 0 || settings === undefined ? [text] : []),

@@ -34,7 +34,7 @@ function undo(context: ViewContext, event: ListedEvent): DialogAction {
     } catch (error) {
       fill(preview)
       if (changes === undefined || !hasCode(error, ['HISTORY_UNAVAILABLE'])) throw error
-      // A wrong setting goes on deleting records.
+      // A wrong setting would keep deleting records.
       showError(preview, error)
       preview.append(h('p', {}, 'The undo still restores the previous settings.'))
     }

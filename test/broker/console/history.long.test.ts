@@ -113,11 +113,12 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
       .poll(() => ui.rows('Events'), { timeout: 50_000 })
       .toEqual([
         expect.stringMatching(
-          /^5\|.* UTC\|\d+\|User:admin\|deleted topic orders Copy logloom restore --topic orders --before 5\|Undo…$/,
+          /^6\|.* UTC\|\d+\|User:admin\|deleted topic orders Copy logloom restore --topic orders --before 6\|Undo…$/,
         ),
         expect.stringContaining('protection from true to the default'),
         expect.stringContaining('protection from the default to true'),
         expect.stringContaining('log from off to 1d'),
+        expect.stringContaining('log from 1h to off'),
         expect.stringContaining(`reset the offsets of group ${hostile}`),
       ])
     expect(await page.locator('img').count()).toBe(0)
@@ -134,7 +135,7 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
     await client.admin().createTopic('logs')
     await client.admin().resetOffsets('a\u0015b', { topics: ['logs'], to: 'end' })
     await ui.page.getByText(String.raw`--group 'a\u0015b'`).waitFor()
-    expect(await ui.button('Copy command 1 of event 6').count()).toBe(0)
+    expect(await ui.button('Copy command 1 of event 7').count()).toBe(0)
   })
 
   it('has an Undo button only for a principal who may alter the cluster', async () => {
@@ -143,7 +144,7 @@ describe.skipIf(isSkipped)(`undoing in the console (needs ${chromiumPath})`, () 
     await admin.createAcls([{ principal, resource: 'cluster', operation: 'describe' }])
     await open('history', (await admin.createToken({ principal })).token)
     await ui.page.getByText('Undoing a change needs the alter permission').waitFor()
-    expect(await ui.rows('Events')).toHaveLength(6)
+    expect(await ui.rows('Events')).toHaveLength(7)
     expect(await ui.button(/^Undo/).count()).toBe(0)
     expect(await ui.page.getByRole('alert').count()).toBe(0)
   })
