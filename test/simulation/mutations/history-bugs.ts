@@ -20,9 +20,8 @@ export const historyBugs: readonly PlantedBug[] = [
   {
     name: 'history: the replay stops one command late',
     file: 'broker/core/engine/undo/rebuild-past.ts',
-    find: '    if (stop === undefined) time = moment.time\n    return stop !== undefined',
-    replace:
-      '    if (stop === undefined) time = moment.time\n    return stop !== undefined && stop !== moment',
+    find: '      stop = moment\n',
+    replace: '      stop = moment\n      if (follower === undefined) return false\n',
     scenario: 'history',
   },
   {
