@@ -119,7 +119,7 @@ describe('a restore that is halfway done', () => {
     return { ...operate(broker.url), broker, client, command, id, release, restore }
   }
 
-  it('continues after Ctrl-C, and the same command follows it', async () => {
+  it('continues after Ctrl-C, and the same command then succeeds', async () => {
     const { client, command, id, logloom, release, restore } = await setUp()
     command.child.kill('SIGINT')
     expect(await command.exited).toMatchObject({
@@ -158,7 +158,7 @@ describe('a restore that is halfway done', () => {
     const { client, command, id, logloom, release } = await setUp()
     expect(await logloom(['restore', '--cancel', `${id}`])).toBe(`cancelled restore ${id}\n`)
     expect(await command.exited).toMatchObject({
-      code: 1,
+      code: 4,
       stderr: expect.stringContaining(`restore ${id} was cancelled`),
     })
     await release()
