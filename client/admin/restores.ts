@@ -121,7 +121,7 @@ async function poll(
       { restoreId, waitMs },
       { signal, timeoutMs },
     )
-    const [found] = response['restores'] as unknown as readonly RestoreDescription[]
+    const [found] = response['restores'] as readonly RestoreDescription[]
     // A log that has lost its tail issues the id again.
     if (found?.startedAt === startedAt) return found
   } catch (error) {

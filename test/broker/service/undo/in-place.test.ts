@@ -117,6 +117,24 @@ it('a deleted group gets the replayed dead letters that it had not processed, an
   expect(received.map(String).sort()).toEqual(values.slice(1))
 })
 
+it('a deleted queue group gets its replayed dead letters too', async () => {
+  const { admin, client } = await setUp()
+  const values = numbers(0, 3)
+  await client.producer().sendBatch(values.map(value => ({ topic: 'orders', value })))
+  await failAll(client, 'queue', 'workers', 3)
+  await admin.replayDeadLetters('dlq')
+  await admin.deleteGroup('workers')
+  expect(await undoLatest(admin)).toMatchObject({ groups: [{ group: 'workers', replays: 3 }] })
+  expect(await pending(client)).toEqual([])
+  const received: unknown[] = []
+  const queue = client.queue({ group: 'workers', topics: 'orders' })
+  const running = queue.run(({ value }) => void received.push(value))
+  await until(() => received.length >= 3)
+  await queue.close()
+  await running
+  expect(received.map(String).sort()).toEqual(values)
+})
+
 it('a copy from the time of a wrong retention keeps its records', async () => {
   const { admin, client, recordsOf } = await setUp()
   await admin.createTopic('quakes', { config: { 'retention.ms': '7ms' } })

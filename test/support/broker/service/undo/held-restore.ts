@@ -10,7 +10,7 @@ export interface HeldRestore {
   /** The id of the deletion. */
   readonly before: number
   /** Aborts the transaction, so that the restore continues. */
-  release(admin?: Admin): Promise<void>
+  readonly release: (admin?: Admin) => Promise<void>
 }
 
 /** The topic `held` has had the record `old`. It was deleted and created again, and now has `new`. */
