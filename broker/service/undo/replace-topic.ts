@@ -36,7 +36,9 @@ const pageBytes = 256 << 10
 const roundsMax = 10
 const marginMin = 1000
 const partitionsInFlightMax = 64
-const transactionPollMs = 20
+/** An open transaction that reaches the fence's limit cannot finish. */
+const transactionMarginMin = 1_000_000
+const waitReason = 'a transaction is open in the topic; `logloom transaction list` shows it'
 
 export function sizeOf({ partitions }: TopicState): { records: number; bytes: number } {
   return {
@@ -98,6 +100,13 @@ export class TopicReplacement {
     const { broker } = attempt.context
     const successor = this.hidden.topicOf(this.restored)
     this.count = attempt.beginStage('appending', sizeOf(live).bytes)
+    // Behind the fence, all producers would wait for a transaction that its client has left open.
+    const ends = live.partitions.map(({ next }) => next)
+    const isStable = (): boolean =>
+      ends.every(
+        (end, partition) => lastStableOffset(live.partitions[partition] as PartitionState) >= end,
+      )
+    await attempt.waitUntil(() => isStable() || broker.topicById(live.id) !== live, waitReason)
     await attempt.update({ locked: [live.id], fence: { topicId: live.id, margin: this.margin } })
     const limits = broker.undo.operations.fence?.limits ?? []
     for (const { partition, next } of successor.partitions) {
@@ -107,12 +116,8 @@ export class TopicReplacement {
     await indexer.flush()
     for (let round = 1; round < roundsMax && (await this.appendStable()) > pageBytes; round++);
     await attempt.update({ closesFence: true })
-    for (;;) {
-      const hasOpen = broker.undo.checks.hasOpenTransaction(live.id)
-      await this.appendStable()
-      if (!hasOpen) break
-      await attempt.retry(() => broker.clock.sleep(transactionPollMs, attempt.signal))
-    }
+    await attempt.waitUntil(() => !broker.undo.checks.hasOpenTransaction(live.id), waitReason)
+    await this.appendStable()
     const offsets = this.mapGroups(successor, existed)
     return { topicId: live.id, successorId: successor.id, ends: this.cursors, offsets }
   }
@@ -120,10 +125,12 @@ export class TopicReplacement {
   /** Producers may continue during a long copy, and open transactions until they end. That costs unused offsets. */
   private get margin(): number {
     const { partitions } = this.live
-    const isQuick =
-      sizeOf(this.live).bytes <= pageBytes && !partitions.some(each => each.transactions)
-    const longest = partitions.reduce((most, { records }) => Math.max(most, records), 0)
-    return isQuick ? 0 : Math.max(marginMin, longest >> 1)
+    const half = partitions.reduce(
+      (most, { records }) => Math.max(most, Math.floor(records / 2)),
+      0,
+    )
+    if (partitions.some(each => each.transactions)) return Math.max(transactionMarginMin, half)
+    return sizeOf(this.live).bytes <= pageBytes ? 0 : Math.max(marginMin, half)
   }
 
   /** A key may have moved when partitions were added, so the epochs are appended in order. @returns the bytes */

@@ -24,6 +24,9 @@ type AttemptContext = ApplicationContext & { readonly broker: BrokerCore }
 
 const throttledMs = 50
 const fullMs = 500
+const pollMs = 20
+/** Kafka's default timeout of a transaction. */
+const usualWaitMs = 60_000
 
 export class RestoreAttempt<Context extends AttemptContext = AttemptContext> {
   readonly context: Context
@@ -83,6 +86,14 @@ export class RestoreAttempt<Context extends AttemptContext = AttemptContext> {
 
   propose(command: Command): Promise<ProposalResult & { ok: true }> {
     return this.retry(() => proposeOrThrow(this.context, command))
+  }
+
+  /** `reason` is reported if the wait is unusually long. */
+  async waitUntil(isDone: () => boolean, reason: string): Promise<void> {
+    const { clock } = this.context.broker
+    for (const startedAt = clock.now(); !isDone(); await clock.sleep(pollMs, this.signal))
+      if (clock.now() - startedAt > usualWaitMs) this.waitReason = reason
+    this.waitReason = undefined
   }
 
   /** Repeats a step for as long as the broker is overloaded or full. A step that failed so has had no effect. */
