@@ -114,7 +114,7 @@ describe.skipIf(!canMount)('a full log', () => {
 
   it('in a bucket shows in the health of an idle broker', async () => {
     const bucket = await startBucket()
-    const shared = { storage: bucket.spec, clusterSecret: 's'.repeat(32), peerPort: 0 }
+    const shared = { storage: bucket.spec, clusterSecret: 's'.repeat(32) }
     const busy = await start({ ...shared, node: 'busy', data: mountDisk(256) })
     const { broker: idle } = await start({ ...shared, node: 'idle', data: mountDisk(256) })
     bucket.before = ({ body }) =>

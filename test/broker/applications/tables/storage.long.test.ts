@@ -17,7 +17,7 @@ import { until } from '../../../support/until.ts'
 import { brokerAndClient, clientOf, expectFold, fill, rowsOf } from './changelog.ts'
 
 describe('a cluster', () => {
-  it('accepts tables only once all nodes support them, and then applies them from entry heads', async () => {
+  it('accepts tables while a node is down, and applies them from entry heads on all', async () => {
     const source = await brokerAndClient()
     await source.client.admin().createTable('t')
     await fill(source.client, 't', 0, 50, 'x'.repeat(1000))
@@ -31,21 +31,8 @@ describe('a cluster', () => {
     const client = await clientOf(n1)
     const side = sideOf({ broker: n1 })
     onTestFinished(() => side.close())
-    const restore = () => connected(n1.url, to => restoreSnapshot(to, path))
-    const gated = { code: 'UNSUPPORTED_VERSION', details: { nodes: ['n3'] } }
-    await client.admin().createTopic('plain')
-    await expect(client.admin().createTopic('new', { config: tableConfig })).rejects.toMatchObject(
-      gated,
-    )
-    await expect(client.admin().alterTopic('plain', tableConfig)).rejects.toMatchObject(gated)
-    await expect(restore()).rejects.toMatchObject(gated)
-    const topic = { name: 'new', numPartitions: -1, replicationFactor: -1, assignments: [] }
-    const topics = [{ ...topic, configs: [{ name: 'logloom.table', value: 'true' }] }]
-    const created = await side.request(createTopics, { topics, timeoutMs: 60_000 }, 7)
-    expect(created.topics).toMatchObject([{ errorMessage: expect.stringContaining('upgrade n3') }])
-
+    await connected(n1.url, to => restoreSnapshot(to, path))
     await nodes.start('n3')
-    await restore()
     const partitions = [{ index: 0, records: batchOf({ codec: codecs.gzip, count: 2000 }) }]
     await side.request(
       produce,
