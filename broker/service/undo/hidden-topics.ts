@@ -48,6 +48,8 @@ export interface PendingTopic extends SelectedTopic {
   readonly row: TopicRow
 }
 
+/** The batches of older origins are only slower to read. */
+const originsMax = 3
 const topicsInFlightMax = 16
 
 export class HiddenTopics {
@@ -114,7 +116,10 @@ export class HiddenTopics {
     const { attempt } = this
     await this.dropOutdated()
     await forEachConcurrentDrained(this.pending, topicsInFlightMax, async topic => {
-      await attempt.propose({ ...this.commandOf(topic), operation: attempt.operation.id })
+      const { id, partitions } = topic.past
+      const own = [id, this.state.moment.position + 1] as const
+      const origins = [...(partitions[0]?.origins ?? []), own].slice(-originsMax)
+      await attempt.propose({ ...this.commandOf(topic), operation: attempt.operation.id, origins })
     })
   }
 

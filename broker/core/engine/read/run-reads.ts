@@ -16,12 +16,11 @@ const callBytes = 1 << 20
 /** Each batch, or undefined if no run has it. */
 export async function readRunBatches(
   runs: LogRunReads,
-  { topicId, partition }: PartitionState,
+  state: PartitionState,
   batches: readonly Location[],
 ): Promise<readonly (Uint8Array | undefined)[]> {
-  const key = partitionKey(topicId, partition)
   const slices = new Float64Array(batches.length * sliceFields)
-  batches.forEach(({ lsn, start, length }, i) => setSlice(slices, i, key, lsn, start, length))
+  batches.forEach(({ lsn, start, length }, i) => setSlice(slices, i, state, lsn, start, length))
   const { bytes, offsets } = await runs.readRuns(slices)
   const { buffer, byteOffset } = bytes
   return batches.map(({ length }, i) => {
@@ -68,11 +67,17 @@ export async function readRunExtents(
   const lengths = batches.columnOf(column.length)
   let i = 0
   for (const { from, to } of extents) {
-    const { topicId, partition } = batches.partitionOf(rows[from] as number)
-    const key = partitionKey(topicId, partition)
+    const state = batches.partitionOf(rows[from] as number)
     for (let n = from; n < to; n++) {
       const row = rows[n] as number
-      setSlice(slices, i++, key, lsns[row] as number, starts[row] as number, lengths[row] as number)
+      setSlice(
+        slices,
+        i++,
+        state,
+        lsns[row] as number,
+        starts[row] as number,
+        lengths[row] as number,
+      )
     }
   }
   const found = await runs.readRuns(slices)
@@ -105,12 +110,13 @@ function cutRuns(own: SliceTable, bytes: Uint8Array, offsets: Int32Array): Runs 
 function setSlice(
   slices: SliceTable,
   i: number,
-  key: number,
+  { topicId, partition, origins }: PartitionState,
   lsn: number,
   start: number,
   length: number,
 ): void {
-  slices[i * sliceFields + sliceField.key] = key
+  const writtenTo = origins?.find(([, below]) => lsn < below)?.[0] ?? topicId
+  slices[i * sliceFields + sliceField.key] = partitionKey(writtenTo, partition)
   slices[i * sliceFields + sliceField.position] = lsn
   slices[i * sliceFields + sliceField.start] = start
   slices[i * sliceFields + sliceField.length] = length

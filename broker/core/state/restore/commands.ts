@@ -11,7 +11,7 @@ import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 import type { SubscriptionHistory } from '../groups/subscription-history.ts'
 import type { ShareCounters } from '../share/commands.ts'
-import type { HiddenTopic } from '../topics/topics.ts'
+import type { HiddenTopic, Origin } from '../topics/topics.ts'
 
 /** A batch length that marks offsets as removed, as opposed to lost. */
 export const removedLength = 0x8000_0000
@@ -108,6 +108,8 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
        * Requires `undoInPlaceLevel`.
        */
       readonly operation?: number
+      /** Only with `operation`. */
+      readonly origins?: readonly Origin[]
     })
   /** Adds batches to a hidden topic's partition, which must already have all offsets below `after`. */
   | {

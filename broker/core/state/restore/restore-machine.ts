@@ -134,6 +134,7 @@ export class RestoreMachine {
       checkIndexIsFree(topics, command) ?? checkPartitionCount(topics, epochs.at(-1)?.[0] ?? 0)
     if (rejection !== undefined) return rejection
     const topic = topics.createHidden(command, Math.min(command.createdAt, time), effectLsn)
+    if (command.origins !== undefined) topics.setOrigins(topic, command.origins)
     hash.string(name)
     hash.number(topic.id)
     if (command.source !== undefined)

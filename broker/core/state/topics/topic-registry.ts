@@ -36,6 +36,7 @@ import {
   lastStableOffset,
   lostOffsets,
   newPartitions,
+  type Origin,
   type PartitionState,
   type PartitionTransactions,
   type PastRestore,
@@ -466,6 +467,13 @@ export class TopicRegistry {
   setCompacting(partition: PartitionState, compacting: CompactingState): void {
     partition.compacting = compacting
     this.dirtyPartitions.add(partition)
+  }
+
+  setOrigins({ partitions }: TopicState, origins: readonly Origin[]): void {
+    for (const partition of partitions) {
+      partition.origins = origins
+      this.dirtyPartitions.add(partition)
+    }
   }
 
   setHistoryFrom(partition: PartitionState, lsn: number): void {

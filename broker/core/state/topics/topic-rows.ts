@@ -7,6 +7,7 @@ import {
   type ImportSource,
   type Jump,
   newPartitions,
+  type Origin,
   type PartitionState,
   type PastRestore,
   type TopicRestore,
@@ -66,6 +67,8 @@ export interface PartitionRow {
   k?: [to: number, lsn: number]
   /** `historyFrom` */
   h?: number
+  /** `origins` */
+  o?: readonly Origin[]
   /** `listedJumps` */
   j?: readonly Jump[]
 }
@@ -129,6 +132,7 @@ export function loadPartition(partition: PartitionState, row: PartitionRow): voi
   if (row.k !== undefined) partition.compacting = { to: row.k[0], lsn: row.k[1] }
   partition.historyFrom = row.h ?? 0
   partition.prependedAt = row.r ?? 0
+  if (row.o !== undefined) partition.origins = row.o
   if (row.j !== undefined) partition.listedJumps = row.j
   // Open transactions are known once they are loaded.
   if (row.x !== undefined)
@@ -158,6 +162,7 @@ export function encodePartition(p: PartitionState): Uint8Array {
     ...(p.transactions === undefined ? {} : { x: p.transactions.abortedTo }),
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),
+    ...(p.origins && { o: p.origins }),
     ...(p.listedJumps?.length ? { j: p.listedJumps } : {}),
   } satisfies PartitionRow)
 }

@@ -69,6 +69,9 @@ export interface TopicIdPartition {
 /** The offsets `[start, end)` that a partition has skipped after a loss (offset-jumps.ts). */
 export type Jump = readonly [start: number, end: number]
 
+/** The batches below this log position were written to that topic, and are in its runs. */
+export type Origin = readonly [topicId: number, below: number]
+
 export interface PartitionState extends TopicIdPartition {
   /** First readable offset. */
   start: number
@@ -90,6 +93,8 @@ export interface PartitionState extends TopicIdPartition {
   trimmedAt: number
   /** Effect LSN at which a restore last lowered `start`, or 0. What was derived before it lacks those records. */
   prependedAt: number
+  /** For a restored topic that has indexed the batches of others. The oldest is first. */
+  origins?: readonly Origin[]
   /** The short jumps and the latest trimmed ones, in order. `TopicRegistry.jumpsOf` adds the others. */
   listedJumps?: readonly Jump[]
   /** Undefined if no transaction ever wrote to it. */
