@@ -53,7 +53,11 @@ export class EventList {
   findContinued(next: NewEvent): StoredEvent | undefined {
     const { request } = next
     const same = request === undefined ? undefined : this.all.findLast(e => e.request === request)
-    const last = this.all.at(-1)
+    // Other changes may come between the requests for the partitions of one topic.
+    const last =
+      next.partition === undefined
+        ? this.all.at(-1)
+        : this.all.findLast(e => e.topicIds.some(id => next.topicIds.includes(id)))
     return same ?? (last !== undefined && continuesTrim(last, next) ? last : undefined)
   }
 
