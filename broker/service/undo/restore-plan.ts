@@ -99,6 +99,14 @@ export function isRestoredBy(topic: TopicState | undefined, { key }: { key: stri
   return topic?.restore?.id.startsWith(key) === true
 }
 
+/**
+ * Whether a restore has brought back a topic that is older than the event. Its records must not be appended to those
+ * of a topic that the event has deleted: they are the same ones, or older.
+ */
+export function isRestoredFromBefore(topic: TopicState | undefined, event: StoredEvent): boolean {
+  return topic?.restore !== undefined && topic.createdAt < event.time
+}
+
 /** Whether the request selects what the event has deleted or changed, no more and no less. */
 export function selectsEvent(
   { topics, groups }: Pick<RestoreRequest, 'topics' | 'groups'>,
@@ -132,6 +140,10 @@ export function planRestore(
     const topic = findTopic(view, targetName(request, name))
     if (topic === undefined || isRestoredBy(topic, request)) continue
     if (!undeleted || name !== undeleted.name) throw topicExists(name, topic)
+    if (event !== undefined && isRestoredFromBefore(topic, event)) {
+      if (own?.isUndone) return { mode: 'undone' }
+      throw topicExists(name, topic, `${name} has already been restored with older records`)
+    }
     checkReplaceable(undeleted.kind, topic)
   }
   return { mode: 'recreate', event: own, undeleted: undeleted ? undeleted.name : undefined }

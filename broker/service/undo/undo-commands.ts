@@ -19,7 +19,13 @@ import { memberCount } from '../../core/state/groups/classic.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
 import type { PastTarget } from '../../core/state/undo/commands.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
-import { findTopic, planRestore, requestOf, subjectsOf } from './restore-plan.ts'
+import {
+  findTopic,
+  isRestoredFromBefore,
+  planRestore,
+  requestOf,
+  subjectsOf,
+} from './restore-plan.ts'
 import { mayDelete } from './undo-removals.ts'
 
 type Words = readonly string[]
@@ -64,7 +70,10 @@ function isUndone(broker: BrokerCore, event: StoredEvent): boolean {
   const { kind, topics = [], position } = event
   if (kind !== 'deleteTopic') return event.isUndone === true
   return topics.every(({ name }) => {
-    const restore = findTopic(broker, name)?.restore
+    const topic = findTopic(broker, name)
+    // The undo of another deletion may have replaced it since.
+    if (event.isUndone && isRestoredFromBefore(topic, event)) return true
+    const restore = topic?.restore
     return restore?.past !== undefined && parseRestoreSource(restore.id)?.position === position
   })
 }
@@ -109,8 +118,10 @@ function undoOf(
   if (kind === 'trimLog')
     return { commands: [['snapshot', 'create', `before-${id}.snapshot`, '--before', `${id}`]] }
   const alter = revertSettings(broker, event)
-  if (kind === 'alterTopic' && changes !== undefined && !mayDelete(changes))
-    return { commands: alter, ...(alter.length > 0 && { restore: subjectsOf(event) }) }
+  if (kind === 'alterTopic' && changes !== undefined && !mayDelete(changes)) {
+    const isLive = broker.topicByName(event.topics?.[0]?.name ?? '')?.id === event.topicIds[0]
+    return { commands: alter, ...(alter.length > 0 && isLive && { restore: subjectsOf(event) }) }
+  }
   const { restore, obstacle } = selectionOf(broker, event)
   try {
     broker.levels.require('a restore', undoInPlaceLevel)
@@ -157,11 +168,21 @@ function selectionOf(
     return [[name, name.slice(0, renamedLengthMax - suffix.length) + suffix]]
   })
   const restore = { ...selection, rename: Object.fromEntries(renamed) }
-  return { restore, obstacle: 'this cannot be undone in place, so the command restores a copy' }
+  return {
+    restore,
+    obstacle: 'this cannot be undone in place, so the command restores a copy from just before it',
+  }
 }
 
-/** What may make the restore fail. */
-function findCaveat(broker: BrokerCore, { group, position }: StoredEvent): string | undefined {
+/** What may make the restore fail, or leave records out. */
+function findCaveat(broker: BrokerCore, event: StoredEvent): string | undefined {
+  const { id, group, position, topics = [] } = event
+  const name = topics[0]?.name
+  const deletion = broker.undo.events.findLast(
+    each => each.id > id && each.kind === 'deleteTopic' && each.topics?.[0]?.name === name,
+  )
+  if (deletion !== undefined && !isUndone(broker, deletion))
+    return `${name} was deleted later: undo event ${deletion.id} first, to keep the records written in between`
   const state = group === undefined ? undefined : broker.group(group)
   const members = state === undefined ? 0 : memberCount(state)
   if (members > 0) return `stop the group's ${pluralize(members, 'member')} first`
@@ -190,12 +211,15 @@ function revertWindow([name, ms]: SettingChange): Words {
   return ['history', 'set', window, ...(name === 'windowMs' ? [] : ['--mirror'])]
 }
 
-function revertSettings(
-  broker: BrokerCore,
-  { topics, topicIds, changes }: StoredEvent,
-): readonly Words[] {
+function revertSettings(broker: BrokerCore, event: StoredEvent): readonly Words[] {
+  const { topics, topicIds, changes } = event
   const name = topics?.[0]?.name ?? ''
-  if (changes === undefined || broker.topicByName(name)?.id !== topicIds[0]) return []
+  const live = broker.topicByName(name)
+  // A topic that was deleted and restored since has another id, and may have the wrong settings again.
+  const hasChanges = (): boolean =>
+    isRestoredFromBefore(live, event) &&
+    changes?.every(([key, , after]) => (live?.config[key] ?? null) === after) === true
+  if (changes === undefined || (live?.id !== topicIds[0] && !hasChanges())) return []
   const flags = changes.flatMap(([key, value]) =>
     value === null ? ['--unset', key] : ['--config', `${key}=${value}`],
   )

@@ -40,3 +40,57 @@ it('a trim of all partitions is one event, although other changes happen meanwhi
   for (const { id } of events) await undo(id)
   expect(await Promise.all(topics.map(recordsOf))).toEqual([40, 40])
 })
+
+describe('a topic that was deleted twice', () => {
+  async function setUpTwice() {
+    const scope = await setUp()
+    const { remove, send } = scope
+    await send('a', 'b')
+    const first = await remove()
+    await send('c', 'd')
+    const second = await remove()
+    await send('e')
+    return { ...scope, first, second }
+  }
+
+  it('has each record once, however often the undos are repeated', async () => {
+    const { first, listed, second, undo, values } = await setUpTwice()
+    expect((await listed(first))?.obstacle).toContain(`undo event ${second} first`)
+    for (const id of [second, first]) expect(await undo(id)).toMatchObject({ outcome: 'restored' })
+    for (const id of [second, first]) {
+      expect(await listed(id)).toMatchObject({ isUndone: true })
+      expect(await undo(id)).toMatchObject({ outcome: 'already restored' })
+    }
+    expect(await values()).toEqual(['a', 'b', 'c', 'd', 'e'])
+  })
+
+  it('does not get the records of the second topic before those of the first', async () => {
+    const { admin, first, second, undo, values } = await setUpTwice()
+    await undo(first)
+    await expect(admin.restore({ before: second })).rejects.toMatchObject({ code: 'TOPIC_EXISTS' })
+    await undo(second)
+    expect(await values()).toEqual(['a', 'b', 'e'])
+    expect(await values(`orders-before-${second}`)).toEqual(['c', 'd'])
+  })
+})
+
+it('the deletion that has rewound a topic is undone as a copy', async () => {
+  const { admin, client, remove, send, undo, values } = await setUp()
+  await send('a')
+  const { lsn } = await client.producer().send('orders', { value: 'b' })
+  await send('wrong')
+  const deletion = await remove()
+  await admin.restore({ topics: ['orders'], asOf: (lsn ?? 0) + 1 })
+  await undo(deletion)
+  expect(await values()).toEqual(['a', 'b'])
+  expect(await values(`orders-before-${deletion}`)).toEqual(['a', 'b', 'wrong'])
+})
+
+it('a wrong retention that has returned with a deleted topic is listed with its previous value', async () => {
+  const { admin, lastEvent, listed, remove, send, undo } = await setUp()
+  await send('a', 'b')
+  await admin.alterTopic('orders', { 'retention.ms': '1h' })
+  const change = await lastEvent()
+  await undo(await remove())
+  expect((await listed(change))?.undo[0]).toBe('logloom topic alter orders --unset retention.ms')
+})
