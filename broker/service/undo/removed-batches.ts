@@ -33,6 +33,8 @@ export class RemovedBatches implements Follower, IndexObserver {
   readonly missing = new Set<number>()
   /** By topic id, the records that compaction has removed. */
   readonly compacted = new Map<number, number>()
+  /** By topic id, the settings at the moment. */
+  readonly configs = new Map<number, TopicState['config']>()
   private readonly ids: ReadonlySet<number>
   private readonly followsToTail: boolean
   private readonly parts = new Map<string, RemovedPart>()
@@ -55,6 +57,7 @@ export class RemovedBatches implements Follower, IndexObserver {
     for (const id of this.ids) {
       const topic = machine.topics.byId.get(id)
       if (topic === undefined || topic.restore?.done === false) this.missing.add(id)
+      else this.configs.set(id, topic.config)
       for (const state of topic?.partitions ?? []) this.reached(state, this.track(state).from)
     }
   }

@@ -1,6 +1,7 @@
 // Undoes a change of settings, a retention or a trim in the live topics: the settings return, and then the removed
 // batches do, at their offsets (docs/internals/design/restore.md). Nothing is deleted from the topics meanwhile.
 
+import { LogloomError } from '../../../wire/errors.ts'
 import type { SettingChange } from '../../../wire/responses/history.ts'
 import type { RestoredTopic, RestoreReport } from '../../../wire/responses/restores.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
@@ -32,6 +33,8 @@ interface Reverted {
 interface Prepended extends RestoreResult {
   /** The records that compaction has removed, if the event may have caused that. */
   readonly compacted: number
+  /** The topics whose retention has been shortened since the moment, so that it deletes restored records again. */
+  readonly shortened: readonly string[]
 }
 
 const retentionSettings = /^(retention\.|cleanup\.policy$)/
@@ -43,7 +46,7 @@ export function mayDelete(changes: readonly SettingChange[] = []): boolean {
   return changes.some(([name]) => retentionSettings.test(name) || compactionSettings.test(name))
 }
 
-/** @throws HISTORY_UNAVAILABLE, TOPIC_EXISTS */
+/** @throws HISTORY_UNAVAILABLE, TOPIC_EXISTS, CONFLICT */
 export async function undoRemovals(attempt: Attempt, plan: InPlacePlan): Promise<RestoreResult> {
   const { topics, event } = plan
   const [topic] = topics as [TopicState]
@@ -54,15 +57,28 @@ export async function undoRemovals(attempt: Attempt, plan: InPlacePlan): Promise
   // A table keeps its rows whatever happens to its changelog.
   if (event && reverted && (!mayDelete(event.changes) || topicKind(topic) === 'table'))
     return { report: settingsReport(event, reverted), hasChanges: hasSettings }
-  const { compacted, report, hasChanges } = await attempt.withPast((builder, source) =>
+  const { compacted, shortened, report, hasChanges } = await attempt.withPast((builder, source) =>
     prependRemoved(attempt, plan, reverted, builder, source),
   )
+  if (shortened[0] !== undefined) throw retentionShortened(shortened[0])
   if (compacted === 0) return { report, hasChanges: hasChanges || hasSettings }
   const copy = ['logloom', 'restore', '--topic', topic.name, '--before', `${event?.id}`, '--rename']
   throw unavailable(
     `compaction has removed ${pluralize(compacted, 'record')} of ${topic.name}, which cannot return in place; ` +
       `everything else ${attempt.operation.isDryRun ? 'can' : 'has returned'}`,
     `for a copy from before the change, run \`${shellCommand([...copy, `${topic.name}=${topic.name}-restored`])}\``,
+  )
+}
+
+function retentionShortened(topic: string): LogloomError {
+  const history = shellCommand(['logloom', 'history', '--topic', topic])
+  return new LogloomError(
+    'CONFLICT',
+    `the retention of ${topic} was changed later, and deletes the restored records again`,
+    { topic },
+    {
+      hint: `undo that change, which \`${history}\` lists, and repeat this command; or add --rename for a copy`,
+    },
   )
 }
 
@@ -144,6 +160,7 @@ async function prependRemoved(
   )
   const warnings = [...(reverted?.warnings ?? [])]
   const described: RestoredTopic[] = []
+  const shortened: string[] = []
   for (const [i, topic] of topics.entries()) {
     const sums = { records: 0, bytes: 0, oldest: Infinity, largest: 0 }
     for (const { state, start, from, of } of parts[i] ?? []) {
@@ -162,8 +179,11 @@ async function prependRemoved(
       }
       sums.largest = Math.max(sums.largest, bytes)
     }
-    if (wouldExpire(attempt, reverted?.topic ?? topic, sums))
+    if (wouldExpire(attempt, reverted?.topic ?? topic, sums)) {
+      const config = removed.configs.get(topic.id) ?? topic.config
+      if (!wouldExpire(attempt, { ...topic, config }, sums)) shortened.push(topic.name)
       warnings.push(`the retention of ${topic.name} will delete some of the restored records again`)
+    }
     // An earlier attempt has put a part back.
     const { records = 0, bytes = 0 } = attempt.operation.report?.topics[i] ?? {}
     described.push({
@@ -187,7 +207,7 @@ async function prependRemoved(
     }
     await indexer.flush()
   }
-  return { report, hasChanges, compacted }
+  return { report, hasChanges, compacted, shortened }
 }
 
 /** A restore to a time, with nothing to put back, was probably meant to rewind the topic. @throws TOPIC_EXISTS */

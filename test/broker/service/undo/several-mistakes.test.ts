@@ -94,3 +94,20 @@ it('a wrong retention that has returned with a deleted topic is listed with its 
   await undo(await remove())
   expect((await listed(change))?.undo[0]).toBe('logloom topic alter orders --unset retention.ms')
 })
+
+it('an undo that a later retention would cancel fails, and can be repeated after that is undone', async () => {
+  const { admin, lastEvent, recordsOf, send, undo, values } = await setUp()
+  await send('a', 'b')
+  await admin.alterTopic('orders', { 'retention.ms': '7ms' })
+  const first = await lastEvent()
+  await admin.alterTopic('orders', { 'retention.ms': '1ms' })
+  const second = await lastEvent()
+  await until(async () => (await recordsOf('orders')) === 0)
+  await expect(undo(first)).rejects.toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('the retention of orders was changed later'),
+  })
+  await undo(second)
+  expect(await undo(first)).toMatchObject({ outcome: 'restored' })
+  expect([(await admin.describeTopic('orders')).config, await values()]).toEqual([{}, ['a', 'b']])
+})
