@@ -35,6 +35,8 @@ export class RemovedBatches implements Follower, IndexObserver {
   readonly compacted = new Map<number, number>()
   /** By topic id, the settings at the moment. */
   readonly configs = new Map<number, TopicState['config']>()
+  /** By topic id, the groups that had not finished some records when those were removed. */
+  readonly lagging = new Map<number, Set<string>>()
   private readonly ids: ReadonlySet<number>
   private readonly followsToTail: boolean
   private readonly parts = new Map<string, RemovedPart>()
@@ -72,6 +74,7 @@ export class RemovedBatches implements Follower, IndexObserver {
   trimming(state: PartitionState, offset: number): void {
     if (!this.ids.has(state.topicId)) return
     const part = this.track(state)
+    this.findLagging(state, offset)
     const entries = (this.machine as StateMachine).topics.entriesFrom(state, part.collectedTo)
     const removed = (function* () {
       for (const entry of entries) {
@@ -116,6 +119,16 @@ export class RemovedBatches implements Follower, IndexObserver {
       if (lowest < to) yield { from: lowest, to, entries }
       to = Math.min(to, lowest)
     }
+  }
+
+  private findLagging({ topicId, partition, start }: PartitionState, offset: number): void {
+    const { groups, shares, topics } = this.machine as StateMachine
+    const lagging = this.lagging.getOrInsertComputed(topicId, () => new Set())
+    for (const { name, offsets } of groups.registry.onTopic(topics.byId.get(topicId) as TopicState))
+      if ((offsets.get(topicId)?.get(partition)?.offset ?? start) < offset) lagging.add(name)
+    for (const { name, partitions } of shares.registry.onTopic(topicId))
+      if ((partitions.get(topicPartitionKey(topicId, partition))?.start ?? offset) < offset)
+        lagging.add(name)
   }
 
   private track(state: PartitionState): RemovedPart {

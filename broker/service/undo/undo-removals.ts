@@ -184,6 +184,11 @@ async function prependRemoved(
       if (!wouldExpire(attempt, { ...topic, config }, sums)) shortened.push(topic.name)
       warnings.push(`the retention of ${topic.name} will delete some of the restored records again`)
     }
+    for (const group of sums.records > 0 ? (removed.lagging.get(topic.id) ?? []) : [])
+      warnings.push(
+        `group ${group} had not committed all records of ${topic.name} when they were deleted: ` +
+          'if it has skipped them, reset it to read them',
+      )
     // An earlier attempt has put a part back.
     const { records = 0, bytes = 0 } = attempt.operation.report?.topics[i] ?? {}
     described.push({

@@ -111,3 +111,18 @@ it('an undo that a later retention would cancel fails, and can be repeated after
   expect(await undo(first)).toMatchObject({ outcome: 'restored' })
   expect([(await admin.describeTopic('orders')).config, await values()]).toEqual([{}, ['a', 'b']])
 })
+
+it('the undo of a trim names the groups that may have skipped its records', async () => {
+  const { admin, client, lastEvent, send, undo } = await setUp()
+  await send('a', 'b')
+  await admin.resetOffsets('current', { topics: ['orders'], to: 'end' })
+  await admin.resetOffsets('lagging', { topics: ['orders'], to: 1 })
+  const queue = client.queue({ group: 'workers', topics: 'orders', autoOffsetReset: 'earliest' })
+  for await (const _ of queue) break
+  await queue.close()
+  await admin.deleteRecords('orders', 0, 2)
+  expect((await undo(await lastEvent())).warnings).toEqual([
+    expect.stringContaining('group lagging had not committed'),
+    expect.stringContaining('group workers had not committed'),
+  ])
+})
