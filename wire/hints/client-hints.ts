@@ -47,7 +47,7 @@ export const hints = {
   TOPIC_PROTECTED:
     'check the name; removing the protection needs the alterConfigs permission on the topic',
   POLICY_VIOLATION:
-    'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
+    'in a table, delete rows by key; in a compacted topic, write tombstones or set cleanup.policy=compact,delete',
   OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   GROUP_NOT_EMPTY: 'stop all members of the group first',
 } as const
