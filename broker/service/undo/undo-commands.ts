@@ -200,7 +200,8 @@ function wordsOf({ id, topics = [] }: StoredEvent, selection: RestoreSelection):
       groups.length > 0 ? [] : [kind === 'stream' ? '--topic' : `--${kind}`, name],
     ),
     ...groups.flatMap(name => ['--group', name]),
-    ...['--before', `${id}`],
+    '--before',
+    `${id}`,
     ...Object.entries(rename).flatMap(([from, to]) => ['--rename', `${from}=${to}`]),
     ...(replaceOffsets === true ? ['--replace-offsets'] : []),
   ]
