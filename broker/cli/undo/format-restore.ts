@@ -48,8 +48,9 @@ export function formatRestore(restore: RestoreDescription): string {
   }
   if (outcome === 'already restored' && (topics.length > 0 || time === undefined))
     parts.push('Nothing was written. For a copy, add --rename OLD=NEW.\n')
-  if (outcome !== 'restored') return parts.join('\n')
   const notes = restoreNotes(restore).map(note => `${printableLine(note)}\n`)
+  if (outcome === 'dry run' && notes.length > 0) parts.push(`Afterwards:\n${notes.join('')}`)
+  if (outcome !== 'restored') return parts.join('\n')
   return [...parts, ...notes, ...topics.filter(each => each.paused).map(formatPaused)].join('\n')
 }
 

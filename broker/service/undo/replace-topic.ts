@@ -208,16 +208,19 @@ export class TopicReplacement {
     existed: (group: string) => boolean,
   ): ReplacedTopic['offsets'] {
     const mapped: ReplacedTopic['offsets'][number][] = []
-    for (const { name, offsets } of this.attempt.context.broker.groups()) {
+    for (const { name, offsets, history } of this.attempt.context.broker.groups()) {
       const read = offsets.get(this.live.id)
       if (read === undefined) continue
+      // Kafka's clients start at the end of a new topic by default, so their commits may be past unread records.
+      const mayHaveSkipped = history === undefined && existed(name)
+      const committed = (source: number): number =>
+        mayHaveSkipped ? 0 : (read.get(source)?.offset ?? 0)
       for (const { partition, next } of successor.partitions) {
         const [start = 0, end = 0] = this.restored.row.ranges[partition] ?? []
         const before = offsets.get(successor.id)?.get(partition)?.offset
         const position = before ?? (existed(name) ? start : end)
-        const unread = (): number =>
-          this.offsets.firstUnread(partition, source => read.get(source)?.offset ?? 0) ?? next
-        if (position >= end) mapped.push([name, partition, unread()])
+        if (position >= end)
+          mapped.push([name, partition, this.offsets.firstUnread(partition, committed) ?? next])
         else if (before === undefined) mapped.push([name, partition, start])
       }
     }

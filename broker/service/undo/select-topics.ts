@@ -68,7 +68,7 @@ export function selectPastTopics(
       topicKind(past) === 'queue' || state.machine.shares.registry.onTopic(past.id).length > 0
     add(past, targetName(request, from), hasWorkers && from !== undeleted)
   }
-  for (const { past: queue, name: queueName } of [...sources.values()]) {
+  for (const { past: queue, name: queueName } of sources.values()) {
     const past = all.get(companionTopics(queue)[0] ?? '')
     if (past === undefined || sources.has(past.name)) continue
     const [name = ''] = companionTopics({ ...queue, name: queueName })

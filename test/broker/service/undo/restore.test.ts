@@ -10,8 +10,10 @@ import type { StartBrokerOptions } from '../../../../broker/index.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { str, uint } from '../../../../wire/frames/fields.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
+import { offsetCommit } from '../../../../wire/kafka/messages/offsets.ts'
 import { dump } from '../../../support/broker/core/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
+import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { readRecords, setUpUndo } from '../../../support/broker/service/undo/undo-scene.ts'
 import { metric } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
@@ -279,6 +281,29 @@ describe('a group', () => {
     consumer.resume([{ topic: 'orders' }])
     await until(() => values.has('f'))
     expect([...values].sort().join('')).toBe('abcdef')
+  })
+
+  it('of Kafka gets the first records of a newer topic, at whose end it has started', async () => {
+    const { running, client, admin } = await setUp({ historyMs: 3_600_000 })
+    const side = sideOf({ broker: running })
+    scene.open.push({ close: async () => side.close() })
+    const sendAndCommit = async (value: string): Promise<void> => {
+      await client.producer().send('orders', { value })
+      const topics = [{ name: 'orders', partitions: [{ index: 0, offset: 1, metadata: '' }] }]
+      await side.request(
+        offsetCommit,
+        { groupId: 'billing', generationOrEpoch: -1, memberId: '', topics },
+        8,
+      )
+    }
+    await sendAndCommit('read')
+    await admin.deleteTopic('orders')
+    await sendAndCommit('skipped')
+    const [deletion] = (await admin.describeHistory({ topic: 'orders' })).events.filter(
+      ({ kind }) => kind === 'deleteTopic',
+    )
+    await admin.restore({ before: deletion?.id ?? 0 })
+    expect((await admin.describeGroup('billing')).partitions).toMatchObject([{ lag: 1 }])
   })
 })
 
