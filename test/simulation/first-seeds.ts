@@ -386,7 +386,7 @@ export const commandSeeds: SeedTable = {
       'cluster',
       'compared the past by position after a trim',
       'a transaction was open in the past',
-      'restored a deleted topic',
+      'opened the past before deleteTopic',
       'applied relocate',
     ],
   },

@@ -36,6 +36,7 @@ import { verifiableScenario } from './service/verifiable-scenario.ts'
 import { streamsScenario } from './streams/streams-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
 import { historyScenario } from './undo/history-scenario.ts'
+import { restoresScenario } from './undo/restores/restores-scenario.ts'
 import { historyDiskScenario, watermarkScenario } from './watermark-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
 import { zookeeperServerScenario } from './zookeeper-server/scenario.ts'
@@ -62,6 +63,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   admin: adminScenario,
   snapshots: snapshotsScenario,
   history: historyScenario,
+  restores: restoresScenario,
   'history-disk': historyDiskScenario,
   verifiable: verifiableScenario,
   jobs: jobsScenario,

@@ -17,10 +17,20 @@ export interface GroupIdentity {
   readonly instanceId: string | null
 }
 
+/** `partitions` is the count that the client knows. */
+export interface Subscription {
+  readonly topic: string
+  readonly partitions: () => number
+}
+
+const events: Subscription = { topic: eventsTopic, partitions: () => eventPartitions.length }
+
 export interface GroupProtocol {
   readonly memberId: string
   readonly epoch: number
   readonly owned: readonly number[]
+  /** Changes when the member gives up its partitions. */
+  readonly assignmentId: string
   /** The final errors of an offset commit. */
   readonly commitErrors: readonly ErrorName[]
   /** Sends a heartbeat, or tries to join. */
@@ -44,12 +54,23 @@ export class ClassicProtocol implements GroupProtocol {
   readonly commitErrors: readonly ErrorName[]
   private readonly client: KafkaClient
   private readonly identity: GroupIdentity
+  private readonly subscription: Subscription
   private mustJoin = true
 
-  constructor(client: KafkaClient, identity: GroupIdentity) {
+  constructor(client: KafkaClient, identity: GroupIdentity, subscription = events) {
+    this.subscription = subscription
     this.client = client
     this.identity = identity
     this.commitErrors = [...memberErrors(identity), 'illegalGeneration', 'rebalanceInProgress']
+  }
+
+  get assignmentId(): string {
+    return this.mustJoin ? '' : `${this.epoch}`
+  }
+
+  /** Call it when the topic's partition count has changed. */
+  requestJoin(): void {
+    this.onError('rebalanceInProgress')
   }
 
   async step(): Promise<void> {
@@ -71,7 +92,7 @@ export class ClassicProtocol implements GroupProtocol {
   }
 
   private async join(): Promise<void> {
-    const protocols = [{ name: 'roundrobin', metadata: writeSubscription([eventsTopic]) }]
+    const protocols = [{ name: 'roundrobin', metadata: writeSubscription([this.subscription.topic]) }]
     const request = {
       ...this.sender,
       sessionTimeoutMs,
@@ -95,11 +116,12 @@ export class ClassicProtocol implements GroupProtocol {
 
   /** The leader rotates the partitions in each generation, so that a stale assignment causes a conflict. */
   private async sync(members: readonly { readonly memberId: string }[]): Promise<void> {
+    const { topic, partitions: count } = this.subscription
     const assignments = members.map(({ memberId }, i) => {
-      const partitions = [...eventPartitions.keys()].filter(
+      const partitions = [...Array(count()).keys()].filter(
         index => (index + this.epoch) % members.length === i,
       )
-      return { memberId, assignment: writeAssignment([{ topic: eventsTopic, partitions }]) }
+      return { memberId, assignment: writeAssignment([{ topic, partitions }]) }
     })
     const reply = await this.client.send(
       syncGroup,
@@ -127,17 +149,23 @@ export class ConsumerProtocol implements GroupProtocol {
   private readonly client: KafkaClient
   private readonly identity: GroupIdentity
   private readonly newId: () => string
+  private readonly topic: string
   private topics: readonly { readonly topicId: string; readonly partitions: readonly number[] }[] =
     []
   /** Like Java's client, it sends all fields after an error, and otherwise only those that have changed. */
   private sends: 'all' | 'partitions' | 'nothing' = 'all'
 
-  constructor(client: KafkaClient, identity: GroupIdentity, newId: () => string) {
+  constructor(client: KafkaClient, identity: GroupIdentity, newId: () => string, topic = eventsTopic) {
+    this.topic = topic
     this.client = client
     this.identity = identity
     this.newId = newId
     this.memberId = newId()
     this.commitErrors = [...memberErrors(identity), 'staleMemberEpoch']
+  }
+
+  get assignmentId(): string {
+    return this.topics.map(({ topicId }) => topicId).join()
   }
 
   get owned(): readonly number[] {
@@ -146,14 +174,14 @@ export class ConsumerProtocol implements GroupProtocol {
 
   async step(): Promise<void> {
     const reply = await this.heartbeat(this.epoch)
-    const before = this.owned.join()
+    const before = JSON.stringify(this.topics)
     this.sends = 'all'
     if (reply === undefined) return
     const { body, error } = reply
     if (error === undefined) {
       this.epoch = body.memberEpoch
       this.topics = body.assignment?.topics ?? this.topics
-      this.sends = this.owned.join() === before ? 'nothing' : 'partitions'
+      this.sends = JSON.stringify(this.topics) === before ? 'nothing' : 'partitions'
       return
     }
     this.epoch = 0
@@ -176,7 +204,7 @@ export class ConsumerProtocol implements GroupProtocol {
       serverAssignor: null,
       // Longer than the run, so that only the session timeout removes a dead member.
       rebalanceTimeoutMs: sends === 'all' ? 300_000 : -1,
-      subscribedTopicNames: sends === 'all' ? [eventsTopic] : null,
+      subscribedTopicNames: sends === 'all' ? [this.topic] : null,
       topics: sends === 'nothing' ? null : this.topics,
     }
     const errors: ErrorName[] = [...memberErrors(identity), 'fencedMemberEpoch']

@@ -130,6 +130,11 @@ export class ServiceCluster {
     this.world.trace(`${this.world.now} ${state}`)
   }
 
+  /** Adds to a total that is reported with the states. */
+  add(total: string, amount: number): void {
+    if (amount > 0) this.states.set(total, (this.states.get(total) ?? 0) + amount)
+  }
+
   /** A random broker, once one is up. */
   async pick(): Promise<ServiceNode> {
     while (this.running.size === 0) await this.clock.sleep(20)

@@ -1,4 +1,4 @@
-// The brokers of the history scenario and of its regressions.
+// The brokers of the history and restores scenarios, and of their regressions.
 
 import type { LogSpace } from '../../../broker/core/host/log-space.ts'
 import { knobs } from '../../../loglets/knob.ts'
@@ -6,6 +6,7 @@ import { kafkaSettings } from '../kafka/kafka-scenarios.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { bucketProvider, SimBucket } from '../mirror/sim-bucket.ts'
 import { type ServiceOptions, simulateServices } from '../service/service-cluster.ts'
+import { defaultPartitions } from './restores/topic-model.ts'
 
 export const eraseIntervalMs = 12_000
 export const tierTo = 'blocks://tier'
@@ -38,6 +39,7 @@ export function simulateHistory(
       retentionCheckIntervalMs: 300,
       shared: !isStandalone,
       appendsInFlightMax,
+      numPartitions: defaultPartitions,
       ...(isTiered && { tierTo, tierAfterMs: 1000, logSizeTargetPercent: 2000 }),
       ...(erases && { logEraseIntervalMs: eraseIntervalMs }),
     },

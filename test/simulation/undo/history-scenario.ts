@@ -1,4 +1,4 @@
-// The history window and restores of the past, on a standalone broker or a cluster. The log is compacted, relocated,
+// The history window and snapshots of the past, on a standalone broker or a cluster. The log is compacted, relocated,
 // trimmed, switched, tiered and erased, while the window changes and space runs short.
 //
 // - A past that is read equals the state that the brokers had then. Anything else must be HISTORY_UNAVAILABLE.
@@ -21,7 +21,7 @@ import { eraseIntervalMs, simulateHistory, type Variant } from './history-cluste
 import { Mistakes } from './mistakes.ts'
 import { checkRecords } from './past-checks.ts'
 import { PastStates } from './past-states.ts'
-import { Restorer } from './restorer.ts'
+import { PastReader } from './past-reader.ts'
 import { WindowOperator } from './window-operator.ts'
 
 const compaction = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
@@ -60,7 +60,7 @@ class History implements Workload {
   private readonly mistakes: Mistakes
   private readonly states: PastStates
   private readonly window: WindowOperator
-  private readonly restorer: Restorer
+  private readonly reader: PastReader
 
   constructor(cluster: ServiceCluster, variant: Variant) {
     const { rng } = cluster
@@ -71,7 +71,7 @@ class History implements Workload {
     this.mistakes = new Mistakes(cluster)
     this.states = new PastStates(cluster.world)
     this.window = new WindowOperator(cluster)
-    this.restorer = new Restorer(cluster, this.states, this.window)
+    this.reader = new PastReader(cluster, this.states, this.window)
     this.clients = [
       () => this.model.write(500),
       () => new TransactionalProducer(cluster, this.kafka, 'writer', rng.chance(0.5)).run(),
@@ -107,13 +107,13 @@ class History implements Workload {
   }
 
   async verify(): Promise<void> {
-    const { client, cluster, model, mistakes, restorer, window } = this
+    const { client, cluster, model, mistakes, reader, window } = this
     cluster.count(this.variant.isStandalone ? 'standalone' : 'cluster')
     await model.verify()
     await window.set(finalWindowMs)
-    while (!cluster.states.has('restored a deleted topic')) {
+    while (!cluster.states.has('opened the past before deleteTopic')) {
       await client.command('deleteTopic', { topic: await mistakes.createTopic(client, 2, 10) })
-      await restorer.undoEvent()
+      await reader.openEvent()
     }
     if (this.variant.isTiered && !this.variant.erases) await this.verifyTiering()
     // A broker that doubts its clock deletes nothing by age.
@@ -121,7 +121,7 @@ class History implements Workload {
     await this.verifyCut()
     const isModeled = (topic: string): boolean =>
       model.partitions.some(each => each.topic === topic)
-    for (const past of restorer.pasts) {
+    for (const past of reader.pasts) {
       checkRecords(past, {
         recordsOf: each =>
           isModeled(each.topic) ? model.of(each) : mistakes.records.get(each.topic),
@@ -130,9 +130,9 @@ class History implements Workload {
     }
   }
 
-  /** These run one after another, because a forced trim would delete the records of a restored topic. */
+  /** These run one after another, because a forced trim would delete the records of an open past. */
   private async operate(): Promise<void> {
-    const { client, cluster, restorer } = this
+    const { client, cluster, reader } = this
     const { rng } = cluster
     const step = rng.pick([
       'position',
@@ -140,13 +140,11 @@ class History implements Workload {
       'time',
       'event',
       'event',
-      'offsets',
       'trim',
     ] as const)
-    if (step === 'position') await restorer.openPosition()
-    else if (step === 'time') await restorer.openTime()
-    else if (step === 'event') await restorer.undoEvent()
-    else if (step === 'offsets') await restorer.restoreOffsets()
+    if (step === 'position') await reader.openPosition()
+    else if (step === 'time') await reader.openTime()
+    else if (step === 'event') await reader.openEvent()
     else {
       const { broker } = await cluster.pick()
       const force = this.variant.forcesTrims && rng.chance(0.7)
@@ -177,7 +175,7 @@ class History implements Workload {
 
   /** An open snapshot of the past must not delay it either. */
   private async verifyErasure(): Promise<void> {
-    const { client, cluster, mistakes, restorer, variant } = this
+    const { client, cluster, mistakes, reader, variant } = this
     const { clock, count, rng, strict } = cluster
     const { position } = await client.read('snapshot')
     const isErased = (): boolean => this.trimPoint >= position
@@ -192,24 +190,24 @@ class History implements Workload {
     }
     // A late erasure cuts the window. It is late after the faults, and on a slow cluster.
     await clock.sleep(finalWindowMs + 2000)
-    restorer.mayBeCut = !variant.isStandalone
+    reader.mayBeCut = !variant.isStandalone
     while (!isErased()) {
       await mistakes.createTopic(client, 1, 10)
       await clock.latency(1500)
-      await restorer.openPosition()
+      await reader.openPosition()
     }
     count('erased in time')
   }
 
   /** Live records keep the start of the log, so tiering deletes later segments once the window no longer needs them. */
   private async verifyTiering(): Promise<void> {
-    const { client, cluster, mistakes, restorer } = this
+    const { client, cluster, mistakes, reader } = this
     await mistakes.createTopic(client, 60, 1000)
     for (const end = cluster.clock.now() + 20_000; cluster.clock.now() < end; ) {
       const topic = await mistakes.createTopic(client, 2, 10)
       await cluster.clock.latency(2000)
       await client.command('deleteTopic', { topic })
-      await restorer.openPosition()
+      await reader.openPosition()
     }
   }
 

@@ -8,9 +8,9 @@ import type { TextRecord } from '../service/record-model.ts'
 import { repeat, ServiceClient } from '../service/service-client.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
 
-export const group = 'readers'
+const group = 'readers'
 /** The group and the share group read this topic, which is never deleted. */
-export const plain = { topic: 'plain', partition: 0 }
+const plain = { topic: 'plain', partition: 0 }
 const worker = { group: 'workers', memberId: 'worker' }
 
 export class Mistakes {

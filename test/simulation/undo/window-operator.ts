@@ -60,7 +60,7 @@ export class WindowOperator {
   }
 
   /** Whether the window covers the moment. A clock jump that brokers do not detect shortens it by that much. */
-  covers({ appliedAt }: ObservedMoment): boolean {
+  covers({ appliedAt }: Pick<ObservedMoment, 'appliedAt'>): boolean {
     const offsets = [...this.clockOffsets]
     const jumps = offsets.flatMap(a => offsets.map(b => a - b)).filter(ms => ms <= skewMsMax)
     const start = Math.max(this.since, this.cluster.clock.now() - this.windowMs)

@@ -1,19 +1,14 @@
-// Opens the past at random positions, times and events, compares it with what the brokers had then, and restores
-// deleted topics and a group's offsets into the running cluster.
+// Opens the past at random positions, times and events, and compares it with what the brokers had then.
 
 import type { AsOf } from '../../../broker/core/undo-admin.ts'
-import { check, checkEqual, checkFields } from '../service/checks.ts'
-import { readToEnd } from '../service/readers.ts'
-import { recordsOf } from '../service/record-model.ts'
+import { check, checkEqual } from '../service/checks.ts'
 import { ServiceClient } from '../service/service-client.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
-import { restoreSnapshot } from '../service/snapshot-client.ts'
-import { group, plain } from './mistakes.ts'
 import { type Past, type PastSelection, readPast } from './past-client.ts'
 import type { ObservedMoment, PastStates } from './past-states.ts'
 import type { WindowOperator } from './window-operator.ts'
 
-export class Restorer {
+export class PastReader {
   /** Each past that was read. Their records can be checked only once the writers have ended. */
   readonly pasts: Past[] = []
   /** Whether erasure or an operator may cut the history inside the window. */
@@ -77,8 +72,8 @@ export class Restorer {
     )
   }
 
-  /** Opens the moment before a listed event. It restores a topic that this event has deleted. */
-  async undoEvent(): Promise<void> {
+  /** Opens the moment before a listed event. */
+  async openEvent(): Promise<void> {
     const { client, cluster } = this
     const { events } = await client.read('describeHistory', { limit: 4 })
     if (events.length === 0) return
@@ -89,44 +84,7 @@ export class Restorer {
     if (moment === undefined) return
     const selection = kind === 'deleteTopic' && { topics: topics.map(({ name }) => name) }
     const past = await this.open({ asOf: { event: id }, ...selection }, moment)
-    if (past === undefined) return
-    cluster.count(`opened the past before ${kind}`)
-    if (kind === 'deleteTopic') await this.restoreTopic(past)
-  }
-
-  /** Gives a new group the offset that the consumers had. */
-  async restoreOffsets(): Promise<void> {
-    const { client, cluster } = this
-    const moment = cluster.rng.pick(this.states.entries.slice(-100))
-    const line = moment.state.offsets.find(each => each.startsWith(`${group} `))
-    if (line === undefined) return
-    const asOf = { position: moment.position }
-    if ((await this.open({ asOf }, moment)) === undefined) return
-    const restored = { group: `restored-${this.pasts.length}` }
-    await client.write('startRestore', {
-      asOf,
-      groups: [group],
-      rename: { [group]: restored.group },
-    })
-    checkFields('the restored offsets', await client.read('fetchOffsets', restored), {
-      offsets: [{ ...plain, offset: Number(line.split(' ').at(-1)) }],
-    })
-    cluster.count('restored offsets')
-  }
-
-  private async restoreTopic(past: Past): Promise<void> {
-    const { client, cluster } = this
-    const restore = `restored-${this.pasts.length}`
-    // Retention would go on to trim the restored topic.
-    const topics = past.topics.map(row => ({ ...row, config: {} }))
-    await restoreSnapshot(cluster, { ...past, topics }, restore)
-    for (const { topic: from, partition, start, items } of past.partitions) {
-      const topic = `${restore}.${from}`
-      const found = recordsOf(await readToEnd(client, { topic, partition }, start))
-      checkEqual(topic, found, recordsOf(items))
-      await client.command('deleteTopic', { topic })
-    }
-    cluster.count('restored a deleted topic')
+    if (past !== undefined) cluster.count(`opened the past before ${kind}`)
   }
 
   private async open(selection: PastSelection, moment: ObservedMoment): Promise<Past | undefined> {
