@@ -63,7 +63,10 @@ export class NativeProducer {
     try {
       const { offset } = await client.send(await client.connect(), 'produce', fields)
       // A lost response makes the retry likely to cross a step of a restore.
-      if (rng.chance(0.15)) return void doubt()
+      if (rng.chance(0.15)) {
+        doubt()
+        return void (await clock.latency(1000))
+      }
       model.acknowledge(records, { partition, offset })
       lane.next += records.length
       return 'committed'

@@ -33,9 +33,11 @@ export class TableMistakes {
       await this.write(keys.map(key => ({ key, value: `value ${this.serial++}` })))
       await cluster.clock.latency(2000)
       const deletion = rng.chance(0.3) ? await this.deleteTable() : undefined
-      const stop = this.startWriter()
+      let stop = this.startWriter(true)
       const mistake = deletion ?? (await this.rewrite())
       await operator.notice(mistake)
+      // No revision shows that a missing row was deleted again, so the row returns if that races with the restore.
+      if (mistake.name === 'delete') stop = await stop().then(() => this.startWriter(false))
       const isUndone = await operator.undo(mistake)
       if (isUndone) await operator.repeat(mistake)
       await stop()
@@ -77,12 +79,12 @@ export class TableMistakes {
   }
 
   /** @returns a function that stops it */
-  private startWriter(): () => Promise<void> {
+  private startWriter(deletes: boolean): () => Promise<void> {
     const { clock, rng, world } = this.cluster
     let isStopped = false
     const writing = (async () => {
       for (; !isStopped; await clock.latency(400)) {
-        const value = rng.chance(0.8) && { value: `value ${this.serial++}` }
+        const value = (!deletes || rng.chance(0.8)) && { value: `value ${this.serial++}` }
         await this.write([{ key: rng.pick(keys), ...value }])
       }
     })().catch(error => world.fail(error))

@@ -14,7 +14,8 @@ import { type Deletion, describe, type FoundRecord, TopicModel } from './topic-m
 import type { Mistake, UndoOperator } from './undo-operator.ts'
 
 const kinds = ['retention', 'trim', 'deletion', 'recreation', 'recreation'] as const
-const consumeMsMax = 20_000
+/** It counts from the end of the faults. */
+const consumeMsMax = 15_000
 
 interface Content {
   readonly description: TopicDescription
@@ -178,10 +179,12 @@ export class TopicMistakes {
       [this.native, model.committedIn({ from: hasLostNothing ? this.consumedUntil : from, to })],
       [this.kafka, model.committedIn({ from, to })],
     ] as const
+    let waitedMs = 0
     for (const [{ consumed, group }, records] of required) {
       for (const record of records)
         while (!consumed.has(record.value)) {
-          check(clock.now() < to + consumeMsMax, `group ${group} has missed ${describe(record)}`)
+          check(waitedMs < consumeMsMax, `group ${group} has missed ${describe(record)}`)
+          if (cluster.isHealed) waitedMs += 100
           await clock.sleep(100)
         }
       cluster.add('records that a running group had to read', records.length)
