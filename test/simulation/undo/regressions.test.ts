@@ -1,7 +1,8 @@
-// Bugs in the history window, as dedicated tests: a seed's run changes with the scenario, but these do not.
+// Bugs in the history window and in restores, as dedicated tests: a seed's run changes with the scenario, but these do not.
 
 import { expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'
+import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { ServiceClient } from '../service/service-client.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
@@ -47,6 +48,17 @@ function beforeNextPoint(broker: Broker, work: () => Promise<unknown>): void {
     checkpointer.writeAndUse = writeAndUse
     return work().then(() => writeAndUse(use, isFull))
   }
+}
+
+/** Undoes the last event. @returns the restore once it has ended */
+async function undoLast(client: ServiceClient) {
+  const [event] = (await client.read('describeHistory')).events
+  let { restore } = await client.write('startRestore', { asOf: { event: event?.id } })
+  while (restore.outcome === 'running') {
+    const { restores } = await client.read('listRestores', { restoreId: restore.id, waitMs: 1000 })
+    restore = restores[0] ?? restore
+  }
+  return restore
 }
 
 it('frees a topic that was deleted while the last restore point of an idle log was written', () =>

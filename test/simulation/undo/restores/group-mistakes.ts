@@ -1,5 +1,5 @@
 // Deletes or resets a stopped group that has offsets and replayed dead letters. After the undo, it must have its offsets
-// again, and get each of those letters once.
+// again, and get each of those letters once. None of them may be pending too.
 
 import { checkEqual, checkFields } from '../../service/checks.ts'
 import { recordsOf } from '../../service/record-model.ts'
@@ -53,6 +53,9 @@ export class GroupMistakes {
     const { partitions } = await client.read('describeGroup', { group })
     checkFields(`the offsets of ${group}`, partitions, committed)
     checkEqual(`the replays of ${group}`, await this.readReplays(group), replayed)
+    const pending = (await client.read('listDeadLetters', letters)).letters
+    const origins = pending.map(({ origin }) => origin?.offset)
+    checkEqual(`the pending letters of ${group}`, origins, offsets.slice(replayed.length))
     cluster.add('replayed letters compared', replayed.length)
   }
 

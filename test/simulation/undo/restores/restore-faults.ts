@@ -8,7 +8,6 @@ import { check } from '../../service/checks.ts'
 import type { ServiceCluster } from '../../service/service-cluster.ts'
 import type { ServiceNode } from '../../service/service-node.ts'
 
-const faultChance = 0.1
 const faults = ['leader', 'leader', 'leader', 'any', 'all', 'pause', 'pause'] as const
 const trimDelayMsMax = 2500
 const trimWaitMsMax = 8000
@@ -31,7 +30,7 @@ export class RestoreFaults {
     this.applied = Math.max(this.applied, machine.applied)
     machine.apply = (lsn, entry) => {
       const step = entry.commands.map(({ command }) => stepOf(command)).find(Boolean)
-      if (step !== undefined && lsn >= this.applied && rng.chance(faultChance))
+      if (step !== undefined && lsn >= this.applied && rng.chance(chanceAfter(step)))
         world.at(rng.pick([0, 3, 30]) * rng.next(), () => this.inject(step))
       this.applied = Math.max(this.applied, lsn + 1)
       return apply(lsn, entry)
@@ -92,6 +91,9 @@ export class RestoreFaults {
     } else for (const each of machines.nodes) if (each.id === name) machines.restart(each)
   }
 }
+
+/** Appending takes many commands, and starts over after each fault. */
+const chanceAfter = (step: string): number => (step === steps.restoreBatches ? 0.03 : 0.12)
 
 function stepOf(command: ParsedCommand): string | undefined {
   if (command.type === 'updateRestore') {
