@@ -124,3 +124,22 @@ it('keeps the window if only the clock of the maintenance leader is ahead', () =
     },
     { isStandalone: false },
   ))
+
+it('keeps the restore point of a restore that takes longer than the window', () =>
+  simulate(async ({ broker, client, cluster }) => {
+    const mistakes = new Mistakes(cluster)
+    await client.write('setHistory', { windowMs: 1000 })
+    await client.command('deleteTopic', { topic: await mistakes.createTopic(client, 30, 1000) })
+    await cluster.clock.sleep(6000)
+    expect(broker.describeLog().trim).toBeGreaterThan(0)
+    await client.command('deleteTopic', { topic: await mistakes.createTopic(client, 1, 10) })
+    const withPast = broker.undo.withPast.bind(broker.undo)
+    broker.undo.withPast = async (signal, use) => {
+      for (let i = 0; i < 8; i++) {
+        await mistakes.createTopic(new ServiceClient(cluster), 30, 1000)
+        await cluster.clock.sleep(1000)
+      }
+      return withPast(signal, use)
+    }
+    expect(await undoLast(client)).toMatchObject({ outcome: 'restored' })
+  }))

@@ -70,7 +70,9 @@ export class UndoMachine {
       command.type === 'addRestorePoint' &&
       (command.epoch ?? operations.epoch) === operations.epoch
     ) {
-      points.add({ ...command.point, time, addedAt: position }, command.expiredBelow)
+      // Each attempt of a running restore replays from its point again, however old that has become.
+      const expiredBelow = operations.running.length > 0 ? 0 : command.expiredBelow
+      points.add({ ...command.point, time, addedAt: position }, expiredBelow)
       for (const { revived } of operations.running) if (revived) points.extendTo(revived)
     }
     this.deps.hash.number(points.settings.windowMs)
