@@ -10,7 +10,7 @@ import { sourceTopicName } from '../../../wire/topic-name.ts'
 import type { PastState } from '../../core/engine/undo/rebuild-past.ts'
 import { restorableTopics } from '../../core/snapshot/past-snapshot.ts'
 import { cleanupPolicy, numberOf } from '../../core/state/topics/topic-policy.ts'
-import type { TopicState } from '../../core/state/topics/topics.ts'
+import { isHidden, type TopicState } from '../../core/state/topics/topics.ts'
 import type { RestoreRequest } from '../../core/state/undo/commands.ts'
 import type { HandlerContext } from '../context.ts'
 import { findTopic, isRestoredBy, targetName, topicExists } from './restore-plan.ts'
@@ -133,7 +133,9 @@ function findLostReplays(
     const isSame =
       live?.id === source?.id || (live?.restore && live.createdAt === source?.createdAt)
     if (records === 0 || !isSame || broker.internalTopic(past.name) !== undefined) return []
-    if (!broker.replayTopics(group).has(sourceName)) return { past, records }
+    const current = broker.replayTopics(group).get(sourceName)
+    // An interrupted attempt has given the group offsets in its hidden topic.
+    if (current === undefined || isHidden(current)) return { past, records }
     throw new LogloomError(
       'CONFLICT',
       `group ${group} cannot get its ${pluralize(records, 'replayed dead letter')} of ${sourceName} again, ` +

@@ -143,3 +143,25 @@ it('keeps the restore point of a restore that takes longer than the window', () 
     }
     expect(await undoLast(client)).toMatchObject({ outcome: 'restored' })
   }))
+
+it('continues the undo of a group whose replay topic an interrupted attempt has left hidden', () =>
+  simulate(async ({ broker, client, cluster }) => {
+    await client.write('setHistory', { windowMs: 60_000 })
+    const topic = await new Mistakes(cluster).createTopic(client, 1, 10)
+    for (const group of ['shipping', 'billing']) {
+      await client.write('commitOffsets', { group, offsets: [{ topic, partition: 0, offset: 1 }] })
+      const origin = Object.entries({ topic, group, partition: '0', offset: '0' })
+      const headers = Object.fromEntries(origin.map(([key, text]) => [`__dlq.errors.${key}`, text]))
+      await client.command('publish', { records: [{ topic: 'dlq', partition: 0, headers }] })
+    }
+    await client.write('replayDeadLetters', { topic: 'dlq', partition: 0, from: 0, to: 2 })
+    await client.write('deleteGroup', { group: 'billing' })
+    const propose = broker.propose.bind(broker)
+    broker.propose = (command, ...rest) => {
+      if (command.type !== 'revealTopics') return propose(command, ...rest)
+      broker.propose = propose
+      return Promise.reject(new LogloomError('OUTCOME_UNKNOWN', 'the append has timed out'))
+    }
+    expect(await undoLast(client)).toMatchObject({ outcome: 'restored', groups: [{ replays: 1 }] })
+    expect(broker).toHaveProperty('propose', propose)
+  }))
