@@ -10,7 +10,7 @@ import { partitionOf } from '../core/engine/read/reader.ts'
 import { withoutStack } from '../core/host/without-stack.ts'
 import type { Access } from '../core/security/authorizer.ts'
 import type { Principal } from '../core/security/principal.ts'
-import type { PartitionState, TopicState } from '../core/state/topics/topics.ts'
+import type { PartitionState, TopicIdPartition, TopicState } from '../core/state/topics/topics.ts'
 import { checkTopicQuota, ownership, type QuotaOf } from './admin/topic-quota.ts'
 
 /** A caller that may auto-create topics. */
@@ -81,13 +81,15 @@ export class TopicDirectory {
     topic: TopicState,
     partition: number,
     assumed = 0,
-  ): PartitionState | Promise<PartitionState> {
+  ): TopicIdPartition | Promise<TopicIdPartition> {
     const state = topic.partitions[partition]
     if (state !== undefined || partition >= assumed)
       return state ?? this.findPartition(topic, partition)
     return this.fresh().then(() => {
       const found = topic.partitions[partition]
       if (found !== undefined) return found
+      // The batch may be a retry of one that the replaced topic has stored. Only apply can tell.
+      if (topic.restore?.past?.lanesOf !== undefined) return { topicId: topic.id, partition }
       const {
         name,
         partitions: { length: partitions },

@@ -7,7 +7,7 @@ import {
   type ProposalOutcome,
   type ProposalResult,
 } from '../../core/engine/proposal.ts'
-import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { TopicIdPartition, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller, Result } from '../caller.ts'
 import type { HandlerContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'
@@ -140,7 +140,7 @@ class BatchWrite {
 
   private checkBatch(
     topic: TopicState,
-    partition: PartitionState,
+    partition: TopicIdPartition,
     policy = new WritePolicy(this.context, topic, this.caller.access),
   ): Prepared {
     this.policy = policy

@@ -165,3 +165,30 @@ it('continues the undo of a group whose replay topic an interrupted attempt has 
     expect(await undoLast(client)).toMatchObject({ outcome: 'restored', groups: [{ replays: 1 }] })
     expect(broker).toHaveProperty('propose', propose)
   }))
+
+it('recognizes a retried batch for a partition that only the replaced topic had', () =>
+  simulate(async ({ client, cluster }) => {
+    await client.write('setHistory', { windowMs: 60_000 })
+    const topic = await new Mistakes(cluster).createTopic(client, 1, 10)
+    await client.command('deleteTopic', { topic })
+    await client.command('createTopic', { topic, partitions: 3 })
+    const identity = await client.identity()
+    const produce = async (baseSequence: number) => {
+      const builder = new BatchBuilder({ bytesMax: 1000, now: 0 })
+      builder.tryAppend({ key: 'key', value: 'value' })
+      const batch = builder.build({ ...identity, baseSequence })
+      return client.send(await client.connect(), 'produce', {
+        topic,
+        partition: 2,
+        partitions: 3,
+        batch,
+      })
+    }
+    await produce(0)
+    expect(await undoLast(client)).toMatchObject({ topics: [{ partitions: 1, appended: 1 }] })
+    expect(await produce(0)).toMatchObject({ duplicate: true })
+    await expect(produce(1)).rejects.toMatchObject({
+      code: 'STALE_PARTITIONS',
+      details: { partitions: 1 },
+    })
+  }))
