@@ -11,6 +11,7 @@ import { mirrorBugs } from './mirror-bugs.ts'
 import { networkBugs } from './network-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
 import { procedureBugs } from './procedure-bugs.ts'
+import { restoreBugs } from './restore-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { spaceBugs } from './space-bugs.ts'
 import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
@@ -37,6 +38,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...kafkaBugs,
   ...limitBugs,
   ...mirrorBugs,
+  ...restoreBugs,
   ...serviceBugs,
   ...zookeeperServerBugs,
   {
