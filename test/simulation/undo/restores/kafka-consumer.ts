@@ -12,6 +12,7 @@ import type { Consumer, Subject } from './subject.ts'
 
 const [earliest, latest] = [-2, -1]
 const readCommitted = 1
+const pollsPerCommitMax = 20
 const missing = 'unknownTopicOrPartition'
 
 export class KafkaConsumer implements Consumer {
@@ -55,7 +56,9 @@ export class KafkaConsumer implements Consumer {
       if (assignment !== this.assignment) positions.clear()
       this.assignment = assignment
       if (positions.size < protocol.owned.length) await this.fetchOffsets()
-      if (positions.size > 0 && (await this.poll())) await this.commit()
+      let polls = 0
+      while (positions.size > 0 && polls < pollsPerCommitMax && (await this.poll())) polls++
+      if (polls > 0) await this.commit()
       await clock.latency(400)
     }
   }

@@ -15,7 +15,7 @@ import {
   transactionErrors,
   writeErrors,
 } from '../../kafka/kafka-client.ts'
-import { keyCount, type Subject } from './subject.ts'
+import { hasStaleBroker, keyCount, type Subject } from './subject.ts'
 import { type Outcome, openOutcome, partitionOf } from './topic-model.ts'
 
 /** A broker's clock may be far behind, and an auto-created topic rejects records from its future. */
@@ -124,9 +124,10 @@ export class KafkaProducer {
     const errors: ErrorName[] = [...writeErrors, 'unknownTopicOrPartition', 'outOfOrderSequence']
     if (outcome.isTransaction) errors.push(...fencedErrors)
     for (;;) {
+      const mayBeStale = hasStaleBroker(this.subject)
       const reply = await client.send(produce, this.version, request, errors)
       if (reply?.error !== undefined) {
-        if (reply.error === 'outOfOrderSequence') model.checkLaneReset(writer, lane.usedSince)
+        if (reply.error === 'outOfOrderSequence' && !mayBeStale) model.checkLaneReset(writer, lane.usedSince)
         await this.refresh()
         return false
       }

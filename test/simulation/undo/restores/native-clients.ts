@@ -6,7 +6,7 @@ import { recordsOf } from '../../service/record-model.ts'
 import type { Assignment, Response } from '../../service/responses.ts'
 import { readErrors, ServiceClient, writeErrors } from '../../service/service-client.ts'
 import type { SimConnection } from '../../service/sim-connection.ts'
-import { type Consumer, keyCount, type Subject } from './subject.ts'
+import { type Consumer, hasStaleBroker, keyCount, type Subject } from './subject.ts'
 import { openOutcome, partitionOf, type Written } from './topic-model.ts'
 
 const missingErrors = ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION', 'TOPIC_RESTORING'] as const
@@ -60,8 +60,10 @@ export class NativeProducer {
     const doubt = (): void => {
       for (const record of records) record.isInDoubt = true
     }
+    const connection = await client.connect()
+    const mayBeStale = hasStaleBroker(this.subject)
     try {
-      const { offset } = await client.send(await client.connect(), 'produce', fields)
+      const { offset } = await client.send(connection, 'produce', fields)
       // A lost response makes the retry likely to cross a step of a restore.
       if (rng.chance(0.15)) {
         doubt()
@@ -76,8 +78,8 @@ export class NativeProducer {
       const { details } = error as LogloomError
       if (hasCode(error, readErrors)) doubt()
       if (hasCode(error, ['STALE_PARTITIONS'])) this.partitions = Number(details['partitions'])
-      if (hasCode(error, resetErrors)) model.checkLaneReset('native', lane.usedSince)
-      else if (details['decided'] !== true && !hasCode(error, ['STALE_PARTITIONS']))
+      if (hasCode(error, resetErrors) && !mayBeStale) model.checkLaneReset('native', lane.usedSince)
+      if (details['decided'] !== true && !hasCode(error, [...resetErrors, 'STALE_PARTITIONS']))
         return undefined
       this.identity = undefined
       this.lanes.clear()
@@ -134,7 +136,10 @@ export class NativeConsumer implements Consumer {
       this.positions.clear()
       return connection.close()
     }
-    await Promise.all(this.assigned.map(row => this.read(connection, row)))
+    const read = async (row: Assignment['assigned'][number]): Promise<void> => {
+      while ((await this.read(connection, row)) && connection.pushes.length === 0);
+    }
+    await Promise.all(this.assigned.map(read))
   }
 
   private async adopt(connection: SimConnection, { assigned, revoking }: Assignment) {
@@ -146,10 +151,11 @@ export class NativeConsumer implements Consumer {
     if (!(await client.once(connection, 'releasePartitions', fields, errors))) connection.close()
   }
 
+  /** @returns whether the partition has more */
   private async read(
     connection: SimConnection,
     { topic, partition, generation, offset }: Assignment['assigned'][number],
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { client, group, memberId, positions } = this
     const { cluster, model } = this.subject
     const key = `${partition}/${generation}`
@@ -162,11 +168,11 @@ export class NativeConsumer implements Consumer {
       const codes = [...readErrors, ...missingErrors, 'OFFSET_OUT_OF_RANGE', 'OFFSET_TRIMMED']
       cluster.strict.expect('fetch', codes, error)
       if (hasCode(error, ['OFFSET_TRIMMED'])) positions.set(key, Number(error.details['start']))
-      return
+      return false
     }
     for (const record of recordsOf(page.items)) this.consumed.add(model.observe(record).value)
     positions.set(key, page.next)
-    if (page.next === from) return
+    if (page.next === from) return false
     const offsets = [{ topic, partition, generation, offset: page.next }]
     await client.once(
       connection,
@@ -174,5 +180,6 @@ export class NativeConsumer implements Consumer {
       { group, memberId, sequence: ++this.sequence, offsets },
       [...writeErrors, ...missingErrors, 'UNKNOWN_MEMBER', 'STALE_GENERATION'],
     )
+    return page.next < page.end
   }
 }

@@ -20,3 +20,8 @@ export interface Consumer {
 }
 
 export const keyCount = 6
+
+/** A broker that lags checks a batch against the lanes of a topic that is gone (protocol.md 2). */
+export function hasStaleBroker({ cluster, model }: Subject): boolean {
+  return new Set(cluster.nodes.map(({ broker }) => broker.topicByName(model.topic)?.id)).size > 1
+}
