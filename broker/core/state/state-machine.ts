@@ -59,6 +59,7 @@ import { lostOffsets } from './topics/topics.ts'
 import { TouchedPartitions } from './topics/touched-partitions.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { unpackTrusted } from './trusted-frame.ts'
+import { checkAttemptOwner } from './undo/attempt-owner.ts'
 import { OperationMachine } from './undo/operation-machine.ts'
 import { entryTime, type Moment, UndoMachine } from './undo/undo-machine.ts'
 import { checkFence, type FenceDependencies } from './undo/write-fence.ts'
@@ -516,7 +517,10 @@ export class StateMachine {
 
   private perform(located: LocatedCommand, context: ApplyContext): Decision {
     const { command, batchStarts } = located
-    const vetoed = checkFence(this.fenceParts, command) ?? this.applications.checkChange(command)
+    const vetoed =
+      checkFence(this.fenceParts, command) ??
+      checkAttemptOwner(this.fenceParts, command, context.session) ??
+      this.applications.checkChange(command)
     if (vetoed !== undefined) return vetoed
     if (this.time.isStaleDeletion(command.type, context.session)) return accepted(context)
     switch (command.type) {

@@ -28,6 +28,8 @@ const reportRetentionMs = 3_600_000
 /** These errors of a restore that has begun mean that its topics have changed. It starts over a few times. */
 const changedCodes = ['RESTORE_INCOMPLETE', 'UNKNOWN_TOPIC', 'OUT_OF_ORDER_SEQUENCE']
 const restartsMax = 5
+/** With PRODUCER_FENCED, a former leader has claimed the restore before it knew of this one. */
+const interruptedCodes = ['OUTCOME_UNKNOWN', 'PRODUCER_FENCED']
 
 export class RestoreRunner {
   readonly task: Task = {
@@ -55,7 +57,7 @@ export class RestoreRunner {
     const { broker } = this.context()
     const { running, byId } = broker.undo.operations
     const [operation] = running
-    if (broker.isLeader && operation !== undefined) return this.run(operation, signal)
+    if (broker.isLeader && operation !== undefined) return this.run(operation.id, signal)
     const isOld = ({ endedAt = Infinity }: RestoreOperation): boolean =>
       Math.abs(broker.now - endedAt) > reportRetentionMs && endedAt < Infinity
     const ids = broker.isLeader ? [...byId.values()].filter(isOld).map(({ id }) => id) : []
@@ -64,10 +66,13 @@ export class RestoreRunner {
     if (this.wake.signal.aborted) this.wake = new AbortController()
   }
 
-  private async run(operation: RestoreOperation, stopping: AbortSignal): Promise<void> {
+  private async run(id: number, stopping: AbortSignal): Promise<void> {
     const context = this.context()
     const { broker } = context
-    const { id } = operation
+    // The attempt starts from a state that no earlier one can change.
+    await broker.propose({ type: 'updateRestore', id, claims: true })
+    const operation = broker.undo.operations.byId.get(id)
+    if (operation === undefined || !this.isRunning(id)) return
     const ended = new AbortController()
     const linked = linkSignals(stopping, ended.signal)
     const attempt = new RestoreAttempt(context, operation, linked.signal)
@@ -157,7 +162,8 @@ export class RestoreRunner {
     }
     const isTemporary = changedCodes.includes(error.code)
       ? isApproved && ++this.failures.restarts <= restartsMax
-      : (error.retriable && error.code !== 'TOPIC_RESTORING') || error.code === 'OUTCOME_UNKNOWN'
+      : (error.retriable && error.code !== 'TOPIC_RESTORING') ||
+        interruptedCodes.includes(error.code)
     return isTemporary
       ? error
       : { outcome: 'failed', error: { ...error.toWire(), retriable: false } }

@@ -192,3 +192,38 @@ it('recognizes a retried batch for a partition that only the replaced topic had'
       details: { partitions: 1 },
     })
   }))
+
+it('rejects the appends of a leader that has paused while the next one took its restore over', () =>
+  simulate(
+    async ({ client, cluster }) => {
+      await client.write('setHistory', { windowMs: 60_000 })
+      const topic = await new Mistakes(cluster).createTopic(client, 1, 10)
+      await client.command('deleteTopic', { topic })
+      await client.command('publish', { records: [{ topic, partition: 0, value: 'newer' }] })
+      await cluster.converge()
+      const former = cluster.nodes.find(({ broker }) => broker.isLeader)
+      const resumed = Promise.withResolvers<unknown>()
+      let delayed: Promise<unknown> | undefined
+      for (const node of cluster.nodes) {
+        const propose = node.broker.propose.bind(node.broker)
+        node.broker.propose = async (command, ...rest) => {
+          if (command.type !== 'restoreBatches') return propose(command, ...rest)
+          if (node === former) {
+            node.process.pause()
+            const decision = resumed.promise.then(() => propose(command, ...rest))
+            delayed = decision
+            return decision
+          }
+          former?.process.resume()
+          resumed.resolve(undefined)
+          await delayed
+          return propose(command, ...rest)
+        }
+      }
+      cluster.pick = async () => cluster.rng.pick(cluster.nodes.filter(node => node !== former))
+      const restore = await undoLast(new ServiceClient(cluster))
+      expect(restore).toMatchObject({ outcome: 'restored', topics: [{ appended: 1 }] })
+      expect(await delayed).toMatchObject({ ok: false, code: 'PRODUCER_FENCED' })
+    },
+    { isStandalone: false },
+  ))

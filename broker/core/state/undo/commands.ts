@@ -145,6 +145,8 @@ export type OperationCommand =
   | {
       readonly type: 'updateRestore'
       readonly id: number
+      /** Begins an attempt. The commands of other sessions are rejected from now on. */
+      readonly claims?: true
       readonly progress?: RestoreProgress
       readonly report?: RestoreReport
       /** Replaces the topics in which nothing may be deleted, and lifts the fence. */

@@ -42,7 +42,7 @@ export class OperationMachine {
     const operation = operations.byId.get(command.id)
     if (operation?.outcome !== 'running') return notRunning(command.id)
     this.deps.hash.number(command.id)
-    if (command.type === 'updateRestore') return this.update(operation, command)
+    if (command.type === 'updateRestore') return this.update(operation, command, context)
     if (command.type === 'indexBatches') return this.index(operation, command.ranges, context)
     if (command.type === 'endRestore') return this.end(operation, command, context)
     const outcome = revealTopics(this.deps, this.hiddenTopicsOf(operation), command, context)
@@ -77,7 +77,11 @@ export class OperationMachine {
     return done
   }
 
-  private update(operation: RestoreOperation, command: Of<'updateRestore'>): Outcome {
+  private update(
+    operation: RestoreOperation,
+    command: Of<'updateRestore'>,
+    { session }: ApplyContext,
+  ): Outcome {
     const { topics, undo } = this.deps
     const { progress, report, locked, revived, closesFence } = command
     const { fence: current, ...rest } = operation
@@ -91,6 +95,7 @@ export class OperationMachine {
     if (revived !== undefined) undo.points.extendTo(revived)
     undo.operations.put({
       ...rest,
+      ...(command.claims && { session }),
       ...(progress && { progress }),
       ...(report && { report }),
       ...(locked && { locked }),

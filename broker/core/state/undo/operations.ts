@@ -32,6 +32,8 @@ export interface RestoreOperation extends RestoreRequest {
   readonly outcome: RestoreOutcome
   /** While it is running, the log is kept from this position on. */
   readonly floor: number
+  /** The broker session of its latest attempt. */
+  readonly session?: number
   /** The topics in which nothing is deleted meanwhile. */
   readonly locked: readonly number[]
   readonly fence?: Fence
