@@ -92,7 +92,9 @@ export class ClassicProtocol implements GroupProtocol {
   }
 
   private async join(): Promise<void> {
-    const protocols = [{ name: 'roundrobin', metadata: writeSubscription([this.subscription.topic]) }]
+    const protocols = [
+      { name: 'roundrobin', metadata: writeSubscription([this.subscription.topic]) },
+    ]
     const request = {
       ...this.sender,
       sessionTimeoutMs,
@@ -155,7 +157,12 @@ export class ConsumerProtocol implements GroupProtocol {
   /** Like Java's client, it sends all fields after an error, and otherwise only those that have changed. */
   private sends: 'all' | 'partitions' | 'nothing' = 'all'
 
-  constructor(client: KafkaClient, identity: GroupIdentity, newId: () => string, topic = eventsTopic) {
+  constructor(
+    client: KafkaClient,
+    identity: GroupIdentity,
+    newId: () => string,
+    topic = eventsTopic,
+  ) {
     this.topic = topic
     this.client = client
     this.identity = identity

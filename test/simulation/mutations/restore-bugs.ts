@@ -7,7 +7,8 @@ export const restoreBugs: readonly PlantedBug[] = [
     name: 'restores: batches are indexed in a range that a trim has reserved',
     file: 'broker/core/engine/undo/trim-guard.ts',
     find: '    const { machine, isShared } = this.options\n',
-    replace: '    if (range.length > 0) return true\n    const { machine, isShared } = this.options\n',
+    replace:
+      '    if (range.length > 0) return true\n    const { machine, isShared } = this.options\n',
     scenario: 'restores',
   },
   {

@@ -20,8 +20,8 @@ import { Rng } from '../world.ts'
 import { eraseIntervalMs, simulateHistory, type Variant } from './history-cluster.ts'
 import { Mistakes } from './mistakes.ts'
 import { checkRecords } from './past-checks.ts'
-import { PastStates } from './past-states.ts'
 import { PastReader } from './past-reader.ts'
+import { PastStates } from './past-states.ts'
 import { WindowOperator } from './window-operator.ts'
 
 const compaction = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' }
@@ -134,14 +134,7 @@ class History implements Workload {
   private async operate(): Promise<void> {
     const { client, cluster, reader } = this
     const { rng } = cluster
-    const step = rng.pick([
-      'position',
-      'position',
-      'time',
-      'event',
-      'event',
-      'trim',
-    ] as const)
+    const step = rng.pick(['position', 'position', 'time', 'event', 'event', 'trim'] as const)
     if (step === 'position') await reader.openPosition()
     else if (step === 'time') await reader.openTime()
     else if (step === 'event') await reader.openEvent()

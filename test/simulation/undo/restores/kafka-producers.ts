@@ -127,7 +127,8 @@ export class KafkaProducer {
       const mayBeStale = hasStaleBroker(this.subject)
       const reply = await client.send(produce, this.version, request, errors)
       if (reply?.error !== undefined) {
-        if (reply.error === 'outOfOrderSequence' && !mayBeStale) model.checkLaneReset(writer, lane.usedSince)
+        if (reply.error === 'outOfOrderSequence' && !mayBeStale)
+          model.checkLaneReset(writer, lane.usedSince)
         await this.refresh()
         return false
       }

@@ -149,7 +149,11 @@ export class TopicMistakes {
     const { cluster, model, operator, topic } = this
     if (!cluster.rng.chance(0.3)) return
     const name = `${topic}-before-${mistake.event.id}`
-    const restore = await operator.run(mistake, { topics: [topic], rename: { [topic]: name } }, false)
+    const restore = await operator.run(
+      mistake,
+      { topics: [topic], rename: { [topic]: name } },
+      false,
+    )
     if (restore === undefined) return
     const { records } = await this.read(name)
     model.compareCopy(name, records, mistake)
