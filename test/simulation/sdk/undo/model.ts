@@ -134,7 +134,7 @@ async function consume({ rng, world }: Simulation, process: ClientProcess, model
       await process.latency(rng.chance(0.01) ? 1000 : 5)
       consumed.add(model.observe({ key: String(key), offset, value: String(value) }).value)
     })
-    .catch(error => world.fail(error))
+    .catch(error => world.fail(new Error(`the consumer has ended: ${String(error)}`)))
   return consumed
 }
 
