@@ -4,14 +4,14 @@
 // depends only on the connection. This file delivers the records. Rebalancer follows the assignments, CommitTracker
 // chooses the offsets to commit, and GroupMember and PartitionReader handle the protocol.
 
-import { invalidRequest } from '../../wire/errors.ts'
+import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { replayedTopicName } from '../../wire/topic-name.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
-import { closedError, isMissingTopic } from '../base/failures.ts'
+import { closedError } from '../base/failures.ts'
 import { yieldCheckFor } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -620,8 +620,8 @@ export class Consumer<V = string, K = string> {
 
   /** `run` decodes ahead, so a bad record ends it only once the partition's earlier records have been processed. */
   async #onReadError(held: HeldPartition, error: Error): Promise<void> {
-    // The deletion of its source also ends the assignment.
-    if (held.isReplay && isMissingTopic(error)) return
+    // The topic was deleted or replaced, which also ends the assignment. After a reconnect, that news can come later.
+    if (hasCode(error, ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'])) return
     const isRecordError = error instanceof LogloomError && error.details['offset'] !== undefined
     if (isRecordError && this.#runner !== undefined) {
       const { seekEpoch } = held
