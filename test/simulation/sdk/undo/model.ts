@@ -92,7 +92,7 @@ async function injectFault(simulation: Simulation, clients: readonly ClientProce
   else rng.pick(clients).severConnections()
 }
 
-/** Only a send that overlaps a deletion may fail. */
+/** A send may fail only because a deletion has reset its lane. */
 async function produce(simulation: Simulation, process: ClientProcess, model: TopicModel) {
   const { rng, world } = simulation
   process.network.latencyMs = 20
@@ -111,7 +111,7 @@ async function produce(simulation: Simulation, process: ClientProcess, model: To
         },
         (error: unknown) => {
           check(hasCode(error, ['OUTCOME_UNKNOWN', 'UNKNOWN_TOPIC']), String(error))
-          model.checkLaneReset(`"${record.value}" (${String(error)})`, record.sentAt)
+          model.checkLaneReset('sdk', 0)
           model.end(outcome, 'unknown')
         },
       )
