@@ -26,6 +26,14 @@ export const restoreBugs: readonly PlantedBug[] = [
     scenario: 'restores',
   },
   {
+    name: 'restores: a former leader continues its attempt',
+    file: 'broker/core/state/undo/operation-machine.ts',
+    find: '...(command.claims && { session }),',
+    replace: '',
+    scenario: 'restores',
+    test: 'test/simulation/undo/regressions.test.ts',
+  },
+  {
     name: 'restores: aborted batches are indexed again',
     file: 'broker/service/undo/batch-indexer.ts',
     find: 'return entries.filter(entry => !aborted.has(entry))',

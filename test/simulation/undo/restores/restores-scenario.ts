@@ -74,7 +74,8 @@ function restoresWorkload(cluster: ServiceCluster, { isStandalone }: Variant): W
       cluster.count(isStandalone ? 'standalone' : 'cluster')
       await Promise.all([topic.verify(), table.verify()])
       faults.checkLiveBatches()
-      // The reports of restores are kept for an hour.
+      // The reports of restores are kept for an hour. Brokers whose clocks disagree accept no jump.
+      if (window.skewMs > 0) return
       for (const node of cluster.machines.nodes) node.wallMs += 3 * 3_600_000
       while ((await client.read('listRestores')).restores.length > 0) await clock.sleep(500)
     },
