@@ -1,4 +1,4 @@
-// Bugs in the history window and in restores, as dedicated tests: a seed's run changes with the scenario, but these do not.
+// Bugs in the history window and in restores, as dedicated tests, which do not change with a scenario as seeds do.
 
 import { expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'

@@ -1,5 +1,5 @@
-// Deletes or resets a stopped group that has offsets and replayed dead letters. After the undo, it must have its offsets
-// again, and get each of those letters once. None of them may be pending too.
+// Deletes or resets a stopped group that has offsets and replayed dead letters. After the undo, it must have its
+// offsets again, and get each of those letters once. None of them may be pending too.
 
 import { checkEqual, checkFields } from '../../service/checks.ts'
 import { recordsOf } from '../../service/record-model.ts'

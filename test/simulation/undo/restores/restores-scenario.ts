@@ -39,10 +39,10 @@ function restoresWorkload(cluster: ServiceCluster, { isStandalone }: Variant): W
   const topic = new TopicMistakes(cluster, operator(), 'orders')
   const table = new TableMistakes(cluster, operator())
   const group = new GroupMistakes(cluster, operator())
-  let isDone = false
+  const mistakes = { areDone: false }
   const makeMistakes = async (): Promise<void> => {
     await Promise.all([topic.run(3), table.run(2), group.run(2)])
-    isDone = true
+    mistakes.areDone = true
   }
   // The dead bytes make the cleaner relocate and trim.
   const writeGarbage = async (): Promise<void> => {
@@ -63,7 +63,7 @@ function restoresWorkload(cluster: ServiceCluster, { isStandalone }: Variant): W
       () => repeat(cluster, 300, async () => faults.checkLiveBatches()),
     ],
     async faults() {
-      while (!isDone && clock.now() < faultsMsMax) {
+      while (!mistakes.areDone && clock.now() < faultsMsMax) {
         await clock.latency(5000)
         if (rng.chance(0.1)) await cluster.rebuildState()
         else await cluster.injectFault()

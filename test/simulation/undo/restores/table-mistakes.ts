@@ -81,15 +81,15 @@ export class TableMistakes {
   /** @returns a function that stops it */
   private startWriter(deletes: boolean): () => Promise<void> {
     const { clock, rng, world } = this.cluster
-    let isStopped = false
+    const stopping = new AbortController()
     const writing = (async () => {
-      for (; !isStopped; await clock.latency(400)) {
+      for (; !stopping.signal.aborted; await clock.latency(400)) {
         const value = (!deletes || rng.chance(0.8)) && { value: `value ${this.serial++}` }
         await this.write([{ key: rng.pick(keys), ...value }])
       }
     })().catch(error => world.fail(error))
     return () => {
-      isStopped = true
+      stopping.abort()
       return writing
     }
   }

@@ -172,7 +172,7 @@ export class TopicMistakes {
     cluster.add('records compared', records.length)
   }
 
-  /** Both must read what is written from now on. With `hasLostNothing`, the native group must read all before it too. */
+  /** Both must read what is written from now on. With `hasLostNothing`, the native group must read all. */
   private async checkConsumers(hasLostNothing: boolean): Promise<void> {
     const { cluster, model } = this
     const { clock } = cluster

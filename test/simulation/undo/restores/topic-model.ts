@@ -157,7 +157,10 @@ export class TopicModel {
     return [...copies].flatMap(([record, all]): Located[] => {
       const { sentAt, ack, isInDoubt } = record
       const overlaps = isInDoubt ? this.overlaps(sentAt, (ack?.at ?? Infinity) + lateMsMax) : 0
-      check(all.length <= 1 + overlaps, `${name} has ${describe(record)} at ${all.map(formatAt)}`)
+      check(
+        all.length <= 1 + overlaps,
+        `${name} has ${describe(record)} at ${all.map(formatAt).join()}`,
+      )
       const isKnown = overlaps === 0 && ack !== undefined && sentAt > this.lostBefore
       return isKnown ? [[record, all[0] as FoundRecord]] : []
     })
