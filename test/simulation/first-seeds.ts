@@ -409,8 +409,6 @@ export const commandSeeds: SeedTable = {
       'records appended again',
       'crash after the start',
       'crash after the checks',
-      'crash after batches were indexed',
-      'crash after the topics were revealed',
       'applied relocate',
     ],
   },

@@ -10,6 +10,7 @@ export const restoreBugs: readonly PlantedBug[] = [
     replace:
       '    if (range.length > 0) return true\n    const { machine, isShared } = this.options\n',
     scenario: 'restores',
+    test: 'test/simulation/undo/regressions.test.ts',
   },
   {
     name: 'restores: the cleaner does not start again from the revived batches',
@@ -50,9 +51,9 @@ export const restoreBugs: readonly PlantedBug[] = [
   },
   {
     name: 'restores: a group skips the appended records that it has not read',
-    file: 'broker/service/undo/replace-topic.ts',
-    find: 'mapped.push([name, partition, unread()])',
-    replace: 'mapped.push([name, partition, next])',
+    file: 'broker/service/undo/offset-map.ts',
+    find: 'if (offset !== undefined) first =',
+    replace: 'if (offset === -1) first =',
     scenario: 'restores',
     failure: 'has missed',
   },

@@ -227,3 +227,35 @@ it('rejects the appends of a leader that has paused while the next one took its 
     },
     { isStandalone: false },
   ))
+
+it.each([
+  ['a standalone broker', true],
+  ['a cluster', false],
+])('copies the batches that %s is about to trim', (_, isStandalone) =>
+  simulate(
+    async ({ client, cluster }) => {
+      const topic = await new Mistakes(cluster).createTopic(client, 30, 1000)
+      const [decided, restored] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      for (const { broker } of cluster.nodes) {
+        const { log } = broker['engine'].options
+        const prefixTrim = log.prefixTrim.bind(log)
+        log.prefixTrim = async before => {
+          if (broker.topicByName(topic) === undefined) {
+            decided.resolve()
+            await restored.promise
+          }
+          return prefixTrim(before)
+        }
+      }
+      await client.command('deleteTopic', { topic })
+      await decided.promise
+      expect(await undoLast(client)).toMatchObject({ outcome: 'restored' })
+      restored.resolve()
+      await cluster.clock.sleep(2000)
+      expect(cluster.machines.newestLog()?.trimPoint).toBeGreaterThan(30)
+      const { items } = await client.read('fetch', { topic, partition: 0, from: 0 })
+      expect(items.filter(item => 'batch' in item)).toHaveLength(30)
+    },
+    { isStandalone },
+  ),
+)

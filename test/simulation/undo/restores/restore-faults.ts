@@ -9,15 +9,14 @@ import type { ServiceCluster } from '../../service/service-cluster.ts'
 import type { ServiceNode } from '../../service/service-node.ts'
 
 const faults = ['leader', 'leader', 'leader', 'any', 'all', 'pause', 'pause'] as const
-const trimDelayMsMax = 2500
+const trimDelayMs = 2500
 const trimWaitMsMax = 8000
 
 export class RestoreFaults {
   private readonly cluster: ServiceCluster
   /** The highest position that any broker has reached. */
   private applied = 0
-  /** The trims that a broker has decided on, and not performed yet. */
-  private readonly pendingTrims = new Set<{ readonly before: number; readonly node: ServiceNode }>()
+  private readonly waiting = new Set<{ readonly position: number; readonly resolve: () => void }>()
 
   constructor(cluster: ServiceCluster) {
     this.cluster = cluster
@@ -38,24 +37,23 @@ export class RestoreFaults {
     const { log } = node.broker['engine'].options
     const prefixTrim = log.prefixTrim.bind(log)
     log.prefixTrim = async before => {
-      const trim = { before, node }
-      this.pendingTrims.add(trim)
-      if (!this.cluster.isHealed) await node.process.latency(rng.pick([0, trimDelayMsMax]))
-      this.pendingTrims.delete(trim)
+      const floorOf = (position: number): number =>
+        machine.undo.points.all.findLast(each => each.position <= position)?.floor ?? 0
+      const noticed = [...this.waiting].filter(({ position }) => before > floorOf(position))
+      for (const { resolve } of noticed) resolve()
+      if (noticed.length > 0) await node.process.sleep(trimDelayMs)
       return prefixTrim(before)
     }
   }
 
-  /** Waits until a broker is about to trim the log, once the window has left the position, but not for long. */
+  /** Waits until a broker has decided on a trim that the position's restore needs, and delays that trim. */
   async untilTrim(position: number): Promise<void> {
-    const { clock, count } = this.cluster
-    const isDue = ({ before, node }: { before: number; node: ServiceNode }): boolean => {
-      const { points } = machineOf(node.broker).undo
-      const base = points.all.findLast(each => each.position <= position)
-      return node.process.alive && before > (base?.floor ?? 0)
-    }
-    for (const end = clock.now() + trimWaitMsMax; clock.now() < end; await clock.sleep(50))
-      if (this.pendingTrims.values().some(isDue)) return count('noticed a mistake during a trim')
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const waiter = { position, resolve }
+    this.waiting.add(waiter)
+    void promise.then(() => this.cluster.count('noticed a mistake during a trim'))
+    await Promise.race([promise, this.cluster.clock.sleep(trimWaitMsMax)])
+    this.waiting.delete(waiter)
   }
 
   /** A broker that lags may not know yet that a batch has died. */
