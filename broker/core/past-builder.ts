@@ -20,7 +20,7 @@ import type { Engine } from './engine.ts'
 import type { StateMachine } from './state/state-machine.ts'
 import type { StateStore } from './state/store/store.ts'
 
-export interface PastSource extends Pick<RebuildOptions, 'log' | 'tail' | 'bases'> {
+export interface PastSource extends Pick<RebuildOptions, 'log' | 'tail' | 'bases' | 'pace'> {
   readonly isMirror: boolean
   /** Whether it lacks the latest writes. */
   readonly isBehind: boolean

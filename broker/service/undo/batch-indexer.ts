@@ -2,7 +2,6 @@
 // read from the mirror, and written to the tail first. Aborted batches are left out.
 
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
-import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { readStoredHeader } from '../../core/batches/stored-batch.ts'
 import { isAborted } from '../../core/engine/read/aborted.ts'
@@ -33,7 +32,7 @@ export interface EntryRange {
 }
 
 /** Applying a command with this many takes about a millisecond. */
-export const entriesPerCommand = 1000
+export const entriesPerCommand = 400
 const rangesPerCommand = 200
 const readsInFlightMax = 4
 
@@ -71,7 +70,7 @@ export class BatchIndexer {
     this.needs.batches += entries.length
     const suspects = isMirror ? [] : batches.filter(({ lsn }) => this.isSuspect(lsn))
     await this.forEachRead(of, suspects, async () => {})
-    await yieldIfNeeded('background')
+    await this.attempt.pace()
     this.attempt.signal.throwIfAborted()
   }
 
@@ -96,7 +95,7 @@ export class BatchIndexer {
     this.pending = []
     this.pendingEntries = 0
     await attempt.propose({ type: 'indexBatches', id: attempt.operation.id, ranges })
-    await yieldIfNeeded('background')
+    await attempt.pace()
   }
 
   /** @throws HISTORY_UNAVAILABLE */

@@ -19,6 +19,7 @@ import {
   topicRow,
 } from '../../core/snapshot/rows.ts'
 import { copyState, selectTopics } from '../../core/snapshot/state-copy.ts'
+import type { ReusedEntry } from '../../core/state/index/index-entries.ts'
 import type { RestoredBatch } from '../../core/state/restore/commands.ts'
 import { withRestoreSource } from '../../core/state/restore/restore-source.ts'
 import {
@@ -206,16 +207,16 @@ export class HiddenTopics {
     next: number,
   ): Generator<EntryRange> {
     const { topics } = this.state.machine
+    const { corrections } = this.attempt.context.broker.clockGuard
     const [, end = 0] = row.ranges[state.partition] ?? []
     let [from, entries]: [number, IndexEntry[]] = [next, []]
     for (const entry of topics.entriesFrom(state, Math.max(next, state.start))) {
       if (entry.base >= end) break
-      // The entry takes effect again, after the corrections of log time so far.
-      const timestamp = this.attempt.context.broker.clockGuard.corrections.correct(
-        entry.timestamp,
-        entry.effectLsn,
-      )
-      if (entries.push({ ...entry, timestamp, effectLsn: entry.lsn }) < entriesPerCommand) continue
+      // The entry is a copy. It takes effect again, after the corrections of log time so far.
+      const own: ReusedEntry = entry
+      own.timestamp = corrections.correct(entry.timestamp, entry.effectLsn)
+      own.effectLsn = entry.lsn
+      if (entries.push(own) < entriesPerCommand) continue
       yield { from, to: endOf(entry), entries }
       ;[from, entries] = [endOf(entry), []]
     }

@@ -12,6 +12,7 @@ import type { OperationCommand } from '../../core/state/undo/commands.ts'
 import { notRunning, type RestoreOperation } from '../../core/state/undo/operations.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import { proposeOrThrow, rejectionError } from '../propose.ts'
+import type { RestorePacer } from './restore-pacer.ts'
 
 export interface RestoreResult {
   readonly report: RestoreReport
@@ -33,12 +34,20 @@ export class RestoreAttempt<Context extends AttemptContext = AttemptContext> {
   /** As of the start of this attempt. */
   readonly operation: RestoreOperation
   readonly signal: AbortSignal
+  /** Call it after each small step, and await the result. */
+  readonly pace: RestorePacer['pace']
   /** Whether it has passed its checks, and may have changed something. */
   isApproved = false
   private measure: () => RestoreProgress = () => ({ stage: 'replaying', done: 0, total: 0 })
   private waitReason: string | undefined
 
-  constructor(context: Context, operation: RestoreOperation, signal: AbortSignal) {
+  constructor(
+    context: Context,
+    operation: RestoreOperation,
+    pacer: RestorePacer,
+    signal: AbortSignal,
+  ) {
+    this.pace = pacer.pace
     this.context = context
     this.operation = operation
     this.signal = signal
@@ -63,7 +72,7 @@ export class RestoreAttempt<Context extends AttemptContext = AttemptContext> {
     return this.context.broker.undo.withPast(this.signal, builder =>
       builder.build(source => {
         this.measure = () => ({ stage: 'replaying', ...builder.progress })
-        return use(builder, source)
+        return use(builder, { ...source, pace: this.pace })
       }),
     )
   }

@@ -14,6 +14,7 @@ import type { RestoreOperation } from '../../core/state/undo/operations.ts'
 import type { ServiceContext } from '../context.ts'
 import { recreateTopics } from './recreate-topics.ts'
 import { RestoreAttempt, type RestoreResult } from './restore-attempt.ts'
+import { RestorePacer } from './restore-pacer.ts'
 import { type InPlacePlan, planRestore, selectsEvent, targetName } from './restore-plan.ts'
 import { undoRemovals } from './undo-removals.ts'
 
@@ -75,7 +76,9 @@ export class RestoreRunner {
     if (operation === undefined || !this.isRunning(id)) return
     const ended = new AbortController()
     const linked = linkSignals(stopping, ended.signal)
-    const attempt = new RestoreAttempt(context, operation, linked.signal)
+    const { meter } = context.stats
+    const pacer = new RestorePacer(broker.clock, () => meter.records + meter.fetchRecords)
+    const attempt = new RestoreAttempt(context, operation, pacer, linked.signal)
     const watching = this.watch(attempt, ended)
     const ending = await this.attempt(attempt).catch((error: unknown) =>
       linked.signal.aborted || !this.isRunning(id) ? undefined : this.onFailure(attempt, error),

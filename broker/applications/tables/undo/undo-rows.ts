@@ -2,7 +2,6 @@
 // revision, so a row that a client has written since stays, and a second run changes nothing.
 
 import { isUtf8 } from 'node:buffer'
-import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { RestoredTopic } from '../../../../wire/responses/restores.ts'
 import { compareKeys, tableLimits } from '../../../../wire/tables.ts'
@@ -91,7 +90,7 @@ async function scanTable(
       bytes += sizeOf(row)
       if (pending.push(row) >= commitMax.rows || bytes >= commitMax.bytes) await flush()
     }
-    await yieldIfNeeded('background')
+    await attempt.pace()
   }
   await flush()
   return tally

@@ -45,6 +45,8 @@ export interface RebuildOptions {
   /** Called between entries. It may throw. */
   readonly onProgress?: (machine: StateMachine) => void
   /** With a follower, the replay continues after the target, and its machine has that later state. */
+  /** Called after each entry, and may pause the replay. */
+  readonly pace?: () => Promise<void> | undefined
   readonly follower?: Follower | undefined
   /** If it is given, the replay skips unreadable entries, and its state may be wrong. */
   readonly onUnreadable?: ((position: number) => void) | undefined
@@ -117,7 +119,7 @@ async function replay(
   target: PastTarget,
   { machine, moment: start }: PastState,
 ): Promise<PastState> {
-  const { log, tail, store, correctTime, onProgress, follower, signal } = options
+  const { log, tail, store, correctTime, onProgress, follower, pace, signal } = options
   const isBounded = 'position' in target && follower === undefined
   const end = isBounded ? Math.min(tail, target.position + Math.sign(target.index)) : tail
   const rows = new StoredRows(store, followerPrefix, new StateHash())
@@ -149,6 +151,7 @@ async function replay(
     if (stop !== undefined && (follower === undefined || (!gaps.hasSkipped && follower.isDone())))
       break
     onProgress?.(machine)
+    await pace?.()
     const [bytes, entries] = [machine.meter.total, machine.entryCount]
     if (bytes - committed.bytes < commitBytes && entries - committed.entries < commitEntries)
       continue

@@ -6,17 +6,13 @@
 // They are not part of the state hash, and apply does not depend on them.
 
 import { Knob } from '../../../../loglets/knob.ts'
+import { latin1Of } from '../../batches/latin1.ts'
 import { type PendingCommit, type Steps } from '../steps.ts'
 import { locationKey, locationOfKey, prefixRange } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
-import type { IndexEntry, PartitionState } from '../topics/topics.ts'
-import {
-  type BatchLocation,
-  compareLocations,
-  isWindow,
-  LocationWindow,
-  type LogLocation,
-} from './location-window.ts'
+import type { IndexEntry, PartitionState, TopicIdPartition } from '../topics/topics.ts'
+import { emptyEntry, IndexEntries } from './index-entries.ts'
+import { compareLocations, isWindow, LocationWindow, type LogLocation } from './location-window.ts'
 
 /** The cleaner holds the live batches of one window in memory. */
 const windowBatchesMax = new Knob('index.windowBatches', 32_768)
@@ -27,8 +23,11 @@ const singlesPerWindow = 250
 
 const allLocations = prefixRange(10)
 
-interface Single extends BatchLocation {
-  readonly span: number
+/** Batches of one partition that are in no window yet, because they were held back or indexed again. */
+interface LateBatches extends TopicIdPartition {
+  readonly entries: IndexEntries
+  lowestLsn: number
+  readonly last: { lsn: number; start: number }
 }
 
 export class BatchLocations {
@@ -40,8 +39,9 @@ export class BatchLocations {
   /** The last of `windows`, while it accepts batches. */
   private open: LocationWindow | undefined
   private openBatches = 0
-  /** Batches that are in no window yet, because they were held back or indexed again. */
-  private singles: Single[] = []
+  private late: LateBatches[] = []
+  /** The last of `late`, while it accepts batches. */
+  private openLate: LateBatches | undefined
   /** The lowest position of those that were indexed again since {@link takeRevivedFrom}. */
   private revivedFrom = Infinity
   /** The highest location so far. */
@@ -59,15 +59,10 @@ export class BatchLocations {
   }
 
   add({ topicId, partition }: PartitionState, entry: IndexEntry): void {
-    const { lsn, start, base, span } = entry
-    const isNewest = compareLocations(entry, this.end) > 0
-    if (isNewest) moveTo(this.end, entry)
-    if (!isNewest) {
-      this.singles.push({ lsn, start, topicId, partition, base, span })
-      return
-    }
+    if (compareLocations(entry, this.end) <= 0) return this.addLate(topicId, partition, entry)
+    moveTo(this.end, entry)
     const window = this.open ?? this.openWindow()
-    window.addBatch(topicId, partition, base, span)
+    window.addBatch(topicId, partition, entry.base, entry.span)
     moveTo(window.last, entry)
     if (windowBatchesMax.isReachedBy(++this.openBatches) || window.rangeCount === windowRangesMax)
       this.open = undefined
@@ -88,7 +83,10 @@ export class BatchLocations {
 
   /** The windows have all batches below this position. */
   get completeBelow(): number {
-    return this.singles.reduce((lowest, { lsn }) => Math.min(lowest, lsn), Number.MAX_SAFE_INTEGER)
+    return this.late.reduce(
+      (lowest, { lowestLsn }) => Math.min(lowest, lowestLsn),
+      Number.MAX_SAFE_INTEGER,
+    )
   }
 
   /** The window that contains the location, or else the next one. */
@@ -103,7 +101,8 @@ export class BatchLocations {
 
   /** Removes the windows that end below `before`. */
   prune(before: number): void {
-    this.singles = this.singles.filter(({ lsn }) => lsn >= before)
+    this.late = this.late.filter(({ last }) => last.lsn >= before)
+    this.openLate = undefined
     this.windows = this.windows.filter(({ last }) => last.lsn >= before)
     if (this.windows.length === 0) this.open = undefined
     this.prunedTo = Math.max(this.prunedTo, before)
@@ -111,10 +110,11 @@ export class BatchLocations {
 
   takeChanges(): PendingCommit {
     const { prunedTo } = this
-    const [windows, singles] = [new Set(this.windows), new Set(this.singles)]
+    const [windows, late] = [new Set(this.windows), new Set(this.late)]
     this.open = undefined
+    this.openLate = undefined
     this.prunedTo = 0
-    const merge = (): Steps<Iterable<LocationWindow>> => this.merge([...windows], singles)
+    const merge = (): Steps<Iterable<LocationWindow>> => this.merge([...windows], [...late])
     return {
       *encode(ops) {
         if (prunedTo > 0) ops.push(deleteBelow(prunedTo))
@@ -125,35 +125,54 @@ export class BatchLocations {
       },
       done: () => {
         this.windows = this.windows.filter(window => !windows.has(window))
-        this.singles = this.singles.filter(single => !singles.has(single))
+        this.late = this.late.filter(batches => !late.has(batches))
       },
     }
   }
 
-  /** Adds each single batch to the window that contains it. @returns the windows to store */
+  private addLate(topicId: number, partition: number, entry: IndexEntry): void {
+    let batches = this.openLate
+    if (batches?.topicId !== topicId || batches.partition !== partition) {
+      const last = { lsn: -1, start: 0 }
+      batches = { topicId, partition, entries: new IndexEntries(), lowestLsn: Infinity, last }
+      this.late.push(batches)
+      this.openLate = batches
+    }
+    batches.entries.push(entry)
+    batches.lowestLsn = Math.min(batches.lowestLsn, entry.lsn)
+    if (compareLocations(entry, batches.last) > 0) moveTo(batches.last, entry)
+  }
+
+  /** Adds each late batch to the window that contains it. @returns the windows to store */
   private *merge(
     unstored: readonly LocationWindow[],
-    singles: Iterable<Single>,
+    late: readonly LateBatches[],
   ): Steps<Iterable<LocationWindow>> {
-    const changed = new Set(unstored)
-    const sorted = [...singles].sort(compareLocations)
-    let window: LocationWindow | undefined
-    for (const single of sorted) {
-      if (window === undefined || !reaches(window, single)) {
-        const rows = this.rowsFrom(single, 1)
-        window =
-          rows.length > 0 ? LocationWindow.decode(rows) : unstored.find(w => reaches(w, single))
-        if (window === undefined) {
-          window = new LocationWindow()
-          moveTo(window.last, sorted.at(-1) as BatchLocation)
-        }
-        changed.add(window)
-        yield
-      }
-      window.addBatch(single.topicId, single.partition, single.base, single.span)
+    // For the batches beyond all windows, which have been pruned.
+    const rest = new LocationWindow()
+    for (const { last } of late) if (!reaches(rest, last)) moveTo(rest.last, last)
+    const decoded = new Map<string, LocationWindow>()
+    const windowOf = (location: LogLocation): LocationWindow => {
+      const rows = this.rowsFrom(location, 1)
+      if (rows[0] === undefined) return unstored.find(each => reaches(each, location)) ?? rest
+      return decoded.getOrInsertComputed(latin1Of(rows[0][0]), () => LocationWindow.decode(rows))
     }
+    const [entry, from] = [emptyEntry(), { lsn: 0, start: 0 }]
+    for (const { topicId, partition, entries } of late) {
+      let window: LocationWindow | undefined
+      for (let i = 0; i < entries.size; i++) {
+        entries.entryOf(i, entry)
+        if (window === undefined || !reaches(window, entry) || compareLocations(entry, from) < 0) {
+          yield
+          window = windowOf(entry)
+          moveTo(from, entry)
+        }
+        window.addBatch(topicId, partition, entry.base, entry.span)
+      }
+    }
+    const changed = [...decoded.values(), ...unstored, ...(rest.rangeCount > 0 ? [rest] : [])]
     // Readers can see part of a commit, and take a stored window to start right after the previous stored one.
-    return [...changed].sort((a, b) => compareLocations(a.last, b.last))
+    return changed.sort((a, b) => compareLocations(a.last, b.last))
   }
 
   private openWindow(): LocationWindow {

@@ -8,7 +8,7 @@ import { configBytes, heapWeights, sizeOf } from '../heap-size.ts'
 import { BatchIndex, dropPrepended, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
-import type { IndexEntries } from '../index/index-entries.ts'
+import { emptyEntry, type IndexEntries } from '../index/index-entries.ts'
 import { isIndexMigrated } from '../old-formats/index-migration.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
@@ -326,7 +326,12 @@ export class TopicRegistry {
 
   /** Like {@link append}, for dead batches. They take effect at `lsn`, and the partition then ends at `to`. */
   appendRevived(partition: PartitionState, entries: IndexEntries, to: number, lsn: number): void {
-    for (const entry of entries.entries()) this.append(partition, { ...entry, effectLsn: lsn })
+    const entry = emptyEntry()
+    for (let i = 0; i < entries.size; i++) {
+      entries.entryOf(i, entry)
+      entry.effectLsn = lsn
+      this.append(partition, entry)
+    }
     this.skipTo(partition, to)
     this.noteRevived(partition, entries, to)
   }
