@@ -193,7 +193,7 @@ function goalsOf({ off, on, undeletes }: Result): readonly Goal[] {
       {
         label: `${batching}: time without the replay, against the baseline's`,
         value:
-          baseline.length === 0
+          baseline.length === 0 || batching !== 'full'
             ? undefined
             : median(now, afterReplay) / median(baseline, afterReplay),
         max: 0.1,

@@ -102,7 +102,7 @@ async function restore(o: RestoreFlags): Promise<void> {
   })
   await withConnection(o.url, async connection => {
     const started = await connection.call('startRestore', fields)
-    const result = await follow(connection, started['restore'] as unknown as RestoreDescription, o)
+    const result = await follow(connection, started['restore'] as RestoreDescription, o)
     for (const warning of restoreWarnings(result)) warn(warning, o.format)
     return writeResult(o.format, withIsoTimes(result), formatRestore(result))
   })
@@ -142,7 +142,7 @@ function follow(
 function list({ url, format }: RestoreFlags): Promise<void> {
   return withConnection(url, async connection => {
     const response = await connection.call('listRestores', {})
-    const restores = response['restores'] as unknown as readonly RestoreDescription[]
+    const restores = response['restores'] as readonly RestoreDescription[]
     return writeResult(format, { restores: restores.map(withIsoTimes) }, formatRestores(restores))
   })
 }
@@ -150,7 +150,7 @@ function list({ url, format }: RestoreFlags): Promise<void> {
 function cancel({ url, format }: RestoreFlags, restoreId: number): Promise<void> {
   return withConnection(url, async connection => {
     const response = await connection.call('cancelRestore', { restoreId })
-    const result = response['restore'] as unknown as RestoreDescription
+    const result = response['restore'] as RestoreDescription
     const { outcome } = result
     const text =
       outcome === 'cancelled'

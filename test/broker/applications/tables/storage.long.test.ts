@@ -1,11 +1,9 @@
 // Tables on clusters and on remote storage, and while their batches move.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { tableConfig } from '../../../../broker/applications/tables/state/topic-rules.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
-import { createTopics } from '../../../../wire/kafka/messages/topics.ts'
 import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
 import { nodeNames, ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { connected } from '../../../support/broker/core/snapshot/dump.ts'

@@ -186,7 +186,7 @@ describe('a split batch', () => {
   ])('has the records of each partition at consecutive offsets (%s)', async (_, create) => {
     const batch = await create()
     const parts = await splitBatch(batch, route)
-    expect([...parts.keys()].sort()).toEqual([0, 1, 2])
+    expect(new Set(parts.keys())).toEqual(new Set([0, 1, 2]))
     for (const [partition, part] of parts) {
       const own = records.filter(record => route(record) === partition)
       const expected = own.map((record, offsetDelta) => ({ ...record, offsetDelta }))
