@@ -1,7 +1,6 @@
 // `logloom restore`: starts a restore of the past on the broker, and follows it (docs/operate/undo.md).
 
 import { type Command, Option } from 'commander'
-import { followRestore } from '../../../client/admin/restores.ts'
 import type { Connection } from '../../../client/connection/connection.ts'
 import type { RestoreDescription, RestoreProgress } from '../../../wire/responses/restores.ts'
 import { restoreWarnings } from '../../../wire/text/restores.ts'
@@ -109,7 +108,7 @@ async function restore(o: RestoreFlags): Promise<void> {
 }
 
 /** @throws the restore's error */
-function follow(
+async function follow(
   connection: Connection,
   started: RestoreDescription,
   o: RestoreFlags,
@@ -133,6 +132,7 @@ function follow(
     lastReason = reason
     if (total > 0 && reason === undefined) bar.show(stage, { done, total, unit: 'bytes' })
   }
+  const { followRestore } = await import('../../../client/admin/restores.ts')
   return followRestore(connection, started, { onProgress }).finally(() => {
     bar.end()
     release()
