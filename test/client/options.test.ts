@@ -76,6 +76,7 @@ const calls: Readonly<Record<string, Call>> = {
   'stream.delete': (one, o) => one.stream('s').delete(o),
   sql: (one, o) => one.sql('select 1', [], o),
   createTopic: (one, o) => one.admin().createTopic(withFields({ topic: 't' }, o)),
+  restore: (one, o) => one.admin().restore(o),
   createToken: (one, o) => one.admin().createToken(o),
   mintToken: (one, o) => one.admin().mintToken(o),
   revokeSubject: (one, o) => one.admin().revokeSubject('ann', o),
@@ -146,6 +147,7 @@ describe('the SDK', () => {
   const adminArguments: Readonly<Record<string, readonly unknown[]>> = {
     createTopics: [['t']],
     listStreams: [''],
+    restore: [],
     listJobs: ['t'],
     listOffsets: ['t', 'end'],
     resetOffsets: ['g'],

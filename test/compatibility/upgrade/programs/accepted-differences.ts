@@ -78,4 +78,10 @@ export const upgradeSteps: readonly UpgradeStep[] = [
     to: "'retention.ms': '7ms' }",
     changelog: 'A retention below 1,000 needs a unit',
   },
+  {
+    page: 'docs/operate/undo.md',
+    from: 'undo: logloom restore --table stock --before 3 --rename stock=stock_before_3',
+    to: 'undo: logloom restore --table stock --before 3',
+    changelog: 'The commands that `logloom history` lists undo in place',
+  },
 ]
