@@ -1,6 +1,7 @@
 // Tells the broker that the client of a restore or an import is still running, also while it has nothing to write.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { asLogloomError, isTransient } from '../../../client/base/failures.ts'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { optUint } from '../../../wire/frames/fields.ts'
@@ -8,19 +9,29 @@ import { restoreRenewalMsDefault } from '../../core/config/erasure-times.ts'
 
 const renewalsInFlightMax = 32
 
-/** Renews the restores with the ids that `restores` returns, for as long as `work` runs. */
+/** Renews the restores that `restores` returns, for as long as `work` runs. `warn` gets each kind of error once. */
 export async function whileRenewing<T>(
   connection: Pick<Connection, 'call'>,
   restores: () => readonly string[],
   work: () => Promise<T>,
+  warn: (warning: string) => void = () => {},
 ): Promise<T> {
   const listing = await connection.call('describeRestore', {})
   const intervalMs = optUint(listing, 'renewalMs') ?? restoreRenewalMsDefault
   const stop = new AbortController()
   const { signal } = stop
-  // The next renewal replaces a failed one, and `work` reports an error that lasts.
+  const reported = new Set<string>()
   const renew = async (restore: string): Promise<void> => {
-    await connection.call('restoreState', { restore }, { signal }).catch(() => undefined)
+    try {
+      await connection.call('restoreState', { restore }, { signal })
+    } catch (error) {
+      // The next renewal replaces one that has met an outage.
+      if (signal.aborted || isTransient(error)) return
+      const { code, message } = asLogloomError(error)
+      if (!reported.has(code))
+        warn(`could not renew the restore, so the broker may drop it: ${message}`)
+      reported.add(code)
+    }
   }
   const renewing = (async (): Promise<void> => {
     while (await sleep(intervalMs, true, { signal }).catch(() => false))

@@ -54,7 +54,7 @@ export async function runImport(url: string, o: ImportFlags): Promise<void> {
       const reporting = { warn: (text: string) => warn(text, o.format), onWait: waitReporter(o) }
       const migration = new Migration({ ...options, ...reporting })
       const restores = (): readonly string[] => (o.dryRun ? [] : migration.importer.restores)
-      await whileRenewing(connection, restores, () => run(migration, o))
+      await whileRenewing(connection, restores, () => run(migration, o), reporting.warn)
     })
   } catch (error) {
     throw forCommandLine(error)

@@ -204,6 +204,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
     security: o.withSecurity,
     applications: o.zookeeper,
     offsetJump: o.move ? undefined : (o.offsetJump ?? 'auto'),
+    warn: warning => warn(warning, o.format),
     onProgress: (stage, done, all) => bar.show(stage, { done, total: all, unit: 'bytes' }),
   }
   await withConnection(o.url, async connection => {

@@ -52,6 +52,7 @@ export interface RestoreOptions extends TopicSelection {
    * each topic gets a new name, under which no reader has seen any. Default: none.
    */
   readonly offsetJump?: number | 'auto' | undefined
+  readonly warn?: (warning: string) => void
   readonly onProgress?: (stage: 'checking' | 'restoring', done: number, total: number) => void
 }
 
@@ -147,7 +148,7 @@ export async function restoreSnapshot(
     await restorer.sendBatches((done, total) => progress('restoring', done, total))
     await restorer.sendState(o.security === true)
   }
-  await whileRenewing(connection, () => [restore], send)
+  await whileRenewing(connection, () => [restore], send, o.warn)
   // Any time restarts retention. With one that has not come yet, rows keep their expiry times.
   const finished = await restorer.finish({ ...jump, asOfTime: Number.MAX_SAFE_INTEGER })
   return report(finished || selected.size === 0 ? 'restored' : 'already restored')

@@ -26,6 +26,19 @@ it('keeps an idle import whose client renews it, and drops a later one without a
   expect(hidden()).toEqual(['followed'])
 })
 
+it('warns once of a renewal that is rejected, and not of one without topics', async () => {
+  const { connection } = await start(10_000, [])
+  const warnings: string[] = []
+  let rounds = 0
+  const restores = (): readonly string[] => {
+    rounds++
+    return ['not-created-yet', '']
+  }
+  const work = () => until(() => rounds > 2)
+  await whileRenewing(connection, restores, work, warning => warnings.push(warning))
+  expect(warnings).toEqual([expect.stringMatching(/^could not renew the restore.*restore/)])
+})
+
 it('does not apply the drop of a restore whose client has returned', async () => {
   const { broker, hidden } = await start(-1, ['resumed'])
   await broker.propose({ type: 'dropRestore', restore: 'resumed', idleMs: 3_600_000 })
