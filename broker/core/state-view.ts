@@ -5,7 +5,8 @@ import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
 import { expiredRecords, expiredUnread, lagRecords, oldestUnread } from './engine/group-lag.ts'
 import { type PastResult, pastResult } from './engine/read/past-read.ts'
 import type { PlannedReads } from './engine/read/planned-reads.ts'
-import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from './engine/read/reader.ts'
+import type { GapItem, ReadResult } from './engine/read/read-result.ts'
+import type { OffsetSpec, Reader, ReadOptions } from './engine/read/reader.ts'
 import type { FoundRecord, RecordLocation } from './engine/read/record-reads.ts'
 import type { TimedOffset } from './engine/read/time-search.ts'
 import type { Engine } from './engine.ts'
@@ -274,11 +275,6 @@ export class StateView {
     locations: readonly RecordLocation[],
   ): Promise<readonly FoundRecord[]> {
     return this.reader.readRecords(state, locations)
-  }
-
-  /** See {@link Reader.uncachedAt}. */
-  uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
-    return this.reader.uncachedAt(state, offset)
   }
 
   /** Returns a predicate for whether an open transaction has a pending offset commit for the group and a partition. */

@@ -5,8 +5,7 @@ import { withinQuota } from '../core/load/read-quota.ts'
 import type { Caller } from '../service/caller.ts'
 import type { FilterCursor } from '../service/read/filter/filter-cursor.ts'
 import type { LastMatches } from '../service/read/filter/last-matches.ts'
-import type { ReadFormat } from '../service/read/items.ts'
-import { type PackedRead, packRead } from '../service/read/shared-reads.ts'
+import { type PackedRead, packRead, type ReadParams } from '../service/read/shared-reads.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
 /** The credit that a push without records costs, so that they cannot pile up at a client that has paused. */
@@ -18,7 +17,7 @@ export async function readFiltered(
   cursor: FilterCursor,
   pushes: PushScheduler,
   maxBytes: number,
-  format: ReadFormat,
+  { format, pack = packRead }: ReadParams,
 ): Promise<PackedRead> {
   const from = cursor.next
   const limits = { maxBytes, scanBytesMax: withinQuota(pushes.quota, scanBytesMax) }
@@ -26,7 +25,7 @@ export async function readFiltered(
   const first = found.items[0]?.offset ?? found.next
   const skipped = { kind: 'gap', gap: 'filtered', offset: from, next: first } as const
   const items = first > from ? [skipped, ...found.items] : found.items
-  const read = await packRead({ ...found, items }, from, format, false)
+  const read = await pack({ ...found, items }, from, format, false)
   const bytes = found.bytes === 0 ? progressBytes : found.bytes
   // The push itself is charged when it is sent.
   if (found.scannedBytes > bytes) pushes.charge(found.scannedBytes - bytes)

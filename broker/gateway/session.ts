@@ -45,6 +45,7 @@ export class Session implements MemberCaller, Receiver {
   readonly output: ResponseBudget
   readonly account: Account
   readonly pushes: PushScheduler
+  loop: Receiver['loop']
   access: Access | undefined
   principal: Principal
   isClosing = false

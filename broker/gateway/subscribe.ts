@@ -118,7 +118,6 @@ export async function subscribe(
   if (start.search !== undefined) await runSearch(start.search, caller)
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
   const subscription = pushes.add(id => new Subscription(context, caller, id, found(start), credit))
-  pushes.pumpSoon(subscription)
   return { sub: subscription.id, ...startFields(context, start) }
 }
 

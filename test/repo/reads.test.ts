@@ -8,12 +8,9 @@ it('calls broker.read only to fetch and to subscribe', () => {
     /\b(broker|view)\s*\.read\(/.test(codeOf(file)),
   )
   expect(callers.sort()).toEqual([
-    'broker/service/read/fetch-many.ts',
     'broker/service/read/fetch.ts',
     'broker/service/read/filter/filter-scan.ts',
     'broker/service/read/filter/tail-dispatcher.ts',
-    'broker/service/read/replay/replay-reader.ts',
-    'broker/service/read/sequential-reader.ts',
     'broker/service/read/shared-reads.ts',
   ])
 })

@@ -8,9 +8,7 @@ import { crc32 } from '../../../wire/bytes/crc32.ts'
 import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { putU32, putU64, readI64 } from '../../../wire/bytes/u64.ts'
 import { at, attribute } from '../../../wire/kafka/kafka-batch.ts'
-
-/** See protocol.md 4.1. */
-const nativeAt = { crc: 4, checked: 8, baseTimestamp: 32, maxTimestamp: 40 }
+import { nativeAt } from './scratch.ts'
 
 export function hasAppendTime(
   topic: { readonly config: Readonly<Record<string, string>> } | undefined,
@@ -32,7 +30,7 @@ export async function withAppendTime(
     const copy = new Uint8Array(batch)
     putU64(copy, nativeAt.baseTimestamp, time)
     putU64(copy, nativeAt.maxTimestamp, time)
-    putU32(copy, nativeAt.crc, crc32(copy.subarray(nativeAt.checked)))
+    putU32(copy, nativeAt.crc, crc32(copy.subarray(nativeAt.codec)))
     return copy
   }
   const builder = new BatchBuilder({ ...unlimited, now: time })

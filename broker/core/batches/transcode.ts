@@ -7,53 +7,35 @@
 // so there is no result if it is malformed, unusually encoded, or too large for one step of a few milliseconds.
 // `reencode` then converts it in time slices, or says what is wrong with it.
 
-import { isUtf8 } from 'node:buffer'
 import { batchHeaderBytes, batchVersion } from '../../../wire/batches/batch.ts'
 import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { getU64 } from '../../../wire/bytes/u64.ts'
 import { at, kafkaHeaderBytes } from '../../../wire/kafka/kafka-batch.ts'
+import {
+  arrayTags,
+  binaryTags,
+  bytes,
+  copy,
+  inputAt,
+  inputBytesMax,
+  invalid,
+  nativeAt,
+  readToken,
+  stringTags,
+  uint32,
+  uint64,
+  uintTags,
+  view,
+} from './scratch.ts'
 
 /** `elements` are records and headers together. */
-export const transcodeLimits = { bodyBytes: 1 << 20, elements: 16_384 } as const
+export const transcodeLimits = {
+  bodyBytes: inputBytesMax - batchHeaderBytes,
+  elements: 16_384,
+} as const
 
 /** The length, the attributes and both deltas. No other field is longer than in msgpack. */
 const recordGrowthBytesMax = 4 + 1 + 8 + 5
-const inputBytesMax = batchHeaderBytes + transcodeLimits.bodyBytes
-const inputAt = transcodedBytesMax(inputBytesMax, transcodeLimits.elements)
-/** See protocol.md 4.1. */
-const nativeAt = {
-  version: 1,
-  codec: 8,
-  flags: 9,
-  bodyLength: 12,
-  count: 16,
-  span: 20,
-  baseTimestamp: 32,
-} as const
-/** Bounds are checked after each field, so a few tags and numbers may be read beyond the input. */
-const paddingBytes = 64
-/** A shorter field is copied faster by a loop than by a call. */
-const copyCallBytesMin = 32
-/** The largest number in a token. As a timestamp delta, it is three days. */
-const numberMax = 2 ** 28 - 1
-/** The sections of `tokens`. */
-const uintTags = 0
-const arrayTags = 256
-const stringTags = 512
-const binaryTags = 768
-/** Tags of msgpack. */
-const nil = 0xc0
-const uint32 = 0xce
-const uint64 = 0xcf
-/** Stands for an unexpected tag or a number that is too large. A null field has the length -1. */
-const invalid = -2
-
-/** The output, followed by a copy of the input: copying between two buffers would take a view for each field. */
-const memory = new ArrayBuffer(inputAt + inputBytesMax + paddingBytes)
-const bytes = new Uint8Array(memory)
-const view = new DataView(memory)
-/** For each expected type and tag, the result of {@link readToken}; only its size if a number follows the tag. */
-const tokens = makeTokens()
 
 /** Whether the stored batch at `start` has the format that the transcoder reads. */
 export function isUncompressedNative(stored: Uint8Array, start: number): boolean {
@@ -76,7 +58,7 @@ export function transcode(batch: Uint8Array): Uint8Array | undefined {
   if (!isUncompressedNative(batch, 0) || batch.length > inputBytesMax) return undefined
   bytes.set(batch, inputAt)
   const length = transcodeBatch(inputAt, inputAt + batch.length, 0)
-  return length === 0 ? undefined : new Uint8Array(memory, 0, length)
+  return length === 0 ? undefined : new Uint8Array(bytes.buffer, 0, length)
 }
 
 /**
@@ -94,7 +76,7 @@ export function transcodeAll(
     end += length
     return length
   })
-  return { output: new Uint8Array(memory, 0, end), lengths }
+  return { output: new Uint8Array(bytes.buffer, 0, end), lengths }
 }
 
 /** @returns the length of the output at `to`, or 0 */
@@ -189,33 +171,6 @@ function transcodeRecords(batchAt: number, inputEnd: number, outputAt: number): 
   return from === inputEnd ? start : invalid
 }
 
-/** Reads a tag and its number. @returns the number or `invalid`, times 8, plus the count of bytes read */
-function readToken(from: number, tags: number): number {
-  const token = tokens[tags + (bytes[from] as number)] as number
-  const size = token & 7
-  if (size === 1) return token
-  const value = view.getInt32(from + 1) >>> (40 - 8 * size)
-  return ((value > numberMax ? invalid : value) << 3) | size
-}
-
-/** May write three bytes too many. @returns false for a name that is not UTF-8 */
-function copy(to: number, from: number, length: number, isName: boolean): boolean {
-  if (length >= copyCallBytesMin && !isName) {
-    bytes.copyWithin(to, from, from + length)
-    return true
-  }
-  let bits = 0
-  let word = 0
-  for (let i = 0; i < length; i += 4) {
-    bits |= word
-    word = view.getInt32(from + i, true)
-    view.setInt32(to + i, word, true)
-  }
-  // The shift drops the bytes after the field.
-  bits |= word << (8 * (-length & 3))
-  return !isName || (bits & 0x80808080) === 0 || isUtf8(bytes.subarray(from, from + length))
-}
-
 /** For a value that is not negative. */
 function varintBytes(value: number): number {
   return ((39 - Math.clz32(value)) / 7) | 0
@@ -243,21 +198,4 @@ function writeWide(start: number, from: number): number {
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes[to++] = (rest % 0x80) | 0x80
   bytes[to] = rest
   return to + 1
-}
-
-function makeTokens(): Int16Array {
-  const table = new Int16Array(4 * 256).fill((invalid << 3) | 1)
-  const setFixed = (first: number, count: number): void => {
-    for (let value = 0; value < count; value++) table[first + value] = (value << 3) | 1
-  }
-  setFixed(uintTags, 128)
-  setFixed(arrayTags + 0x90, 16)
-  setFixed(arrayTags + nil, 1)
-  setFixed(stringTags + 0xa0, 32)
-  table[binaryTags + nil] = (-1 << 3) | 1
-  table.set([2, 3, 5], binaryTags + 0xc4)
-  table.set([2, 3, 5], uintTags + 0xcc)
-  table.set([2, 3, 5], stringTags + 0xd9)
-  table.set([3, 5], arrayTags + 0xdc)
-  return table
 }

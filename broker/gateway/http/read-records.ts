@@ -3,7 +3,8 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
 import { base64In, jsonBytes, jsonHeaders } from '../../core/batches/json-record.ts'
-import { type DecodedRecord, RecordBudget } from '../../service/read/items.ts'
+import type { ReadContext } from '../../service/context.ts'
+import { type DecodedRecord, type FormattedItems, RecordBudget } from '../../service/read/items.ts'
 import { parseStart, parseUintParam } from '../query.ts'
 import { findLastMatches, parseFilterQuery } from './filter-query.ts'
 import { invalid } from './http-error.ts'
@@ -29,7 +30,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     elementsMax: pageElementsMax,
     largeRecords: http.context.load.largeRecords,
     recordsMax: max,
-    convert: record => recordItem(http, record, partition, asJson),
+    convert: record => recordItem(http.context, record, partition, asJson),
   })
   const from = parseStart(query['from'] ?? 'beginning')
   const warnings: string[] = []
@@ -47,7 +48,12 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     format: 'records',
   } as const
   const reply = await http.fetch(request, { budget })
-  const { items, next } = await decodeItems(http, topic, partition, reply)
+  const { items, next } = await decodeItems(
+    http.context,
+    topic,
+    partition,
+    reply as Frame & FormattedItems,
+  )
   const gaps = items.filter(item => item['gap'] !== undefined)
   const texts = items.flatMap(({ text }) => (text === undefined ? [] : [text as string]))
   const page = {
@@ -121,7 +127,7 @@ async function onlyPartition(http: HttpRequest, topic: string): Promise<number> 
 
 /** A record's item in a page: its `text`, or a copy of it if {@link decodeItems} has to decode it first. */
 export function recordItem(
-  { context }: HttpRequest,
+  context: ReadContext,
   record: DecodedRecord,
   partition: number,
   asJson: boolean,
@@ -141,13 +147,11 @@ export function recordItem(
 
 /** The items of a `fetch` response, with the `text` of all records, and the offset after them. */
 export async function decodeItems(
-  { context }: HttpRequest,
+  context: ReadContext,
   topic: string,
   partition: number,
-  reply: Frame,
-): Promise<{ readonly items: readonly Frame[]; readonly next: number }> {
-  const items = reply['items'] as readonly Frame[]
-  let next = Number(reply['next'])
+  { items, next }: FormattedItems,
+): Promise<FormattedItems> {
   const records = items.flatMap(({ encoded }) => (encoded as DecodedRecord | undefined) ?? [])
   if (context.schemas === undefined || records.length === 0) return { items, next }
   const decodedItems = new Map<unknown, Frame>()

@@ -105,13 +105,12 @@ export class StreamPosition {
   }
 
   /**
-   * The offset up to which a partition may be sent now. Adding partitions remaps keys, so to preserve key order, all
-   * records written before that change are sent first.
+   * The offsets up to which the partitions may be sent now, if there are limits. Adding partitions remaps keys, so to
+   * preserve key order, all records written before that change are sent first.
    */
-  limit(partition: number): number {
-    const pending = this.topic.epochs.find(
+  get limits(): readonly number[] | undefined {
+    return this.topic.epochs.find(
       ({ ends }) => this.isWholeTopic && ends.some((end, i) => (this.offsets.get(i) ?? 0) < end),
-    )
-    return pending === undefined ? Number.POSITIVE_INFINITY : (pending.ends[partition] ?? 0)
+    )?.ends
   }
 }

@@ -4,80 +4,73 @@
 //   id: 0:12,1:5        see stream-position.ts
 //   data: {"partition":0,"offset":11,…}
 //
-// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Partitions are sent
-// one at a time, so a slow client holds at most one fetch response in memory, apart from read-ahead. The stream ends
-// when the topic is deleted.
+// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Subscribers at the tail
+// share the text of their records. The stream ends when the topic is deleted.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { requireRead } from '../../core/security/record-key.ts'
-import {
-  lastStableOffset,
-  type PartitionState,
-  type TopicState,
-} from '../../core/state/topics/topics.ts'
-import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
-import { readCursor } from '../../service/read/filter/fetch-filtered.ts'
-import type { FilterCursor } from '../../service/read/filter/filter-cursor.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
+import type { ReadContext } from '../../service/context.ts'
+import { existingTopic, firstOffset } from '../../service/read/fetch.ts'
 import type { RecordFilter } from '../../service/read/filter/record-filter.ts'
-import { RecordBudget } from '../../service/read/items.ts'
-import { Replay } from '../../service/read/replay/replay.ts'
-import type { ReplayReader } from '../../service/read/replay/replay-reader.ts'
-import { toClientError } from '../../service/request-pipeline.ts'
+import {
+  type FormattedItems,
+  formatItems,
+  RecordBudget,
+  readFormat,
+} from '../../service/read/items.ts'
+import { describeRead, type Pack, type PackedRead } from '../../service/read/shared-reads.ts'
+import { DeliveryLoop } from '../delivery-loop.ts'
+import { PartitionStream, type StreamSink } from '../partition-stream.ts'
 import { parseStart, parseUintParam } from '../query.ts'
+import { EventOutput } from './event-output.ts'
 import { findLastMatches, parseFilterQuery } from './filter-query.ts'
-import { errorBody, invalid } from './http-error.ts'
+import { invalid } from './http-error.ts'
 import { decodeItems, pageElementsMax, recordItem, wantsJson } from './read-records.ts'
 import type { HttpRequest } from './request.ts'
 import { StreamPosition } from './stream-position.ts'
 
 const partitionsMax = 64
-const waitMs = 15_000
-const maxBytes = 256 << 10
+/** Each partition's constant credit, which limits the size of its reads. */
+const readBytesMax = 256 << 10
+/** Events are written once they have this many characters, so that a full send buffer stops the next read. */
+const writeLengthMin = 16 << 10
 
 /** A record (with `text`) or a gap (with `next`). */
-interface StreamItem {
+type StreamItem = Frame & {
   readonly offset: number
   readonly next?: number
   readonly text?: string
 }
 
+interface EventsRead extends PackedRead {
+  readonly events: readonly StreamItem[]
+}
+
 export async function streamRecords(http: HttpRequest, name: string): Promise<void> {
-  const { response, context, message } = http
   const { filter, query } = parseFilterQuery(http.query, ['partition', 'as', 'from'])
   const asJson = wantsJson(query['as'])
   const { topic, position } = await startPosition(http, name, query, filter)
-  const id = message.headers['last-event-id']
+  const id = http.message.headers['last-event-id']
   const moves = id === undefined ? [] : position.resume(String(id))
-  const stream = new EventStream(http, topic, position, asJson, filter)
-  const gaps = moves.map(gap => stream.gapEvent(gap.partition, gap))
+  const gaps = moves.map(gap => gapEvent(position.id, gap.partition, gap))
   http.startEvents(`${gaps.join('')}${position.checkpoint}`)
-  try {
-    if (message.method !== 'HEAD') await stream.run()
-  } catch (error) {
-    // For a deleted topic, the reconnect gets a 404 instead, unless the topic has been recreated.
-    if (!stream.isDeleted)
-      response.write(`event: error\ndata: ${errorBody(toClientError(context, error, 'http'))}\n\n`)
-  } finally {
-    stream.close()
-  }
+  await new EventStream(http, topic, position, asJson, filter).run()
   http.endEvents()
 }
 
-class EventStream {
-  private readonly http: HttpRequest
+class EventStream implements StreamSink {
   private readonly topic: TopicState
   private readonly position: StreamPosition
   private readonly asJson: boolean
   private readonly filter: RecordFilter | undefined
-  private readonly replay: Replay
-  private readonly readers = new Map<number, ReplayReader>()
-  /** They replace the readers if there is a filter. */
-  private readonly cursors = new Map<number, FilterCursor>()
-  private onCursorChange: (() => void) | undefined
-  /** The partitions that had no more records to send after their last read. */
-  private readonly atTail = new Set<number>()
+  private readonly output: EventOutput
+  private readonly loop: DeliveryLoop
+  private readonly streams = new Map<number, PartitionStream>()
+  /** The events since the last write; undefined if no partition has advanced. */
+  private text: string | undefined
 
   constructor(
     http: HttpRequest,
@@ -86,155 +79,126 @@ class EventStream {
     asJson: boolean,
     filter: RecordFilter | undefined,
   ) {
-    this.filter = filter
-    this.http = http
+    const { caller, context } = http
     this.topic = topic
     this.position = position
     this.asJson = asJson
-    this.replay = new Replay(http.context, () => position.offsets.size)
-  }
-
-  get isDeleted(): boolean {
-    return this.http.context.broker.topicById(this.topic.id) === undefined
+    this.filter = filter
+    this.output = new EventOutput(http)
+    const reportDenied = caller.reportDenied.bind(caller)
+    const subscriber = { access: caller.access, pushes: this.output.pushes, reportDenied }
+    this.loop = new DeliveryLoop(context, subscriber, Infinity, () => this.flush())
   }
 
   /** Sends events until the client disconnects, its credential expires, the topic is deleted or the broker stops. */
   async run(): Promise<void> {
-    const { http, position, topic } = this
-    const { caller, context } = http
-    const isDone = (): boolean =>
-      caller.isClosing || this.isDeleted || !context.authenticator.isCurrent(caller.principal)
-    let isIdle = false
-    while (!isDone()) {
-      requireRead(caller.access, topic.name, this.filter)
-      position.addPartitions()
-      checkCount(topic.name, position.offsets.size)
-      const partitions = [...position.offsets.keys()]
-      const ready = partitions.filter(partition => this.hasRecords(partition))
-      const scans = ready.map(partition => this.prepare(partition))
-      for (const [i, partition] of ready.entries())
-        if (scans[i] === undefined && !isDone()) await this.sendNext(partition)
-      if (ready.length > 0 && scans.every(scan => scan !== undefined)) await Promise.race(scans)
-      if (ready.length === 0) {
-        // An SSE comment as a keepalive for proxies.
-        if (isIdle && !http.response.writableNeedDrain) http.response.write(':\n\n')
-        const watched = this.filter ? [] : partitions.map(each => [topic.id, each] as const)
-        await appendOrTimeout(context, caller, watched, waitMs, wake => {
-          this.onCursorChange = wake
-          return [() => (this.onCursorChange = undefined)]
-        })
-      }
-      isIdle = ready.length === 0
-    }
-  }
-
-  close(): void {
-    for (const reader of this.readers.values()) reader.end()
-    for (const cursor of this.cursors.values()) cursor.end()
-  }
-
-  gapEvent(partition: number, gap: object): string {
-    return `event: gap\nid: ${this.position.id}\ndata: ${JSON.stringify({ partition, ...gap })}\n\n`
-  }
-
-  private hasRecords(partition: number): boolean {
-    if (this.cursorOf(partition)?.isReady === false) return false
-    return (this.position.offsets.get(partition) ?? 0) < this.endOf(partition)
-  }
-
-  private endOf(partition: number): number {
-    const end = lastStableOffset(this.topic.partitions[partition] as PartitionState)
-    return Math.min(end, this.position.limit(partition))
-  }
-
-  /** @returns a promise if the partition waits for a scan of the log */
-  private prepare(partition: number): Promise<void> | undefined {
-    if (this.filter !== undefined || this.atTail.has(partition)) return undefined
-    return this.readerOf(partition).prepare(this.endOf(partition), maxBytes)
-  }
-
-  private readerOf(partition: number): ReplayReader {
-    const state = this.topic.partitions[partition] as PartitionState
-    const reader =
-      this.readers.get(partition) ??
-      this.replay.open(state, this.position.offsets.get(partition) ?? 0)
-    this.readers.set(partition, reader)
-    return reader
-  }
-
-  private cursorOf(partition: number): FilterCursor | undefined {
-    const { filter, http, position, topic } = this
-    if (filter === undefined) return undefined
-    return this.cursors.getOrInsertComputed(partition, () => {
-      const state = topic.partitions[partition] as PartitionState
-      const start = { state, filter, next: position.offsets.get(partition) ?? 0 }
-      return http.context.filtered.open(topic, start, () => this.onCursorChange?.())
-    })
-  }
-
-  private async sendNext(partition: number): Promise<void> {
-    const { position } = this
-    const end = this.endOf(partition)
-    const { items, next } = await this.read(partition, position.offsets.get(partition) ?? 0)
-    // The response may be from a recreated topic with the same name.
-    if (this.isDeleted) return
-    const limit = position.limit(partition)
-    const idAt = position.idsOf(partition)
-    let text = ''
-    for (const item of items) {
-      if (item.offset >= limit) break
-      const after = Math.min(item.next ?? item.offset + 1, limit)
-      position.offsets.set(partition, after)
-      text +=
-        item.text === undefined
-          ? this.gapEvent(partition, { ...item, next: after })
-          : `id: ${idAt(after)}\ndata: ${item.text}\n\n`
-    }
-    position.offsets.set(partition, Math.min(next, limit))
-    const reader = this.cursorOf(partition) ?? this.readerOf(partition)
-    reader.advance(Math.min(next, limit))
-    if (next >= end && limit === Number.POSITIVE_INFINITY) this.atTail.add(partition)
-    else this.atTail.delete(partition)
-    return this.http.write(text + position.checkpoint)
-  }
-
-  private async read(
-    partition: number,
-    from: number,
-  ): Promise<{ readonly items: readonly StreamItem[]; readonly next: number }> {
-    const { filter, http, topic } = this
-    const cursor = this.cursorOf(partition)
-    const budget = new RecordBudget({
-      elementsMax: pageElementsMax,
-      largeRecords: http.context.load.largeRecords,
-      convert: record => recordItem(http, record, partition, this.asJson),
-    })
-    const fields = { partition, from, filter, maxWaitMs: 0, maxBytes, format: 'records' } as const
-    const request = { ...fields, topic: topic.name }
-    let reply: Frame
+    const { loop, output, streams } = this
     try {
-      reply = await (cursor === undefined
-        ? http.fetch(request, { reader: this.readerOf(partition), budget })
-        : http.call('fetch', request, {
-            handle: (context, _, caller, call) =>
-              readCursor(context, { ...fields, topic }, cursor, caller, call, budget),
-          }))
-    } catch (error) {
-      const gap = error instanceof LogloomError ? gapOf(error, from) : undefined
-      if (gap === undefined) throw error
-      reply = { items: [gap], next: gap['next'] }
+      this.onPartitions()
+      await output.run(() => loop.reauthorize(streams.values()))
+    } finally {
+      output.end()
+      for (const stream of streams.values()) loop.remove(stream)
     }
-    const { items, next } = await decodeItems(http, topic.name, partition, reply)
-    return { items: items as readonly (Frame & StreamItem)[], next }
+  }
+
+  onRead(stream: PartitionStream, read: PackedRead): void {
+    const { next, slot: partition } = stream
+    const idAt = this.position.idsOf(partition)
+    let text = this.text ?? ''
+    for (const item of (read as EventsRead).events) {
+      // A filtered read may pass the limit.
+      if (item.offset >= next) break
+      const after = Math.min(item.next ?? item.offset + 1, next)
+      if (item.text !== undefined) text += `id: ${idAt(after)}\ndata: ${item.text}\n\n`
+      else if (item['gap'] !== 'filtered')
+        text += gapEvent(idAt(after), partition, { ...item, next: after })
+    }
+    this.text = text
+    this.position.offsets.set(partition, next)
+    stream.credit = readBytesMax
+    this.output.pushes.charge(read.bytes)
+    if (next >= stream.limit) this.updateLimits()
+    if (text.length >= writeLengthMin) this.flush()
+  }
+
+  onPartitions(): void {
+    const { asJson, filter, loop, position, streams, topic } = this
+    position.addPartitions()
+    const tooMany = countError(topic.name, position.offsets.size)
+    if (tooMany !== undefined) return this.onError(undefined, tooMany)
+    const recordsMax = new RecordBudget({ elementsMax: pageElementsMax }).recordsLeft
+    const format = { ...readFormat({ format: 'records' }), name: `events:${asJson}`, recordsMax }
+    for (const [partition, offset] of position.offsets) {
+      if (streams.has(partition)) continue
+      const state = topic.partitions[partition] as PartitionState
+      const next = offset === 0 ? firstOffset(state) : offset
+      const pack = eventPacker(loop.context, topic.name, partition, asJson)
+      const start = { topic, partition, next, format, pack, target: filter && { state, filter } }
+      const stream = new PartitionStream(loop, start, this, partition)
+      stream.credit = readBytesMax
+      streams.set(partition, stream)
+      loop.start(stream)
+    }
+    this.updateLimits()
+  }
+
+  onError(_: unknown, error: LogloomError): void {
+    this.flush()
+    // For a deleted topic, the reconnect gets a 404 instead, unless the topic has been recreated.
+    if (this.loop.context.broker.topicById(this.topic.id) === undefined) this.output.end()
+    else this.output.fail(error)
+  }
+
+  private updateLimits(): void {
+    const limits = this.position.limits
+    for (const [partition, stream] of this.streams) {
+      stream.limit = limits === undefined ? Infinity : (limits[partition] ?? 0)
+      this.loop.wake(stream)
+    }
+  }
+
+  private flush(): void {
+    const { text } = this
+    this.text = undefined
+    if (text !== undefined) this.output.write(text + this.position.checkpoint)
   }
 }
 
-/** Turns an error that would recur on every reconnect into a gap, so that the stream can continue. */
-function gapOf({ code, details }: LogloomError, from: number): Frame | undefined {
-  if (code === 'OFFSET_TRIMMED') return { gap: 'trimmed', offset: from, next: details['start'] }
-  if (code !== 'MESSAGE_TOO_LARGE') return undefined
-  const offset = Number(details['offset'])
-  return { gap: 'too-large', offset, next: offset + 1 }
+function gapEvent(id: string, partition: number, gap: object): string {
+  return `event: gap\nid: ${id}\ndata: ${JSON.stringify({ partition, ...gap })}\n\n`
+}
+
+/** Encodes each record as JSON. One that is too large becomes a gap, since the error would recur on every reconnect. */
+function eventPacker(
+  context: ReadContext,
+  topic: string,
+  partition: number,
+  asJson: boolean,
+): Pack {
+  return async (result, from, format): Promise<EventsRead> => {
+    const budget = new RecordBudget({
+      elementsMax: pageElementsMax,
+      largeRecords: context.load.largeRecords,
+      convert: record => recordItem(context, record, partition, asJson),
+    })
+    let page: FormattedItems
+    try {
+      page = await decodeItems(
+        context,
+        topic,
+        partition,
+        await formatItems(result, from, format, budget),
+      )
+    } catch (error) {
+      if (!(error instanceof LogloomError) || error.code !== 'MESSAGE_TOO_LARGE') throw error
+      const offset = Number(error.details['offset'])
+      page = { items: [{ gap: 'too-large', offset, next: offset + 1 }], next: offset + 1 }
+    }
+    const events = page.items as StreamItem[]
+    const length = events.reduce((sum, { text = '' }) => sum + text.length, 0)
+    return { ...describeRead(result, page, [], length), events }
+  }
 }
 
 /** Resolves the start position in the query string. */
@@ -258,7 +222,8 @@ async function startPosition(
     throw invalid(
       `topic ${name} has ${pluralize(rows.length, 'partition')}, so partition ${requested} does not exist`,
     )
-  checkCount(name, chosen.length)
+  const tooMany = countError(name, chosen.length)
+  if (tooMany !== undefined) throw tooMany
   requireRead(http.caller.access, name, filter)
   const topic = await existingTopic(http.context, name)
   const starts = new Map(chosen.map(({ partition, offset }) => [partition, offset]))
@@ -275,10 +240,10 @@ async function startPosition(
   }
 }
 
-function checkCount(topic: string, partitions: number): void {
-  if (partitions > partitionsMax)
-    throw invalid(
-      `topic ${topic} has ${partitions} partitions, the limit for a stream is ${partitionsMax}`,
-      'select one with partition=N',
-    )
+function countError(topic: string, partitions: number): LogloomError | undefined {
+  if (partitions <= partitionsMax) return undefined
+  return invalid(
+    `topic ${topic} has ${partitions} partitions, the limit for a stream is ${partitionsMax}`,
+    'select one with partition=N',
+  )
 }

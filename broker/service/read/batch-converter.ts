@@ -12,7 +12,7 @@ import { wireLimits } from '../../../wire/limits.ts'
 import { countElements } from '../../core/batches/batch-part.ts'
 import { type NativePart, toKafka, toNative } from '../../core/batches/convert.ts'
 import { declaredRawBytes, uncountedBodyBytesMax } from '../../core/batches/large-body.ts'
-import type { ReadItem, ReadResult } from '../../core/engine/read/reader.ts'
+import type { ReadItem, ReadResult } from '../../core/engine/read/read-result.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
 /** The memory that a cached batch takes besides its bytes. */

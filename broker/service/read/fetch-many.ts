@@ -1,17 +1,14 @@
 // `fetchMany`: a point-in-time read of many partitions of a topic, which sweeps the log (protocol.md 6.5). SQL and
 // snapshots use it. Each page is what a `fetch` of that partition would return.
 
-import { allSliced, mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import type { StateView } from '../../core/api.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
 import type { PlannedRead } from '../../core/engine/read/planned-read.ts'
-import type { WantedRead } from '../../core/engine/read/read-plan.ts'
-import type { ReadResult } from '../../core/engine/read/reader.ts'
-import type { ReadAheadReservation } from '../../core/load/read-ahead-budget.ts'
+import { readPage } from '../../core/engine/read/read-range.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
-import { cursorBytes, type IndexCursor } from '../../core/state/index/index-cursor.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ReadContext } from '../context.ts'
@@ -19,7 +16,7 @@ import type { FetchManyRequest } from '../requests.ts'
 import { asOfPosition } from './as-of.ts'
 import { findFetched, maxBytesDefault } from './fetch.ts'
 import { batchItems, countRecords, readFormat } from './items.ts'
-import { PrefetchBuffer } from './replay/prefetch-buffer.ts'
+import { ReadCursor } from './read-cursor.ts'
 
 /** The state that a sweep reads: the present, or that of a past moment. */
 export type SweptView = Pick<StateView, 'plannedReads' | 'past' | 'read' | 'asOf'>
@@ -33,19 +30,17 @@ export interface SweptTopic {
   readonly check: () => void
 }
 
-/** What the next request of a sweep would have to look up again. It expires with its reservation. */
+/** What the next request of a sweep would have to look up again. It expires with its cursor. */
 interface Sweep {
-  readonly cursors: Map<PartitionState, IndexCursor>
+  readonly cursor: ReadCursor
   /** Each partition's end at the position. */
   readonly ends: Map<PartitionState, number>
-  reservation: ReadAheadReservation | undefined
 }
 
-interface Range extends WantedRead {
-  readonly until: number
-  /** The partition's end at the position. */
-  readonly end: number
-  readonly buffer: PrefetchBuffer
+interface Pages {
+  readonly results: Frame[]
+  bytes: number
+  records: number
 }
 
 const storedFormat = readFormat({ stored: true })
@@ -73,114 +68,68 @@ export async function sweepPartitions(
   request: Omit<FetchManyRequest, 'topic'>,
   caller: Caller,
   call: Call,
-): Promise<Pick<Pages, 'results' | 'records' | 'bytes'>> {
-  const { settings } = context
+): Promise<Pages> {
   const { asOf } = request
   const wantedBytes = request.maxBytes ?? maxBytesDefault
-  const maxBytes = withinQuota(call.quota, wantedBytes, settings.fetchBytesMax)
+  const maxBytes = withinQuota(call.quota, wantedBytes, context.settings.fetchBytesMax)
   await caller.output.reserve(call, Math.max(maxBytes, 1))
 
   const key = `${topic.id}/${viewKey}`
-  const sweep = takeSweep(caller, key)
-  const ranges = await mapSliced(request.partitions, ({ partition, from, to }): Range => {
+  const own = sweeps.getOrInsertComputed(caller, () => new Map())
+  const sweep = own.get(key) ?? {
+    cursor: new ReadCursor(view.plannedReads, context.readAhead, () => own.delete(key)),
+    ends: new Map(),
+  }
+  const ranges = await mapSliced(request.partitions, ({ partition, from, to }) => {
     const state = context.topics.partition(topic, partition)
     let end = sweep.ends.get(state) ?? 0
     // A trim or compaction can extend the end.
     if (from >= end || from < state.start) end = view.past(topic.id, partition, asOf).end
     sweep.ends.set(state, end)
-    const until = from < state.start ? from : Math.min(to, end)
-    return { state, from, until, end, maxBytes, buffer: new PrefetchBuffer(state) }
+    return { state, from, until: from < state.start ? from : Math.min(to, end), end, maxBytes }
   })
-  // The reads below look up the aborted transactions themselves.
-  const options = { maxBytes, uncommitted: true, isCachedOnly: false, cursors: sweep.cursors }
-  const plan = await runSliced(view.plannedReads.plan(ranges, options), 'background')
-  keepSweep(context, caller, key, sweep)
-  const plannedBytes = plan.reads.reduce((sum, { bytes }) => sum + bytes, 0)
-  if (plannedBytes > 2 * maxBytes) {
+  own.set(key, sweep)
+  const plan = await sweep.cursor.plan(ranges, { maxBytes })
+  if (plan.bytes > 2 * maxBytes) {
     caller.output.release(call)
-    await caller.output.reserve(call, plannedBytes)
+    await caller.output.reserve(call, plan.bytes)
   }
-  await Promise.all(view.plannedReads.load(plan))
+  // The results are in the order of the request.
+  await Array.fromAsync(plan.load())
   check()
 
-  const pages = new Pages(view, asOf)
-  await allSliced(
-    plan.reads.map((read, i) => [read, ranges[i] as Range] as const),
-    each => yieldIfNeeded('background')?.then(() => pages.add(...each)) ?? pages.add(...each),
-  )
+  const pages: Pages = { results: [], bytes: 0, records: 0 }
+  for (const [i, { end, from: first, state, until }] of ranges.entries()) {
+    const { partition, topicId } = state
+    const read = plan.reads[i] as PlannedRead
+    let hasNews = read.next > first || first < state.start || first >= end
+    for (let from = first; hasNews; hasNews = from < read.next) {
+      const wait = yieldIfNeeded('background')
+      if (wait !== undefined) await wait
+      let result = view.plannedReads.resultOf(read, { from, end, maxBytes: Infinity })
+      // This read reports why the plan lacks the batch, or an offset that is out of range.
+      if (result.items.length === 0)
+        result = await readPage(view, { topicId, partition, from, to: until, bytesMax: 1 })
+      addPage(pages, partition, view.asOf(topicId, partition, asOf, { ...result, end }))
+      from = result.next
+    }
+  }
   caller.output.release(call, pages.bytes)
   call.readBytes = pages.bytes
   return pages
 }
 
-class Pages {
-  readonly results: Frame[] = []
-  bytes = 0
-  records = 0
-  private readonly view: SweptView
-  private readonly asOf: number
-
-  constructor(view: SweptView, asOf: number) {
-    this.view = view
-    this.asOf = asOf
-  }
-
-  /** Adds the pages of a planned read. The reader reads whatever the plan could not, and finds the gaps. */
-  add(read: PlannedRead, range: Range): Promise<void> | undefined {
-    const { buffer, end, from, state } = range
-    buffer.add(read)
-    const hasNews = read.next > from || from < state.start || from >= end
-    return hasNews ? this.addFrom(from, read.next, range) : undefined
-  }
-
-  private addFrom(from: number, to: number, range: Range): Promise<void> | undefined {
-    const { buffer, end, state, until } = range
-    const { partition, start, topicId } = state
-    if (from < start) {
-      const next = Math.max(from, Math.min(start, end))
-      const items = [{ kind: 'gap', gap: 'trimmed', offset: from, next }] as const
-      this.addPage(partition, { items, next, start, end, bytes: 0 })
-      return undefined
-    }
-    const { view } = this
-    const options = buffer.isValid ? { cursor: buffer, prefetched: buffer.bytesOf } : {}
-    const onRead = (read: ReadResult): Promise<void> | undefined => {
-      this.addPage(partition, view.asOf(topicId, partition, this.asOf, { ...read, end }))
-      buffer.dropBefore(read.next)
-      return read.next < to ? this.addFrom(read.next, to, range) : undefined
-    }
-    const reading = view.read(topicId, partition, from, buffer.bytes, until, options)
-    return reading instanceof Promise ? reading.then(onRead) : onRead(reading)
-  }
-
-  /** Copies the batches, which may be views of the tail cache. */
-  private addPage(partition: number, read: PastResult): void {
-    const { items, next } = batchItems(read, storedFormat)
-    const prefix = packFramePrefix(read.compacted ? { next, compacted: true } : { next }, 'items')
-    let page = prefix
-    const { length } = packItemsContiguous(items, bytes => {
-      page = Buffer.allocUnsafe(prefix.length + bytes)
-      return page.subarray(prefix.length)
-    })
-    page.set(prefix)
-    this.results.push({ partition, next, page: page.subarray(0, prefix.length + length) })
-    this.bytes += read.bytes
-    this.records += countRecords(read)
-  }
-}
-
-function takeSweep(caller: Caller, key: string): Sweep {
-  const sweep = sweeps.get(caller)?.get(key)
-  sweeps.get(caller)?.delete(key)
-  sweep?.reservation?.release()
-  return sweep ?? { cursors: new Map(), ends: new Map(), reservation: undefined }
-}
-
-function keepSweep({ readAhead }: ReadContext, caller: Caller, key: string, sweep: Sweep): void {
-  // A concurrent request may have left one.
-  takeSweep(caller, key)
-  const drop = (): void => void takeSweep(caller, key)
-  sweep.reservation = readAhead.reserve(sweep.ends.size * cursorBytes, drop)
-  if (sweep.reservation === undefined) return
-  sweeps.set(caller, (sweeps.get(caller) ?? new Map<string, Sweep>()).set(key, sweep))
+/** Copies the batches. */
+function addPage(pages: Pages, partition: number, read: PastResult): void {
+  const { items, next } = batchItems(read, storedFormat)
+  const prefix = packFramePrefix(read.compacted ? { next, compacted: true } : { next }, 'items')
+  let page = prefix
+  const { length } = packItemsContiguous(items, bytes => {
+    page = Buffer.allocUnsafe(prefix.length + bytes)
+    return page.subarray(prefix.length)
+  })
+  page.set(prefix)
+  pages.results.push({ partition, next, page: page.subarray(0, prefix.length + length) })
+  pages.bytes += read.bytes
+  pages.records += countRecords(read)
 }

@@ -4,10 +4,11 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { checkTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
+import { trimmedResult } from '../../core/engine/read/read-result.ts'
 import { detachFromCache, type OffsetSpec } from '../../core/engine/read/reader.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import type { PastRange } from '../../core/state/topics/past.ts'
-import type { TopicState } from '../../core/state/topics/topics.ts'
+import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ReadContext } from '../context.ts'
@@ -16,9 +17,15 @@ import type { CatchUp } from '../topic-directory.ts'
 import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
-import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
+import {
+  batchItems,
+  countRecords,
+  formatItems,
+  mayMerge,
+  RecordBudget,
+  readFormat,
+} from './items.ts'
 import { rawBytesOf, remainingBytes, responseBytesOf, smallReadBytes } from './read-size.ts'
-import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
 
 export const maxBytesDefault = 1 << 20
@@ -28,8 +35,6 @@ export const maxWaitMsDefault = 500
 export interface FetchOptions {
   /** The managed topic that the request names. Clients cannot fetch from one. */
   readonly managed?: TopicState
-  /** The reader of this partition, for callers that read sequentially. */
-  readonly reader?: PartitionReader
   /** The limits for the `records` format; default: what fits in one frame. */
   readonly budget?: RecordBudget
 }
@@ -39,12 +44,13 @@ export async function fetch(
   request: FetchRequest,
   caller: Caller,
   call: Call,
-  { managed, reader, budget = new RecordBudget() }: FetchOptions = {},
+  { managed, budget = new RecordBudget() }: FetchOptions = {},
 ): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
   const { topic, source, check } = await findFetched(context, request.topic, asOf, caller, managed)
-  const { partition } = await context.topics.findPartition(topic, request.partition)
+  const state = await context.topics.findPartition(topic, request.partition)
+  const { partition } = state
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
   const format = forTopic(context, topic, readFormat(request, caller))
   const maxBytes = withinQuota(
@@ -64,33 +70,28 @@ export async function fetch(
     const fullBytes = Math.max(maxBytes, broker.batchBytesAt(topic.id, partition, from), 1)
     const smallBytes =
       mayShrink && !caller.output.hasCapacity(fullBytes)
-        ? remainingBytes(context, context.topics.partition(topic, partition), from)
+        ? remainingBytes(context, state, from)
         : undefined
     const readBytes = Math.min(maxBytes, Math.max(smallBytes ?? maxBytes, 1))
     const reservation = caller.output.reserve(call, smallBytes ?? fullBytes)
     if (reservation !== undefined) await reservation
     check()
     const partitions = topic.partitions.length
-    const trimmed = past === undefined ? undefined : trimmedSince(topic, partition, from, past)
-    if (past !== undefined && trimmed !== undefined) {
+    // The records that existed at the `asOf` position may have been trimmed since.
+    if (past !== undefined && from < Math.min(state.start, past.end)) {
       caller.output.release(call)
-      const { start } = context.topics.partition(topic, partition)
-      return { items: [trimmed], next: trimmed['next'], start, end: past.end, partitions }
+      const trimmed = batchItems(trimmedResult(from, state.start, past.end), format)
+      return { ...trimmed, start: state.start, end: past.end, partitions }
     }
-    const until = past?.end
-    const recordsMax = format.records ? budget.recordsLeft : Number.POSITIVE_INFINITY
-    const reading =
-      // The topic may have been deleted and recreated since the reader was created.
-      reader?.topicId === topic.id
-        ? reader.read(from, readBytes, { until, recordsMax })
-        : readInTime(context, {
-            from,
-            maxBytes: readBytes,
-            recordsMax,
-            deadline: readDeadline,
-            read: (at, bytes, options) =>
-              broker.read(topic.id, partition, at, bytes, until, options),
-          })
+    const merges = mayMerge(format, state, asOf)
+    const reading = readInTime(context, {
+      from,
+      maxBytes: readBytes,
+      recordsMax: format.records ? budget.recordsLeft : Number.POSITIVE_INFINITY,
+      deadline: readDeadline,
+      read: (at, bytes, options) =>
+        broker.read(topic.id, partition, at, bytes, past?.end, { ...options, merges }),
+    })
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
@@ -161,6 +162,11 @@ export async function findFetched(
   return { topic, source, check }
 }
 
+/** What offset 0 stands for. Clients read a new partition from 0, but after a loss it starts beyond the jump. */
+export function firstOffset(state: PartitionState): number {
+  return state.trimmedAt <= 0 ? state.start : 0
+}
+
 /** Resolves the start offset. If it depends on the end of the partition, the broker catches up with the log first. */
 export async function startOffset(
   context: ReadContext,
@@ -171,23 +177,11 @@ export async function startOffset(
   fresh: CatchUp = () => context.broker.fresh(),
 ): Promise<number> {
   const state = context.topics.partition(topic, partition)
-  // Clients read a new partition from 0, but after a loss it starts beyond the jump.
-  if (spec === 0 && state.trimmedAt <= 0 && past === undefined) return state.start
+  if (spec === 0 && past === undefined && firstOffset(state) > 0) return firstOffset(state)
   // An existing offset or a point-in-time read needs no catch-up.
   const isKnown = past !== undefined || (typeof spec === 'number' && spec <= state.next)
   if (spec !== 'beginning' && !isKnown) await fresh()
   return context.broker.offsetAt(topic.id, partition, spec, past)
-}
-
-/** A gap for the records from `from` that existed at the `asOf` position but have since been trimmed. */
-function trimmedSince(
-  topic: TopicState,
-  partition: number,
-  from: number,
-  past: PastRange,
-): { gap: 'trimmed'; offset: number; next: number } | undefined {
-  const next = Math.min(topic.partitions[partition]?.start ?? 0, past.end)
-  return from < next ? { gap: 'trimmed', offset: from, next } : undefined
 }
 
 /** Finds a topic without auto-creating it. */

@@ -18,8 +18,9 @@ import {
 } from '../../../wire/kafka/kafka-batch.ts'
 import { walkStored } from '../../core/batches/stored-batch.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
-import type { GapItem, ReadItem, ReadResult } from '../../core/engine/read/reader.ts'
+import type { GapItem, ReadItem, ReadResult } from '../../core/engine/read/read-result.ts'
 import type { LargeRecordGate } from '../../core/load/large-record-gate.ts'
+import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { FormatOptions } from '../requests.ts'
 
@@ -36,6 +37,8 @@ export interface ReadFormat {
   /** A cache key: equal for formats that give the same result. */
   readonly name: string
   readonly records: boolean
+  /** The most records that one push can hold. */
+  readonly recordsMax: number
   readonly codecs: ReadonlySet<string>
   /** Kafka batches with these codecs are returned as stored. Others are converted. */
   readonly kafkaCodecs: readonly KafkaCodec[]
@@ -63,6 +66,7 @@ export function readFormat(
   const known = formats.get(name) ?? {
     name,
     records: format === 'records',
+    recordsMax: format === 'records' ? new RecordBudget().recordsLeft : Infinity,
     codecs: new Set(codecs),
     kafkaCodecs: unconverted,
     hasSignedTimes,
@@ -70,6 +74,13 @@ export function readFormat(
   }
   formats.set(name, known)
   return known
+}
+
+/** Whether a read may merge small batches. `asOf` hides some transactions by the producer in each batch's header. */
+export function mayMerge(format: ReadFormat, state: PartitionState, asOf?: number): boolean {
+  const hasTransactions = state.transactions !== undefined || state.historyFrom > 0
+  const isAccepted = !format.isStored && (format.records || format.codecs.has('none'))
+  return isAccepted && (asOf === undefined || !hasTransactions)
 }
 
 /** Subscriptions keep their format, so equal ones are shared. There are a few hundred at most. */

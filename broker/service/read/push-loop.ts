@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { sliceClock, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { sliceClock } from '../../../wire/async/time-slice.ts'
 import { sliceMsMax } from '../../core/load/request-scheduler.ts'
 
 export interface Pushable {
@@ -35,19 +35,6 @@ export class PushLoop {
   add(connection: Pushable): void {
     this.due.push(connection)
     this.schedule()
-  }
-
-  /** Like {@link add}, for a connection that replays. The other connections do not wait for it. */
-  addInBackground(connection: Pushable): void {
-    const push = (): void => {
-      connection.pumpReady()
-      connection.flush()
-    }
-    runSoon(this.clock, () => {
-      const wait = yieldIfNeeded('background')
-      if (wait === undefined) push()
-      else void wait.then(push)
-    })
   }
 
   private schedule(): void {

@@ -7,7 +7,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { headerMemoryBytes } from '../../core/batches/batch-part.ts'
 import { walkStored } from '../../core/batches/stored-batch.ts'
 import { readPage } from '../../core/engine/read/read-range.ts'
-import type { GapItem } from '../../core/engine/read/reader.ts'
+import type { GapItem } from '../../core/engine/read/read-result.ts'
 import type { ApplicationBroker } from '../application-context.ts'
 
 export interface SelectedRecord extends BatchRecord {

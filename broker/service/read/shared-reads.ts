@@ -10,18 +10,17 @@ import { packItemsContiguous, packItemsZeroCopy } from '../../../wire/batches/ba
 import { type Frame, packField } from '../../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../../wire/transport/binary-frame.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { PastResult } from '../../core/engine/read/past-read.ts'
-import { detachFromCache } from '../../core/engine/read/reader.ts'
+import type { ReadResult } from '../../core/engine/read/read-result.ts'
+import { copyBatches } from '../../core/engine/read/reader.ts'
 import type { TopicIdPartition } from '../../core/state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import {
   countRecords,
+  type FormattedItems,
   formatItems,
   type ReadFormat,
-  RecordBudget,
   type ReportedRead,
 } from './items.ts'
-import type { PartitionReader } from './sequential-reader.ts'
 
 /** Batches of at least this average size are not copied. For smaller ones, a separate write would cost more. */
 const zeroCopyBytesMin = 8 * 1024
@@ -29,6 +28,7 @@ const zeroCopyBytesMin = 8 * 1024
 /** The items of one read, encoded as a frame field. */
 export interface PackedRead {
   readonly packed: readonly Uint8Array[]
+  readonly packedBytes: number
   /** Batches and gaps; 0 if there was nothing to read. */
   readonly items: number
   readonly next: number
@@ -36,7 +36,7 @@ export interface PackedRead {
   /** Bytes of batches. */
   readonly bytes: number
   readonly records: number
-  /** See {@link PastResult}. */
+  /** See `PastResult`. */
   readonly compacted: boolean
   /** Its last item then has no log position. */
   readonly endsWithGap: boolean
@@ -44,21 +44,30 @@ export interface PackedRead {
   messages: Map<number | string, SharedMessage> | undefined
 }
 
+/** Encodes a result. `isOwned`: its batches stay valid, so large ones need no copy. */
+export type Pack = (
+  result: ReportedRead,
+  from: number,
+  format: ReadFormat,
+  isOwned: boolean,
+) => PackedRead | Promise<PackedRead>
+
 export interface ReadParams extends TopicIdPartition {
   readonly from: number
-  readonly maxBytes: number
-  /** The end offset of a point-in-time read. */
+  /** The end offset, unless the read follows the partition's. */
   readonly until: number | undefined
   /** The log position of a point-in-time read. */
   readonly asOf?: number | undefined
   readonly format: ReadFormat
-  /** The reader of this partition, for callers that read sequentially. */
-  readonly reader?: Pick<PartitionReader, 'read'> | undefined
+  /** Default: {@link packRead}. It MUST be the same for all formats of one name. */
+  readonly pack?: Pack | undefined
 }
 
 interface CachedRead {
   readonly maxBytes: number
-  readonly read: PackedRead
+  /** What a limit has to allow for the same result, if all that was available was read. */
+  readonly wholeBytes: number
+  readonly read: PackedRead | Promise<PackedRead>
 }
 
 export class SharedReads {
@@ -82,42 +91,33 @@ export class SharedReads {
    * Synchronous if the tail cache has all the data and nothing has to be decoded.
    * @throws the errors of {@link BrokerCore.read}, and UNSUPPORTED_CODEC
    */
-  read(params: ReadParams): PackedRead | Promise<PackedRead> {
-    const { topicId, partition, from, maxBytes, until, format, reader } = params
-    const isShared = until === undefined && !format.records
-    const key = isShared ? `${topicId}/${partition}/${from}/${format.name}` : ''
-    const cached = isShared ? this.cache?.get(key) : undefined
-    if (cached !== undefined && isSame(cached, maxBytes)) {
-      cached.read.messages ??= new Map()
+  read(params: ReadParams, maxBytes: number, merges: boolean): PackedRead | Promise<PackedRead> {
+    const { topicId, partition, from, until, format } = params
+    const key = until === undefined ? `${topicId}/${partition}/${from}/${format.name}` : undefined
+    const cached = key === undefined ? undefined : this.cache?.get(key)
+    if (cached !== undefined && (cached.maxBytes === maxBytes || cached.wholeBytes <= maxBytes)) {
+      if (!(cached.read instanceof Promise)) cached.read.messages ??= new Map()
       return cached.read
     }
-    const recordsMax = format.records ? new RecordBudget().recordsLeft : undefined
-    const found =
-      reader === undefined
-        ? this.broker.read(topicId, partition, from, maxBytes, until, { recordsMax })
-        : reader.read(from, maxBytes, { until, recordsMax })
-    const result = this.convert(params, this.applyAsOf(params, found))
+    const options = { recordsMax: format.recordsMax, merges }
+    const found = this.broker.read(topicId, partition, from, maxBytes, until, options)
     // An asynchronous result is ours to keep. A synchronous one is a view of the tail cache and must be copied now.
-    if (result instanceof Promise) return result.then(found => packRead(found, from, format, true))
-    const read = packRead(result, from, format, false)
-    if (isShared && !(read instanceof Promise)) this.store(key, { maxBytes, read })
+    if (found instanceof Promise) return found.then(result => this.pack(params, result, true))
+    const read = this.pack(params, found, false)
+    const wholeBytes = found.next === found.end ? found.bytes : Infinity
+    if (key !== undefined) this.store(key, { maxBytes, wholeBytes, read })
     return read
   }
 
-  private applyAsOf(params: ReadParams, result: Read | Promise<Read>): Read | Promise<Read> {
-    const { asOf, partition, topicId } = params
-    if (asOf === undefined) return result
-    const filter = (read: Read): Read => this.broker.asOf(topicId, partition, asOf, read)
-    return result instanceof Promise ? result.then(filter) : filter(result)
-  }
-
-  /** Converts the batches that the client cannot read. The `records` format needs no conversion. */
-  private convert(params: ReadParams, result: Read | Promise<Read>): Read | Promise<Read> {
-    const { format, from, partition, topicId } = params
-    if (format.records) return detachFromCache(result)
-    if (result instanceof Promise)
-      return result.then(found => this.converter.asNative(topicId, partition, found, from, format))
-    return this.converter.asNative(topicId, partition, result, from, format)
+  /** Encodes a result as {@link read} does, without sharing it. @throws UNSUPPORTED_CODEC */
+  pack(params: ReadParams, found: ReadResult, isOwned: boolean): PackedRead | Promise<PackedRead> {
+    const { asOf, format, from, pack = packRead, partition, topicId } = params
+    const read = asOf === undefined ? found : this.broker.asOf(topicId, partition, asOf, found)
+    if (format.records) return pack(isOwned ? read : copyBatches(read), from, format, true)
+    const result = this.converter.asNative(topicId, partition, read, from, format)
+    return result instanceof Promise
+      ? result.then(converted => pack(converted, from, format, true))
+      : pack(result, from, format, isOwned)
   }
 
   private store(key: string, cached: CachedRead): void {
@@ -131,20 +131,11 @@ export class SharedReads {
   }
 }
 
-/** True if a read limited to `maxBytes` would have returned the same. */
-function isSame({ maxBytes: cachedMaxBytes, read }: CachedRead, maxBytes: number): boolean {
-  if (cachedMaxBytes === maxBytes) return true
-  // Everything available was read, and it fits.
-  return read.next === read.end && read.bytes <= maxBytes
-}
-
-type Read = PastResult
-
 /** Node pools small buffers. Those are copied into their message, so a send buffer does not retain them. */
 const packPooled = (items: readonly Frame[]): Uint8Array =>
   packItemsContiguous(items, bytes => Buffer.allocUnsafe(bytes))
 
-/** `isOwned`: the batches stay valid, so large ones need no copy. */
+/** The {@link Pack} of the WebSocket protocol. */
 export function packRead(
   result: ReportedRead,
   from: number,
@@ -155,16 +146,31 @@ export function packRead(
   const packWhole = format.records ? packField : packPooled
   const isZeroCopy =
     isOwned && !format.records && result.bytes >= result.items.length * zeroCopyBytesMin
-  const packed = ({ items, next }: Awaited<typeof formatted>): PackedRead => ({
-    packed: isZeroCopy ? packItemsZeroCopy(items) : [packWhole(items)],
+  const packed = (page: FormattedItems): PackedRead => {
+    const chunks = isZeroCopy ? packItemsZeroCopy(page.items) : [packWhole(page.items)]
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
+    return describeRead(result, page, chunks, bytes)
+  }
+  return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
+}
+
+/** `page` is the part of the result that was encoded. */
+export function describeRead(
+  result: ReportedRead,
+  page: FormattedItems,
+  packed: readonly Uint8Array[],
+  packedBytes: number,
+): PackedRead {
+  return {
+    packed,
+    packedBytes,
     items: result.items.length,
-    next,
+    next: page.next,
     end: result.end,
     bytes: result.bytes,
     records: countRecords(result),
     compacted: result.compacted === true,
-    endsWithGap: items.at(-1)?.['gap'] !== undefined,
+    endsWithGap: page.items.at(-1)?.['gap'] !== undefined,
     messages: undefined,
-  })
-  return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
+  }
 }

@@ -3,7 +3,8 @@
 //
 // The first step is always awaited, so that a client with a short deadline still makes progress.
 
-import { detachFromCache, type ReadResult } from '../../core/engine/read/reader.ts'
+import type { ReadResult } from '../../core/engine/read/read-result.ts'
+import { detachFromCache } from '../../core/engine/read/reader.ts'
 import type { HandlerContext } from '../context.ts'
 import { countRecords } from './items.ts'
 

@@ -17,7 +17,8 @@ import {
   sliceBatch,
 } from '../../core/batches/indexed-batch.ts'
 import type { RangeSource } from '../../core/engine/read/read-range.ts'
-import { detachFromCache, type ReadItem } from '../../core/engine/read/reader.ts'
+import type { ReadItem } from '../../core/engine/read/read-result.ts'
+import { detachFromCache } from '../../core/engine/read/reader.ts'
 import type { AcquiredRun } from '../../core/state/share/acquire-records.ts'
 import type { IndexEntry } from '../../core/state/topics/topics.ts'
 import { batchBytesOf } from '../read/items.ts'

@@ -5,7 +5,6 @@ import { MemoryBudget } from '../../../broker/core/load/memory-budget.ts'
 import { ReadAheadBudget } from '../../../broker/core/load/read-ahead-budget.ts'
 import type { PartitionState } from '../../../broker/core/state/topics/topics.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
-import { Replay } from '../../../broker/service/read/replay/replay.ts'
 import { connect } from '../../../client/index.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -55,107 +54,6 @@ function expectReadOnce(): void {
   expect(logReads().batches).toBeGreaterThanOrEqual(partitions * entries)
   expect(logReads().batches).toBeLessThan(1.1 * partitions * entries)
 }
-
-/** A replay whose checks run only on `check()`. Each reader takes two batches at a time. */
-function setUp(topic: string, budgetBytes = 1 << 30) {
-  const { broker } = running
-  const due: (() => void)[] = []
-  const timers = {
-    after: (_ms: number, fn: () => void) => {
-      due.push(fn)
-      return () => {}
-    },
-  }
-  const memory = new MemoryBudget(budgetBytes, nodeClock)
-  const readAhead = new ReadAheadBudget(memory, { after: () => () => {} })
-  const states = broker.topicByName(topic)?.partitions as readonly PartitionState[]
-  const onInternalError = (error: unknown): never => expect.fail(String(error))
-  const replay = new Replay({ broker, readAhead, timers, onInternalError }, () => states.length)
-  let peakBytes = 0
-  const readers = states.map(state => {
-    const reader = replay.open(state, 0)
-    const seen: number[] = []
-    let next = 0
-    const readTo = async (end: number): Promise<readonly number[]> => {
-      while (next < end) {
-        const scanning = reader.prepare(entries, 2 * batch.length)
-        if (scanning === undefined) {
-          const result = await reader.read(next, 2 * batch.length)
-          seen.push(...result.items.map(({ offset }) => offset))
-          next = result.next
-          reader.advance(next)
-        } else await scanning
-        peakBytes = Math.max(peakBytes, memory.heldOf('ahead'))
-      }
-      return seen
-    }
-    return { readTo, end: () => reader.end() }
-  })
-  const check = (): void => {
-    for (const fn of due.splice(0)) fn()
-  }
-  return { readers, check, memory, readAhead, peakBytes: () => peakBytes }
-}
-
-describe('a replay', () => {
-  it('reads each batch once and each log entry about once, within its memory budget', async () => {
-    const { readers, memory, readAhead, peakBytes } = setUp('t', 8 << 20)
-    const all = await Promise.all(readers.map(({ readTo }) => readTo(entries)))
-    expect(all).toEqual(readers.map(() => offsets))
-    expectReadOnce()
-    expect(logReads().visits).toBeLessThan(1.5 * entries)
-    expect(peakBytes()).toBeLessThanOrEqual(readAhead.bytesMax)
-    await until(() => memory.heldOf('ahead') === 0)
-  })
-
-  it('delivers a scan of many partitions over several event loop iterations', async () => {
-    await fill('wide', 1000, 2)
-    const { readers } = setUp('wide')
-    let done = 0
-    expireSlices()
-    const largestStep = trackPerIteration(() => done)
-    const all = await Promise.all(readers.map(({ readTo }) => readTo(2).finally(() => done++)))
-    for (const { end } of readers) end()
-    expect(all).toEqual(readers.map(() => [0, 1]))
-    expect(largestStep()).toBeLessThan(readers.length / 2)
-  })
-
-  it('is not blocked by readers that stop, and frees their memory', async () => {
-    const { readers, check, memory } = setUp('t')
-    await Promise.all(readers.map(({ readTo }) => readTo(2)))
-    expect(memory.heldOf('ahead')).toBeGreaterThan(partitions * batch.length)
-    const alone = readers[0]?.readTo(entries)
-    check()
-    check()
-    expect(await alone).toEqual(offsets)
-    readers[0]?.end()
-    expect(logReads().batches).toBeLessThan((partitions * entries) / 4)
-    for (let i = 0; i < 20; i++) check()
-    await until(() => memory.heldOf('ahead') === 0)
-  })
-
-  it('reads directly if there is no memory for read-ahead', async () => {
-    const { readers, peakBytes } = setUp('t', 1024)
-    expect(await readers[7]?.readTo(entries)).toEqual(offsets)
-    expect(peakBytes()).toBe(0)
-  })
-
-  it('reads again what a failed scan did not deliver', async () => {
-    const { readers } = setUp('t')
-    readSlices.mockRejectedValueOnce(new Error('transient I/O error'))
-    const all = await Promise.all(readers.map(({ readTo }) => readTo(entries)))
-    expect(all).toEqual(readers.map(() => offsets))
-  })
-
-  it('does not deliver buffered records that were deleted', async () => {
-    await fill('trimmed', 2)
-    const { readers } = setUp('trimmed')
-    await Promise.all(readers.map(({ readTo }) => readTo(2)))
-    await client.call('deleteRecords', { topic: 'trimmed', partition: 0, before: 5 })
-    await expect(readers[0]?.readTo(4)).rejects.toMatchObject({ code: 'OFFSET_TRIMMED' })
-    for (const { end } of readers) end()
-  })
-})
 
 describe('the log is read in order', () => {
   // Reading the partitions one by one would visit each entry 50 times.

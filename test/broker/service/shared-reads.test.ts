@@ -2,10 +2,14 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'
-import type { ReadResult } from '../../../broker/core/engine/read/reader.ts'
+import type { ReadResult } from '../../../broker/core/engine/read/read-result.ts'
 import { BatchConverter } from '../../../broker/service/read/batch-converter.ts'
 import { readFormat } from '../../../broker/service/read/items.ts'
-import { type PackedRead, SharedReads } from '../../../broker/service/read/shared-reads.ts'
+import {
+  type PackedRead,
+  type ReadParams,
+  SharedReads,
+} from '../../../broker/service/read/shared-reads.ts'
 import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { packField, packFrame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import { rawBatch } from '../../support/broker/gateway/raw-client.ts'
@@ -43,7 +47,7 @@ class OneBatchEach {
 }
 
 function reader(partition: OneBatchEach): {
-  read: (more?: object) => PackedRead | Promise<PackedRead>
+  read: (more?: Partial<ReadParams> & { maxBytes?: number }) => PackedRead | Promise<PackedRead>
   endIteration: () => void
 } {
   const deferred: (() => void)[] = []
@@ -56,12 +60,12 @@ function reader(partition: OneBatchEach): {
     topicId: 1,
     partition: 0,
     from: 0,
-    maxBytes: 10_000,
     until: undefined,
     format: batches,
   }
   return {
-    read: more => reads.read({ ...params, ...more }),
+    read: ({ maxBytes = 10_000, ...more } = {}) =>
+      reads.read({ ...params, ...more }, maxBytes, false),
     endIteration: () => {
       for (const fn of deferred.splice(0)) fn()
     },

@@ -7,7 +7,7 @@ import { transactionalProducerOf } from '../../../../wire/kafka/kafka-batch.ts'
 import { type PastState, pastLimits } from '../../state/topics/past.ts'
 import { compactedEnd, type PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
-import type { ReadItem, ReadResult } from './reader.ts'
+import type { ReadItem, ReadResult } from './read-result.ts'
 
 /** The result of a read as of a position. */
 export interface PastResult extends ReadResult {

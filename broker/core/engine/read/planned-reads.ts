@@ -18,7 +18,8 @@ import {
   type WindowOptions,
 } from './batch-window.ts'
 import { column, type Extent, type PlannedBatches } from './planned-batches.ts'
-import type { PlannedRead } from './planned-read.ts'
+import type { PlannedRead, UncachedBatch } from './planned-read.ts'
+import { type ResultLimits, resultOf } from './planned-result.ts'
 import {
   type PlanOptions,
   type PlanSources,
@@ -26,6 +27,7 @@ import {
   type ReadPlan,
   type WantedRead,
 } from './read-plan.ts'
+import type { MissingCause, ReadResult } from './read-result.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 import { isInRun, readRunExtents, runCallsOf } from './run-reads.ts'
 
@@ -33,8 +35,8 @@ export interface PlannedReadsOptions extends PlanSources {
   readonly log: VirtualLog
   /** See `ReaderOptions.cachesAfter`. */
   readonly cachesAfter?: (() => number) | undefined
-  /** Reads a batch that was not at its planned location. Undefined if it is gone or corrupt. */
-  readonly recover: (state: PartitionState, entry: IndexEntry) => Promise<Uint8Array | undefined>
+  /** Reads a batch that was not at its planned location. */
+  readonly recover: (state: PartitionState, entry: IndexEntry) => Promise<Uint8Array | MissingCause>
 }
 
 export class PlannedReads {
@@ -49,10 +51,23 @@ export class PlannedReads {
     return planReads(this.options, wanted, options)
   }
 
-  /** Whether a batch is stored next to the others of its partition, so that reading them together gains nothing. */
-  isSorted(entry: IndexEntry): boolean {
-    const { runs } = this.options.log
-    return isInRun(runs, entry) && !runs.isByBlock(entry.lsn as Lsn)
+  /** Where the first batch from this offset on is, unless it is in the tail cache. */
+  uncachedAt(state: PartitionState, offset: number): UncachedBatch | undefined {
+    const { cache, log, topics } = this.options
+    const [entry] = topics.entriesFrom(state, offset)
+    if (entry === undefined || cache.has(entry.lsn, entry.start)) return undefined
+    const isSorted = isInRun(log.runs, entry) && !log.runs.isByBlock(entry.lsn as Lsn)
+    return { lsn: entry.lsn, isSorted }
+  }
+
+  /** The index of the segment that has a position. Each segment has its own storage. */
+  segmentAt(lsn: number): number {
+    return partitionPoint(this.options.log.chain.segments, ({ start }) => start <= lsn) - 1
+  }
+
+  /** See {@link resultOf}. */
+  resultOf(read: PlannedRead, limits: ResultLimits): ReadResult {
+    return resultOf(this.options, read, limits)
   }
 
   /** See {@link selectWindow}. */
@@ -93,7 +108,7 @@ export class PlannedReads {
     if (bytes instanceof Uint8Array)
       return isAborted(bytes, read.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
     if (bytes instanceof Error) throw bytes
-    return bytes === 'gap' ? bytes : undefined
+    return bytes === undefined || bytes === 'pending' ? undefined : 'gap'
   }
 
   private async loadChunk(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
@@ -168,9 +183,9 @@ export class PlannedReads {
       const slice = located[i]
       if (slice instanceof Uint8Array) return [row, slice] as const
       const batch = await this.options.recover(batches.partitionOf(row), entries[i] as IndexEntry)
-      return [row, batch ?? 'gap'] as const
+      return [row, batch] as const
     })
-    extent.recovered = new Map<number, Uint8Array | 'gap'>(await Promise.all(found))
+    extent.recovered = new Map<number, Uint8Array | MissingCause>(await Promise.all(found))
   }
 }
 

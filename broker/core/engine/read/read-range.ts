@@ -3,7 +3,8 @@
 // offsets are a gap like any other.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import { detachFromCache, type Reader, type ReadOptions, type ReadResult } from './reader.ts'
+import { type ReadResult, trimmedResult } from './read-result.ts'
+import { detachFromCache, type Reader, type ReadOptions } from './reader.ts'
 
 export type RangeSource = Pick<Reader, 'read'>
 
@@ -38,7 +39,6 @@ export async function readPage(source: RangeSource, range: ReadRange): Promise<R
   } catch (error) {
     if (!(error instanceof LogloomError && error.code === 'OFFSET_TRIMMED')) throw error
     const { start, end } = error.details as Pick<ReadResult, 'start' | 'end'>
-    const items = [{ kind: 'gap', gap: 'trimmed', offset: from, next: start }] as const
-    return { items, next: start, start, end, bytes: 0 }
+    return { ...trimmedResult(from, start, start), end }
   }
 }

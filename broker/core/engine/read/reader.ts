@@ -4,75 +4,37 @@
 // Batches read from the log are verified against their CRC. A corrupt batch is reported as a `lost` gap, never skipped
 // silently.
 
-import { type Chain, lastSegment } from '../../../../loglets/chain.ts'
+import { lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
-import { Knob } from '../../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import type { IndexCursor } from '../../state/index/index-cursor.ts'
-import { continuesLoss, isPowerCut, isShortJump } from '../../state/topics/lost-ranges.ts'
 import { shiftOffset } from '../../state/topics/offset-jumps.ts'
 import { type PastRange, pastRange } from '../../state/topics/past.ts'
-import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
-import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import {
-  compactedEnd,
   type IndexEntry,
   lastStableOffset,
   type PartitionState,
   type TopicState,
 } from '../../state/topics/topics.ts'
-import type { AbortedRange } from '../../state/transactions/history.ts'
-import { isAborted } from './aborted.ts'
 import { isMissing, type MissingBatch } from './batch-reads.ts'
 import { JoinedReads } from './joined-reads.ts'
 import { PlannedReads } from './planned-reads.ts'
 import type { PlanSources } from './read-plan.ts'
+import {
+  addLoss,
+  allocate,
+  batchesPerReadMax,
+  type GapItem,
+  type MissingCause,
+  type ReadResult,
+  ResultBuilder,
+} from './read-result.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 import { type FoundRecord, type RecordLocation, readRecords } from './record-reads.ts'
 import { isInRun, readRunBatches } from './run-reads.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
-
-export type ReadItem =
-  | {
-      readonly kind: 'batch'
-      /** Offset of the batch's first record, which may be below the requested offset. */
-      readonly offset: number
-      readonly span: number
-      readonly count: number
-      /** The log position at which the batch took effect. */
-      readonly lsn: number
-      /** Log append time, ms. */
-      readonly timestamp: number
-      readonly batch: Uint8Array
-      /** True if `batch` has only some of the `count` stored records. */
-      readonly isSlice?: true
-    }
-  | GapItem
-
-/** Offsets `[offset, next)` without a readable record. */
-export interface GapItem {
-  readonly kind: 'gap'
-  readonly gap: 'trimmed' | 'compacted' | 'aborted' | 'lost'
-  readonly offset: number
-  readonly next: number
-  /** Only for `lost`. */
-  readonly cause?: 'power-cut'
-  /** Only for `lost`: a jump of fewer offsets than the default, which a snapshot must tell from unreadable batches. */
-  readonly shortJump?: true
-}
-
-export interface ReadResult {
-  readonly items: readonly ReadItem[]
-  /** The offset for the next read. */
-  readonly next: number
-  readonly start: number
-  readonly end: number
-  /** Batch bytes in `items`. */
-  readonly bytes: number
-}
 
 /** A start position (protocol.md 6.1). */
 export type OffsetSpec =
@@ -91,24 +53,19 @@ export interface ReaderOptions extends PlanSources {
   readonly defer?: (fn: () => void) => void
 }
 
-/** The result of an uncached read. An entry that is in neither map is corrupt. */
-interface ColdRead {
-  readonly batches: Map<IndexEntry, Uint8Array>
-  /** Why the batch no longer exists. */
-  readonly gone: Map<IndexEntry, 'trimmed' | 'removed'>
-}
+/** The result of an uncached read. */
+type ColdRead = Map<IndexEntry, Uint8Array | MissingCause>
 
-const noneGone: RawRead['gone'] = new Map()
+/** A reader at the tail seldom gets this many batches, and gains nothing if fewer are merged. */
+const mergedBatchesMin = 8
 /** How many times a read follows a relocated batch. The cleaner cannot relocate it more often during one read. */
 const relocationsMax = 10
 /** A read of so many sorted batches is taken for a part of a replay. */
 const replayBatchesMin = 32
-/** Maximum batches per result, regardless of their size. */
-const batchesPerReadMax = new Knob('read.batches', 512)
 
 export interface ReadOptions {
-  /** Speeds up sequential reads by remembering the index position. */
-  readonly cursor?: Pick<IndexCursor, 'from'> | undefined
+  /** Merge small batches (merge.ts). */
+  readonly merges?: boolean | undefined
   /** Include records of open and aborted transactions. */
   readonly uncommitted?: boolean | undefined
   /** Stop after this many records. */
@@ -117,7 +74,7 @@ export interface ReadOptions {
   readonly coldMax?: number | undefined
   /** Return nothing instead of a first batch that exceeds `maxBytes`. */
   readonly isStrict?: boolean | undefined
-  /** Returns a batch that the caller has read ahead, which then counts as cached. */
+  /** Returns what the caller has of a batch, which then counts as cached. */
   readonly prefetched?: ((entry: IndexEntry) => Uint8Array | undefined) | undefined
 }
 
@@ -133,7 +90,8 @@ export class Reader {
     this.planned = new PlannedReads({
       ...options,
       runs: options.log.runs,
-      recover: async (state, entry) => (await this.readLocated(state, [entry])).batches.get(entry),
+      recover: async (state, entry) =>
+        (await this.readLocated(state, [entry])).get(entry) ?? 'lost',
     })
     this.times = new TimeSearch({
       ...options,
@@ -141,8 +99,8 @@ export class Reader {
       load: async (state, entry) => {
         const cached = this.cached(entry)
         if (cached !== undefined) return new Uint8Array(cached)
-        const { batches, gone } = await this.readCold(state, [entry])
-        return batches.get(entry) ?? (gone.has(entry) ? 'gone' : 'corrupt')
+        const found = (await this.readCold(state, [entry])).get(entry)
+        return found instanceof Uint8Array ? found : found === 'lost' ? 'corrupt' : 'gone'
       },
     })
   }
@@ -170,8 +128,8 @@ export class Reader {
     until?: number,
     {
       coldMax = batchesPerReadMax.value,
-      cursor,
       isStrict = false,
+      merges = false,
       prefetched,
       recordsMax = Number.POSITIVE_INFINITY,
       uncommitted = false,
@@ -179,7 +137,7 @@ export class Reader {
   ): ReadResult | Promise<ReadResult> {
     const state = this.partition(topicId, partition)
     const endNow = (): number => until ?? (uncommitted ? state.next : lastStableOffset(state))
-    const range = { start: state.start, end: endNow() }
+    const end = endNow()
     // An offset above the last stable offset is valid: the reader waits for the transaction to end.
     checkRange({ start: state.start, end: until ?? state.next }, from)
     const entries: IndexEntry[] = []
@@ -187,10 +145,10 @@ export class Reader {
     let records = 0
     let uncached = 0
     // The end of a possible trailing hole, which no later batch would reveal.
-    let holeTo: number | undefined = range.end
-    if (from < range.end)
-      for (const entry of this.entriesFrom(state, from, cursor)) {
-        if (entry.base >= range.end) break
+    let holeTo: number | undefined = end
+    if (from < end)
+      for (const entry of this.options.topics.entriesFrom(state, from)) {
+        if (entry.base >= end) break
         if ((isStrict || entries.length > 0) && bytes + entry.length > maxBytes) {
           holeTo = undefined
           break
@@ -210,7 +168,7 @@ export class Reader {
           holeTo = undefined
           break
         }
-        if (entry.base + entry.span >= range.end) break
+        if (entry.base + entry.span >= end) break
       }
     const last = entries.at(-1)
     const aborted =
@@ -219,27 +177,18 @@ export class Reader {
         : this.options.history.abortedIn(state, from, last.base + last.span)
     const slices = entries.map(e => prefetched?.(e) ?? this.cached(e))
     const cold = entries.filter((e, i) => slices[i] === undefined && e.length > 0)
-    const { chain } = this.options.log
-    const abortedFrom = this.abortedFrom(state)
-    const known = { chain, from, entries, aborted, holeTo, abortedFrom, slices, gone: noneGone }
-    if (cold.length === 0) return buildResult(this.options.topics, range, known)
+    const build = (found?: ColdRead): ReadResult => {
+      const isMerging = merges && entries.length >= mergedBatchesMin
+      const result = new ResultBuilder(this.options, state, from, isMerging ? allocate : undefined)
+      entries.forEach((entry, i) => result.add(entry, slices[i] ?? found?.get(entry), aborted))
+      return result.finish(holeTo, endNow())
+    }
+    if (cold.length === 0) return build()
     // Copy the cached slices, because views into the cache do not survive an await.
     slices.forEach((slice, i) => {
       slices[i] = slice?.slice()
     })
-    return this.readCold(state, cold).then(({ batches, gone }) =>
-      buildResult(
-        this.options.topics,
-        { start: state.start, end: endNow() },
-        {
-          ...known,
-          slices: entries.map((e, i) => slices[i] ?? batches.get(e)),
-          gone,
-          // Compaction may have started during the read.
-          abortedFrom: this.abortedFrom(state),
-        },
-      ),
-    )
+    return this.readCold(state, cold).then(build)
   }
 
   /** See {@link readRecords}. */
@@ -248,16 +197,6 @@ export class Reader {
     locations: readonly RecordLocation[],
   ): Promise<readonly FoundRecord[]> {
     return readRecords(this.options, state, locations)
-  }
-
-  /** The offset from which holes can only come from removed aborted batches, not from compaction. */
-  private abortedFrom(state: PartitionState): number {
-    const topic = this.options.topics.byId.get(state.topicId)
-    // A snapshot omits aborted batches, so a restored partition has their holes without having seen a transaction.
-    const mayHaveAborts = state.transactions !== undefined || topic?.restore !== undefined
-    return topic !== undefined && mayHaveAborts && !cleanupPolicy(topic).compact
-      ? compactedEnd(state)
-      : Number.POSITIVE_INFINITY
   }
 
   /** The indexed lost ranges that overlap `[from, to)`. Corrupt batches are detected only when they are read. */
@@ -288,23 +227,7 @@ export class Reader {
       const [item] = await readWithRefresh(log, read)
       return item?.kind === 'gap' && item.gap === 'lost'
     }
-    const { batches, gone } = await this.readCold(state, [entry])
-    return !batches.has(entry) && !gone.has(entry)
-  }
-
-  /** The first batch from this offset on, unless it is in the tail cache. */
-  uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
-    const [first] = this.options.topics.entriesFrom(state, offset)
-    return first === undefined || this.options.cache.has(first.lsn, first.start) ? undefined : first
-  }
-
-  private entriesFrom(
-    state: PartitionState,
-    from: number,
-    cursor: ReadOptions['cursor'],
-  ): Iterable<IndexEntry> {
-    const { topics } = this.options
-    return cursor === undefined ? topics.entriesFrom(state, from) : cursor.from(topics, state, from)
+    return (await this.readCold(state, [entry])).get(entry) === 'lost'
   }
 
   /** The partition as of an applied position. @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION if it did not exist then */
@@ -388,7 +311,7 @@ export class Reader {
         entries.forEach((entry, i) => {
           const batch = batches[i]
           if (batch === undefined) return
-          found.batches.set(entry, batch)
+          found.set(entry, batch)
           if (entry.timestamp > after) cache.putBatch(entry, batch)
         })
         return found
@@ -402,7 +325,7 @@ export class Reader {
     entries: readonly IndexEntry[],
   ): Promise<ColdRead> {
     const { cache, cachesAfter, onCorruption, onTrimmed, sync } = this.options
-    const found: ColdRead = { batches: new Map(), gone: new Map() }
+    const found: ColdRead = new Map()
     let pending = entries.map(entry => ({ requested: entry, current: entry }))
     for (let moves = 0; pending.length > 0; moves++) {
       const slices = await this.joined.read(pending.map(({ current }) => current))
@@ -411,7 +334,7 @@ export class Reader {
       pending = pending.flatMap(({ requested, current }, i) => {
         const slice = slices[i] as Uint8Array | MissingBatch
         if (!isMissing(slice)) {
-          found.batches.set(requested, slice)
+          found.set(requested, slice)
           if (current.timestamp > (cachesAfter?.() ?? Infinity)) cache.putBatch(current, slice)
           return []
         }
@@ -419,13 +342,11 @@ export class Reader {
         const isTrimmed =
           !this.options.topics.byId.has(topicId) || requested.base + requested.span <= start
         const indexed = isTrimmed ? undefined : this.options.topics.at(state, requested.base)
-        if (indexed === undefined) found.gone.set(requested, isTrimmed ? 'trimmed' : 'removed')
-        else if (
-          moves < relocationsMax &&
-          (indexed.lsn !== current.lsn || indexed.start !== current.start)
-        )
-          return [{ requested, current: indexed }]
-        else if (slice.trimmed && onTrimmed !== undefined) onTrimmed(current.lsn)
+        found.set(requested, isTrimmed ? 'trimmed' : indexed === undefined ? 'removed' : 'lost')
+        if (indexed === undefined) return []
+        const hasMoved = indexed.lsn !== current.lsn || indexed.start !== current.start
+        if (hasMoved && moves < relocationsMax) return [{ requested, current: indexed }]
+        if (slice.trimmed && onTrimmed !== undefined) onTrimmed(current.lsn)
         else onCorruption(current.lsn, slice.detail)
         return []
       })
@@ -438,11 +359,14 @@ export class Reader {
 export function detachFromCache(
   reading: ReadResult | Promise<ReadResult>,
 ): ReadResult | Promise<ReadResult> {
-  if (reading instanceof Promise) return reading
-  const items = reading.items.map(item =>
+  return reading instanceof Promise ? reading : copyBatches(reading)
+}
+
+export function copyBatches<R extends ReadResult>(result: R): R {
+  const items = result.items.map(item =>
     item.kind === 'gap' ? item : { ...item, batch: new Uint8Array(item.batch) },
   )
-  return { ...reading, items }
+  return { ...result, items }
 }
 
 /** @throws UNKNOWN_PARTITION */
@@ -477,83 +401,4 @@ function checkRange({ start, end }: Range, offset: number): void {
       `offset ${offset} is before the start ${start}`,
       details,
     )
-}
-
-/** The raw data of a read, from which its result is built. */
-interface RawRead {
-  readonly chain: Chain
-  readonly from: number
-  readonly entries: readonly IndexEntry[]
-  /** One slice per entry; undefined if there is nothing to read. */
-  readonly slices: readonly (Uint8Array | undefined)[]
-  readonly gone: ReadonlyMap<IndexEntry, 'trimmed' | 'removed'>
-  readonly aborted: readonly AbortedRange[]
-  readonly holeTo: number | undefined
-  readonly abortedFrom: number
-}
-
-function buildResult(topics: TopicRegistry, { start, end }: Range, found: RawRead): ReadResult {
-  const { aborted, entries, from, gone, holeTo = from, slices } = found
-  const items: ReadItem[] = []
-  let next = from
-  let bytes = 0
-  const addHole = (offset: number, to: number): void => {
-    const split = Math.min(Math.max(offset, found.abortedFrom), to)
-    if (offset < split) items.push({ kind: 'gap', gap: 'compacted', offset, next: split })
-    if (split < to) items.push({ kind: 'gap', gap: 'aborted', offset: split, next: to })
-  }
-  entries.forEach((entry, i) => {
-    const batch = slices[i]
-    const { base, span } = entry
-    if (base > next) addHole(next, base)
-    next = base + span
-    if (entry.length === 0) {
-      addLoss(items, entry, from, found.chain)
-      return
-    }
-    if (batch === undefined) {
-      const gap = gone.get(entry) ?? 'lost'
-      const offset = Math.max(base, from)
-      if (gap === 'removed') addHole(offset, next)
-      else items.push({ kind: 'gap', gap, offset, next })
-      return
-    }
-    if (isAborted(batch, base, aborted)) {
-      const before = items.at(-1)
-      const extendsGap = before?.kind === 'gap' && before.gap === 'aborted' && before.next === base
-      const offset = extendsGap ? before.offset : Math.max(base, from)
-      items.splice(extendsGap ? -1 : items.length, 1, { kind: 'gap', gap: 'aborted', offset, next })
-      return
-    }
-    bytes += batch.length
-    items.push(batchItem(entry, batch, topics.appendTime(entry)))
-  })
-  if (next < holeTo) {
-    addHole(next, holeTo)
-    next = holeTo
-  }
-  return { items, next, start, end, bytes }
-}
-
-export function batchItem(
-  entry: IndexEntry,
-  batch: Uint8Array,
-  timestamp = entry.timestamp,
-): Exclude<ReadItem, GapItem> {
-  const { base, count, effectLsn, span } = entry
-  return { kind: 'batch', offset: base, span, count, lsn: effectLsn, timestamp, batch }
-}
-
-/** Adds the gap of an index entry without bytes. */
-function addLoss(items: ReadItem[], entry: IndexEntry, from: number, chain: Chain): void {
-  const next = entry.base + entry.span
-  const last = items.at(-1)
-  if (continuesLoss(entry) && last?.kind === 'gap' && last.gap === 'lost') {
-    items[items.length - 1] = { ...last, next }
-    return
-  }
-  const cause = isPowerCut(entry, chain) ? ({ cause: 'power-cut' } as const) : {}
-  const size = isShortJump(entry) && ({ shortJump: true } as const)
-  const offset = Math.max(entry.base, from)
-  items.push({ kind: 'gap', gap: 'lost', offset, next, ...cause, ...size })
 }

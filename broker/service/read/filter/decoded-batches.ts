@@ -9,7 +9,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { walkPart } from '../../../core/batches/batch-part.ts'
 import { readStoredHeader } from '../../../core/batches/stored-batch.ts'
-import type { GapItem, ReadItem } from '../../../core/engine/read/reader.ts'
+import type { GapItem, ReadItem } from '../../../core/engine/read/read-result.ts'
 import type { TopicIdPartition } from '../../../core/state/topics/topics.ts'
 import { PackedRecords } from './packed-records.ts'
 

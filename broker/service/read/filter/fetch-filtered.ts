@@ -82,7 +82,7 @@ async function fetchFiltered(
 }
 
 /** One read of a cursor, which the caller then advances. @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC */
-export async function readCursor(
+async function readCursor(
   context: ReadContext,
   request: Omit<FetchRequest, 'topic' | 'from'> & { readonly topic: TopicState },
   cursor: FilterCursor,

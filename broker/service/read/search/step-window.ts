@@ -106,11 +106,12 @@ async function batchOf(
   entry: IndexEntry,
   from: number,
 ): Promise<BatchSource> {
-  const i = read.indexOf(entry.base)
-  if (i >= 0) {
+  const i = read.indexAt(entry.base)
+  if (i < read.size && read.baseOf(i) === entry.base) {
     const bytes = broker.plannedReads.bytesOf(read, i)
     if (bytes instanceof Uint8Array) return read.isCached(i) ? new Uint8Array(bytes) : bytes
-    if (bytes === 'gap' && read.contentOf(i) !== 'gap') return 'aborted'
+    if (bytes === 'gap' && (read.isCached(i) || read.contentOf(i) instanceof Uint8Array))
+      return 'aborted'
   }
   return readBatch(broker, read.state, entry, from)
 }

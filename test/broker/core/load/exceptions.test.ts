@@ -5,8 +5,8 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { RequestProcessor } from '../../../../broker/applications/zookeeper/request-processor.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
 import { GatewayStats } from '../../../../broker/core/stats/stats.ts'
+import { DeliveryLoop } from '../../../../broker/gateway/delivery-loop.ts'
 import { InboundFlow } from '../../../../broker/gateway/inbound.ts'
-import { Subscription } from '../../../../broker/gateway/subscription.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { metadata } from '../../../../wire/kafka/messages/cluster.ts'
 import { describeConfigs } from '../../../../wire/kafka/messages/configs.ts'
@@ -62,7 +62,7 @@ const cases: Record<string, (broker: RunningBroker) => Promise<void>> = {
     expect(await sendWebSocket(broker, 'publish', record)).toBe(1011)
   },
   'in a push': async broker => {
-    vi.spyOn(Subscription.prototype, 'pump').mockImplementationOnce(fault)
+    vi.spyOn(DeliveryLoop.prototype, 'pump').mockImplementationOnce(fault)
     const fields = { topic: 'orders', partition: 0, from: 'beginning', credit: 1000 }
     expect(await sendWebSocket(broker, 'subscribe', fields)).toBe(1011)
   },

@@ -23,6 +23,7 @@ import {
 } from '../../../../broker/core/state/topics/topics.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
+import { cursorEntries } from '../../../support/broker/core/cursor-entries.ts'
 import { rewriteAsSingleRows } from '../../../support/broker/core/old-formats.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 
@@ -158,7 +159,7 @@ class World {
     )
     const expected = rest.slice(0, 1 + random.size(40))
     const found: IndexEntry[] = []
-    for (const entry of reader.cursor.from(this.topics, state, reader.at)) {
+    for (const entry of cursorEntries(reader.cursor, this.topics, state, reader.at)) {
       reader.at = endOf(entry)
       if (found.push(entry) === expected.length) break
     }

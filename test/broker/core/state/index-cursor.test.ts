@@ -5,6 +5,7 @@ import { IndexCursor } from '../../../../broker/core/state/index/index-cursor.ts
 import { MemoryStore } from '../../../../broker/core/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../../broker/core/state/topics/topic-registry.ts'
 import type { IndexEntry, PartitionState } from '../../../../broker/core/state/topics/topics.ts'
+import { cursorEntries } from '../../../support/broker/core/cursor-entries.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 
 class World {
@@ -59,7 +60,7 @@ describe('a cursor', () => {
         } else {
           if (random.below(4) === 0) offset = random.below(partition.next + 1)
           const count = random.below(150)
-          const seen = take(cursor.from(topics, partition, offset), count)
+          const seen = take(cursorEntries(cursor, topics, partition, offset), count)
           expect(seen, `seed ${seed}, step ${step}`).toEqual(world.from(offset).slice(0, count))
           const last = seen.at(-1)
           if (last !== undefined) offset = last.base + last.span

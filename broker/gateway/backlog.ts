@@ -1,0 +1,212 @@
+// The streams of a delivery loop whose next batches are not cached. The credit is their read-ahead: a plan is made only
+// for credit that the client has granted, and each partition's records are sent as soon as they are loaded.
+//
+//   sorted     a a a a │ b b b b │ c c c c │ …     the partitions take turns, and a plan names only the next few
+//   unsorted   a b c a c b a b c │ a b c …         one plan at a time sweeps the log for all of them
+//
+// Guarantees: each segment of the log has its own queues, and a plan takes only a part of the capacity that is left, so
+// slow storage delays no partition in other storage. A stream that waits holds no records.
+
+import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { FairShares } from '../core/engine/read/fair-shares.ts'
+import type { PlannedRead, UncachedBatch } from '../core/engine/read/planned-read.ts'
+import { allocate } from '../core/engine/read/read-result.ts'
+import { type CursorOptions, ReadCursor } from '../service/read/read-cursor.ts'
+import type { PackedRead } from '../service/read/shared-reads.ts'
+import type { Credit } from './credit.ts'
+import type { PartitionStream, StreamOwner } from './partition-stream.ts'
+import { pushBytesMin } from './push-scheduler.ts'
+
+/** See delivery-loop.ts. */
+export interface BacklogOwner extends StreamOwner {
+  readonly credit: Credit
+  check(stream: PartitionStream): boolean
+  deliver(stream: PartitionStream, read: PackedRead): void
+  release(stream: PartitionStream, uncached?: UncachedBatch): void
+  fail(stream: PartitionStream, cause: unknown): void
+  flush(): void
+  pumpSoon(): void
+}
+
+/** The streams whose next batches are in one segment, and are all sorted or all unsorted. */
+interface Queue {
+  readonly kind: (typeof kinds)[keyof typeof kinds]
+  /** Longest-waiting first. */
+  readonly streams: Set<PartitionStream>
+  /** Its plans in flight that are not overdue. */
+  plans: number
+}
+
+/** A plan's part of the capacity that is left, its size limit in pushes, and how many may be in flight. */
+const kinds = {
+  sorted: { share: 1 / 2, pushes: 1, plansMax: 2 },
+  unsorted: { share: 3 / 4, pushes: 2, plansMax: 1 },
+} as const
+/** After this long, the other streams of a queue stop waiting for a plan. */
+const overdueMs = 200
+/** A loaded plan is dropped if the client reads nothing for this long. */
+const holdMsMax = 1000
+/** The stored bytes of one delivery, which is built in one step. */
+const deliveryBytesMax = 256 << 10
+
+export class Backlog {
+  private readonly owner: BacklogOwner
+  private readonly cursor: ReadCursor
+  private readonly shares = new FairShares()
+  /** The one that was served last is at the end. */
+  private readonly queues = new Map<number, Queue>()
+
+  constructor(owner: BacklogOwner) {
+    this.owner = owner
+    this.cursor = new ReadCursor(owner.context.broker.plannedReads, owner.context.readAhead)
+  }
+
+  /** True if a stream waits for a plan. */
+  get isWaiting(): boolean {
+    return this.queues.values().some(({ streams }) => streams.size > 0)
+  }
+
+  add(stream: PartitionStream, { isSorted, lsn }: UncachedBatch): void {
+    const key = 2 * this.owner.context.broker.plannedReads.segmentAt(lsn) + Number(isSorted)
+    const kind = isSorted ? kinds.sorted : kinds.unsorted
+    const queue = this.queues.getOrInsertComputed(key, () => ({
+      kind,
+      streams: new Set(),
+      plans: 0,
+    }))
+    stream.phase = 'busy'
+    queue.streams.add(stream)
+  }
+
+  remove(stream: PartitionStream): void {
+    for (const { streams } of this.queues.values()) streams.delete(stream)
+  }
+
+  /** Frees the index positions, which otherwise expire. */
+  expire(): void {
+    this.cursor.expire()
+  }
+
+  /** @returns `blocked` if the connection's output, quota or memory keeps a plan from starting */
+  startPlans(): 'blocked' | undefined {
+    const { credit, subscriber } = this.owner
+    for (const [key, queue] of [...this.queues]) {
+      const { kind, streams } = queue
+      if (streams.size === 0 && queue.plans === 0) this.queues.delete(key)
+      while (streams.size > 0 && queue.plans < kind.plansMax) {
+        const { pushes } = subscriber
+        const capacity = Math.min(credit.storageBytes, pushes.catchUpBytes)
+        const fullBytes = Math.min(Math.ceil(kind.share * capacity), kind.pushes * pushes.pushBytes)
+        const bytes = Math.min(fullBytes, credit.availableBytes)
+        // A smaller plan waits only for another to end, because the client need not return credit while any is left.
+        if (credit.availableBytes <= 0 || credit.storageBytes <= 0) return undefined
+        if (queue.plans > 0 && bytes < fullBytes / 2) break
+        if (!pushes.mayPush(streams.values().next().value as PartitionStream)) return 'blocked'
+        this.queues.delete(key)
+        this.queues.set(key, queue)
+        this.startPlan(queue, Math.max(1, bytes))
+      }
+    }
+    return undefined
+  }
+
+  private startPlan(queue: Queue, maxBytes: number): void {
+    const { owner } = this
+    const turnBytes = Math.max(pushBytesMin, Math.ceil(maxBytes / 2))
+    const streams: PartitionStream[] = []
+    let namedBytes = 0
+    for (const stream of queue.streams) {
+      if (queue.kind === kinds.sorted && namedBytes >= maxBytes) break
+      queue.streams.delete(stream)
+      if (owner.check(stream)) {
+        streams.push(stream)
+        namedBytes += Math.min(turnBytes, stream.credit, backlogBytesOf(stream))
+      } else owner.release(stream)
+    }
+    if (streams.length === 0) return
+    queue.plans++
+    let isCounted = true
+    const stopCounting = (): void => {
+      if (isCounted) queue.plans--
+      isCounted = false
+      owner.pumpSoon()
+    }
+    const cancel = owner.context.timers.after(overdueMs, stopCounting)
+    const shares = queue.kind === kinds.unsorted ? this.shares : undefined
+    const reservedBytes = Math.max(maxBytes, (streams[0] as PartitionStream).nextBytesMin)
+    const reading = this.readPlan(streams, { maxBytes, turnBytes, shares })
+    void owner.subscriber.pushes.trackRead(reservedBytes, reading).then(() => {
+      cancel()
+      stopCounting()
+    })
+  }
+
+  /** Never rejects. */
+  private async readPlan(
+    streams: readonly PartitionStream[],
+    options: CursorOptions,
+  ): Promise<void> {
+    const { owner } = this
+    const { credit } = owner
+    const unreleased = new Set(streams)
+    let reservedBytes = 0
+    const reserve = (bytes: number): void => {
+      credit.reservedBytes += bytes - reservedBytes
+      reservedBytes = bytes
+    }
+    reserve(options.maxBytes)
+    try {
+      const wanted = streams.map(stream => {
+        const { end: until, next: from, state } = stream
+        return { state, from, until, maxBytes: stream.withinCredit(options.maxBytes) }
+      })
+      const plan = await this.cursor.plan(wanted, options)
+      let leftBytes = plan.bytes
+      let isReading = true
+      for await (const loaded of plan.load()) {
+        for (const i of loaded) {
+          const [stream, read] = [streams[i] as PartitionStream, plan.reads[i] as PlannedRead]
+          if (isReading && stream.next < read.next) isReading = await this.deliver(stream, read)
+          leftBytes -= read.bytes
+          reserve(Math.min(reservedBytes, leftBytes))
+          unreleased.delete(stream)
+          owner.release(stream, stream.next === read.next ? read.following : undefined)
+        }
+        owner.flush()
+        owner.pumpSoon()
+      }
+    } catch (error) {
+      for (const stream of unreleased) owner.fail(stream, error)
+    } finally {
+      reserve(0)
+    }
+  }
+
+  /** Delivers a loaded read as far as there is credit. @returns false if the client has stopped reading */
+  private async deliver(stream: PartitionStream, read: PlannedRead): Promise<boolean> {
+    const { owner } = this
+    const { pushes } = owner.subscriber
+    try {
+      while (stream.next < read.next) {
+        const drained = pushes.drained(holdMsMax)
+        if (drained !== undefined && !(await drained)) return false
+        const wait = yieldIfNeeded('background')
+        if (wait !== undefined) await wait
+        if (stream.phase === 'closed' || !stream.isReady || owner.credit.bytes <= 0) break
+        const maxBytes = stream.withinCredit(Math.min(deliveryBytesMax, owner.credit.bytes))
+        const packed = stream.readFrom(read, maxBytes, allocate)
+        stream.isIsolated = packed === undefined
+        if (packed === undefined) break
+        owner.deliver(stream, packed instanceof Promise ? await packed : packed)
+      }
+    } catch (error) {
+      owner.fail(stream, error)
+    }
+    return true
+  }
+}
+
+/** An estimate of the stored bytes that a stream has left. */
+function backlogBytesOf({ end, next, state }: PartitionStream): number {
+  return (state.bytes * (end - next)) / Math.max(1, state.next - state.start)
+}
