@@ -16,6 +16,3 @@ export function bytesOf(value: unknown): Uint8Array | undefined {
   const isBuffer = ['ArrayBuffer', 'SharedArrayBuffer'].includes(classTag(value))
   return isBuffer ? new Uint8Array(value as ArrayBuffer) : undefined
 }
-
-export const plainHeader = ([name, bytes]: readonly [string, Uint8Array]) =>
-  [name, plainBytes(bytes)] as const

@@ -1,5 +1,5 @@
 // Reads one assigned partition for a consumer. Records are decoded when the application is ready for them, so that
-// they are short-lived, and without a promise unless a batch is compressed or `onInvalid` is called.
+// they are short-lived, and without a promise wherever `decodeDelivery` needs none.
 //
 // Guarantees: an error is reported only after the records before it were taken, and nothing is reported after `close`.
 
@@ -57,6 +57,8 @@ export class PartitionReader {
   readonly #clock: ClientClock
   #isDecoding = false
   #decodingSinceMs = 0
+  /** Whether the latest delivery was decoded with a promise. */
+  #wasAsync = false
   #isClosed = false
   #decoded: AnyBatch | undefined
   #failure: Decoded<unknown, unknown>['failure']
@@ -106,12 +108,11 @@ export class PartitionReader {
 
   /** The next batch, if there is one now. It has no records if its offsets are a gap. */
   take(): AnyBatch | undefined {
-    const wasPrefetched = this.#decoded !== undefined
-    if (!wasPrefetched) this.#decode()
+    if (this.#decoded === undefined) this.#decode()
     const batch = this.#decoded
     this.#decoded = undefined
-    // The next batch probably needs decompression too, which can overlap with the processing of this one.
-    if (wasPrefetched) this.#decode()
+    // The next batch probably needs the thread pool too, which can overlap with the processing of this one.
+    if (batch !== undefined && this.#wasAsync) this.#decode()
     this.#reportError(this.#feed)
     return this.#isClosed ? undefined : batch
   }
@@ -130,6 +131,7 @@ export class PartitionReader {
     if (delivery === undefined) return
     if (this.#options.keepsBytes()) this.stored = new StoredBatches(this.#gate, delivery.items)
     const decoded = decodeDelivery(this.#feed, delivery, this.#context)
+    this.#wasAsync = decoded instanceof Promise
     if (!(decoded instanceof Promise)) {
       this.#store(decoded, delivery.end)
       return

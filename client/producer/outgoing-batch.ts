@@ -182,7 +182,7 @@ export class OutgoingBatch implements LaneItem {
   }
 
   /** The records of a closed batch. */
-  records(): Promise<readonly BatchRecord[]> {
+  async records(): Promise<readonly BatchRecord[]> {
     this.#isDecoded = true
     return decodeBatch(this.#build())
   }

@@ -1,12 +1,9 @@
 // The records that a queue delivers, and their extraction from a fetch response.
 
-import { decodeBatch } from '../../wire/index.ts'
-import { isKafkaBatch } from '../../wire/kafka/batch-format.ts'
 import type { Delivered } from '../../wire/responses/groups.ts'
-import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'
 import type { RawRecord } from '../consumer/dead-letter.ts'
-import { KafkaDecoder } from '../reader/kafka-decoder.ts'
+import { BatchDecoder } from '../reader/batch-decoder.ts'
 import type { RecordFields } from '../reader/read-record.ts'
 
 /**
@@ -54,19 +51,17 @@ export async function recordsIn({
   items,
 }: Omit<Delivered, 'acquired' | 'topicId'>) {
   const found = new Map<number, { readonly raw: RawRecord; readonly timestamp: number }>()
-  const kafka = new KafkaDecoder()
+  const decoder = new BatchDecoder()
   for (const item of items) {
     if (item['batch'] === undefined) continue
     const base = Number(item['offset'])
-    const batch = plainBytes(item['batch'] as Uint8Array)
-    const records = await (isKafkaBatch(batch) ? kafka.decode(batch) : decodeBatch(batch))
+    const decoded = decoder.decode(item['batch'] as Uint8Array)
+    const records = decoded instanceof Promise ? await decoded : decoded
     if (records === undefined) return undefined
     for (const record of records) {
-      const { offsetDelta, timestamp } = record
+      const { offsetDelta, timestamp, key, value } = record
       const offset = (base + offsetDelta) as Offset
-      const key = record.key && plainBytes(record.key)
-      const value = record.value && plainBytes(record.value)
-      const headers = record.headers.map(plainHeader)
+      const headers = [...record.headers]
       found.set(offset, {
         raw: { topic, partition, offset, key, value, headers, timestamp },
         timestamp,

@@ -16,7 +16,7 @@ import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connectio
 import type { Link } from '../connection/link.ts'
 import { type DenialHandler, isDenial } from '../connection/token-refresh.ts'
 import type { WindowBounds } from './adaptive-window.ts'
-import { notConverted } from './kafka-decoder.ts'
+import { notConverted } from './batch-decoder.ts'
 import { ReceiveWindow } from './receive-window.ts'
 import type { SetMember, SubscriptionSet } from './subscription-set.ts'
 

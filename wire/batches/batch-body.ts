@@ -40,6 +40,9 @@ export const utf8: { decode(bytes: Uint8Array): string } = new TextDecoder('utf-
  */
 export const decodedElementsMax = 524_288
 
+/** A body of up to this size, stored and decompressed, is decoded without yielding, in about a millisecond. */
+export const syncBodyBytesMax = 256 << 10
+
 /** @throws BATCH_CORRUPT naming the record and the byte */
 export function readBody(body: Uint8Array, shape: BodyShape): readonly BatchRecord[] {
   const { count, span, sparse, baseTimestamp } = shape

@@ -4,15 +4,15 @@
 // Guarantees: the header can be read without decoding the body. Decoding allocates no more than the header declares. A
 // batch carries no topic or absolute offsets: its records are numbered from 0.
 
-import { compress, decompress, decompressChunks, platformCodecs } from '#platform'
-import { forEachChunkSliced } from '../async/time-slice.ts'
+import { compress, decompress, decompressChunks, decompressSync, platformCodecs } from '#platform'
+import { forEachChunkSliced, yieldIfNeeded } from '../async/time-slice.ts'
 import { WeightedSemaphore } from '../async/weighted-semaphore.ts'
 import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../bytes/crc32.ts'
 import { getU32, readI64, readU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { invalidRequest, LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
-import { type BatchRecord, corrupt, noHeaders, readBody } from './batch-body.ts'
+import { type BatchRecord, corrupt, noHeaders, readBody, syncBodyBytesMax } from './batch-body.ts'
 import {
   BatchBuilder,
   type BatchProducer,
@@ -195,6 +195,11 @@ export function codecOf(batch: Uint8Array): Codec {
   return codecs[batch[8] as number] ?? readBatchHeader(batch).codec
 }
 
+/** The declared size of a compressed body after decompression, or else 0. Validates nothing. */
+export function decompressedBytesOf(batch: Uint8Array): number {
+  return batch[8] === 0 ? 0 : getU32(batch, 24)
+}
+
 /**
  * Runs all checks that a broker can make without decoding the body.
  * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC, MESSAGE_TOO_LARGE (also if the body would decompress to more than
@@ -223,19 +228,40 @@ export function checkBatch(batch: Uint8Array, options: { readonly bytesMax: numb
   return header
 }
 
-/** Keys and values are views of the batch or of its decompressed body. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
-export async function decodeBatch(batch: Uint8Array): Promise<readonly BatchRecord[]> {
+/**
+ * Keys and values are views of the batch or of its decompressed body. Returns a promise only for a compressed body that
+ * exceeds `syncBodyBytesMax`, or that the runtime cannot decompress synchronously.
+ * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC, synchronously or through the promise
+ */
+export function decodeBatch(
+  batch: Uint8Array,
+): readonly BatchRecord[] | Promise<readonly BatchRecord[]> {
   return decodeBody(batch, verifyBatch(batch))
 }
 
-async function decodeBody(batch: Uint8Array, header: BatchHeader): Promise<readonly BatchRecord[]> {
+function decodeBody(batch: Uint8Array, header: BatchHeader): ReturnType<typeof decodeBatch> {
   const body = batch.subarray(batchHeaderBytes)
   const { codec } = header
   if (codec === 'none') return readBody(body, header)
   const rawLength = checkDecompressible(codec, header)
-  return decompressionMemory.run(rawLength, async () =>
-    readBody(await readCompressed(codec, body, header), header),
-  )
+  const fail = (error: unknown): never => decompressionFailed(codec, rawLength, error as Error)
+  if (decompressSync === undefined || Math.max(rawLength, body.length) > syncBodyBytesMax)
+    return decompressionMemory.run(rawLength, () =>
+      decompress(codec, body, rawLength).then(raw => readDecompressed(raw, header), fail),
+    )
+  let raw: Uint8Array
+  try {
+    raw = decompressSync(codec, body, rawLength)
+  } catch (error) {
+    return fail(error)
+  }
+  return readDecompressed(raw, header)
+}
+
+function readDecompressed(raw: Uint8Array, header: BatchHeader): readonly BatchRecord[] {
+  if (raw.length !== header.rawLength)
+    corrupt(`the body decompresses to ${raw.length} bytes, rawLength is ${header.rawLength}`)
+  return readBody(raw, header)
 }
 
 /**
@@ -253,7 +279,11 @@ export async function walkBatch(batch: Uint8Array, walk: RecordWalk): Promise<vo
   if (codec === 'none') await scanChunks([body], scan)
   else {
     const rawLength = checkDecompressible(codec, header)
-    if (isSmall) return visitAll(await decodeBody(batch, header), walk)
+    if (isSmall) {
+      // Callers cannot tell from the stored size how much work a batch is.
+      await yieldIfNeeded()
+      return visitAll(await decodeBody(batch, header), walk)
+    }
     await decompressionMemory.run(Math.min(rawLength, scanBytes + walk.recordBytesMax), () =>
       scanChunks(bodyChunks(codec, body, header), scan),
     )
@@ -363,22 +393,6 @@ async function* bodyChunks(
 
 /** Bounds the memory used for decompressed bodies across all callers. */
 const decompressionMemory = new WeightedSemaphore(wireLimits.batchRawBytesMax)
-
-async function readCompressed(
-  codec: 'gzip' | 'zstd',
-  body: Uint8Array,
-  { rawLength }: BatchHeader,
-): Promise<Uint8Array> {
-  let raw: Uint8Array
-  try {
-    raw = await decompress(codec, body, rawLength)
-  } catch (error) {
-    decompressionFailed(codec, rawLength, error as Error)
-  }
-  if (raw.length !== rawLength)
-    corrupt(`the body decompresses to ${raw.length} bytes, rawLength is ${rawLength}`)
-  return raw
-}
 
 /** Decodes an uncompressed batch. @throws BATCH_CORRUPT, or UNSUPPORTED_CODEC if it is compressed */
 export function decodeBatchSync(batch: Uint8Array): readonly BatchRecord[] {

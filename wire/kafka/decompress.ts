@@ -1,14 +1,19 @@
 // Decompresses the body of a Kafka batch, with bounded memory and without blocking the event loop for long. The codecs
 // are separate modules, so that the SDK can load them on demand.
 
-import { decompress, freeBuffer } from '#platform'
+import { decompress, decompressSync, freeBuffer } from '#platform'
+import { runSliced } from '../async/time-slice.ts'
 import { WeightedSemaphore } from '../async/weighted-semaphore.ts'
-import { corrupt } from '../batches/batch-body.ts'
+import { corrupt, syncBodyBytesMax } from '../batches/batch-body.ts'
 import { LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
 
-/** Returns a new buffer of at most `bytesMax` bytes. @throws OutputLimitError, or any error for invalid input */
-export type Decompressor = (bytes: Uint8Array, bytesMax: number) => Promise<Uint8Array>
+/** Both return a new buffer of at most `bytesMax` bytes. @throws OutputLimitError, or any error for invalid input */
+export interface Decompressor {
+  readonly run: (bytes: Uint8Array, bytesMax: number) => Promise<Uint8Array>
+  /** Returns undefined if the runtime cannot do it synchronously, or if it would take too long. */
+  readonly runSync: (bytes: Uint8Array, bytesMax: number) => Uint8Array | undefined
+}
 
 export class OutputLimitError extends Error {
   override readonly name = 'OutputLimitError'
@@ -25,7 +30,36 @@ const rawLimit: OutputLimit = {
   exceeded: () => corrupt(`it decompresses to more than ${wireLimits.batchRawBytesMax} bytes`),
 }
 
-export const decompressGzip: Decompressor = (bytes, bytesMax) => decompress('gzip', bytes, bytesMax)
+/** A codec that the runtime has. */
+export function platformDecompressor(codec: 'gzip' | 'zstd'): Decompressor {
+  return {
+    run: (bytes, bytesMax) => decompress(codec, bytes, bytesMax),
+    runSync: (bytes, bytesMax) =>
+      decompressSync?.(codec, bytes, bytesMax, Math.min(expectedRatio * bytes.length, bytesMax)),
+  }
+}
+
+/** Enough for `syncBodyBytesMax` of text. A body can have many steps that produce no output. */
+const syncStepsMax = 64
+
+/** A codec that is implemented in JavaScript, as a generator of short steps. */
+export function stepDecompressor(
+  stepsOf: (bytes: Uint8Array, bytesMax: number) => Generator<void, Uint8Array>,
+): Decompressor {
+  return {
+    run: (bytes, bytesMax) => runSliced(stepsOf(bytes, bytesMax)),
+    runSync: (bytes, bytesMax) => {
+      const steps = stepsOf(bytes, bytesMax)
+      for (let i = 0; i < syncStepsMax; i++) {
+        const step = steps.next()
+        if (step.done === true) return step.value
+      }
+      return undefined
+    },
+  }
+}
+
+export const gzipDecompressor: Decompressor = /* @__PURE__ */ platformDecompressor('gzip')
 
 /** Bounds the total memory of decompressed bodies in use. */
 const decompressionMemory = new WeightedSemaphore(wireLimits.batchRawBytesMax)
@@ -34,6 +68,18 @@ const expectedRatio = 8
 const smallBytes = 64 << 10
 /** Buffers of at least this size are freed eagerly. */
 const dropFromBytes = 1 << 20
+
+/** The decompressed `bytes`, or undefined if they need {@link withOutput}. @throws BATCH_CORRUPT */
+export function smallOutput(decompressor: Decompressor, bytes: Uint8Array): Uint8Array | undefined {
+  // The work would probably be wasted.
+  if (expectedRatio * bytes.length > syncBodyBytesMax) return undefined
+  try {
+    return decompressor.runSync(bytes, syncBodyBytesMax)
+  } catch (error) {
+    throwUnlessOverLimit(error)
+    return undefined
+  }
+}
 
 /**
  * Calls `use` with the decompressed `bytes`, which are valid only until its promise settles.
@@ -63,18 +109,22 @@ async function tryDecompress<T>(
 ): Promise<T | typeof limitExceeded> {
   let body: Uint8Array
   try {
-    body = await decompressor(bytes, bytesMax)
+    body = await decompressor.run(bytes, bytesMax)
   } catch (error) {
-    if (error instanceof OutputLimitError || codeOf(error) === 'ERR_BUFFER_TOO_LARGE')
-      return limitExceeded
-    if (error instanceof LogloomError) throw error
-    return corrupt(`the body cannot be decompressed: ${(error as Error).message}`)
+    throwUnlessOverLimit(error)
+    return limitExceeded
   }
   try {
     return await use(body)
   } finally {
     if (body.buffer.byteLength >= dropFromBytes) freeBuffer(body)
   }
+}
+
+function throwUnlessOverLimit(error: unknown): void {
+  if (error instanceof OutputLimitError || codeOf(error) === 'ERR_BUFFER_TOO_LARGE') return
+  if (error instanceof LogloomError) throw error
+  corrupt(`the body cannot be decompressed: ${(error as Error).message}`)
 }
 
 const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code

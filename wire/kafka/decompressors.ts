@@ -1,16 +1,16 @@
 // The broker's decompressors for Kafka batches. Unlike the SDK, it loads them at startup, so a read cannot fail on one.
 
-import { type Decompressor, decompressGzip, type OutputLimit, withOutput } from './decompress.ts'
+import { type Decompressor, gzipDecompressor, type OutputLimit, withOutput } from './decompress.ts'
 import type { KafkaCodec } from './kafka-batch.ts'
-import { decompressLz4, lz4Steps } from './lz4.ts'
-import { decompressSnappy, snappySteps } from './snappy.ts'
-import { decompressZstd, zstdSteps } from './zstd.ts'
+import { lz4Decompressor, lz4Steps } from './lz4.ts'
+import { snappyDecompressor, snappySteps } from './snappy.ts'
+import { zstdDecompressor, zstdSteps } from './zstd.ts'
 
 const decompressors: Readonly<Record<Exclude<KafkaCodec, 'none'>, Decompressor>> = {
-  gzip: decompressGzip,
-  snappy: decompressSnappy,
-  lz4: decompressLz4,
-  zstd: decompressZstd,
+  gzip: gzipDecompressor,
+  snappy: snappyDecompressor,
+  lz4: lz4Decompressor,
+  zstd: zstdDecompressor,
 }
 
 /** The codecs that are implemented in JavaScript, as generators of short steps. */

@@ -22,7 +22,7 @@ const endOfBlock = 256
 const codeLengthOrder = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15]
 
 /** @throws BATCH_CORRUPT, OutputLimitError */
-export const gunzip: Decompressor = (bytes, bytesMax) =>
+export const gunzip: Decompressor['run'] = (bytes, bytesMax) =>
   runSliced(readMembers(new BitReader(bytes), new OutputBuffer(4 * bytes.length, bytesMax)))
 
 /** The size of the first member's header. @throws BATCH_CORRUPT */

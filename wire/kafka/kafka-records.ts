@@ -52,7 +52,7 @@ export function* walkSteps(
   walk: KafkaRecordWalk,
 ): Generator<void, boolean> {
   const { from, recordBytesMax, headersMax = decodedHeadersMax } = walk
-  const reader = new RecordReader(body, { ...header, baseTimestamp })
+  const reader = new RecordReader(body, header, baseTimestamp)
   let elements = 0
   for (let i = 0; i < header.count; i++) {
     if (elements >= elementsPerStep) {
@@ -83,7 +83,7 @@ export function decodeRecords(
   header: StoredHeader,
   baseTimestamp: number,
 ): readonly BatchRecord[] {
-  const reader = new RecordReader(body, { ...header, baseTimestamp })
+  const reader = new RecordReader(body, header, baseTimestamp)
   const records: BatchRecord[] = []
   let elements = header.count
   for (let i = 0; i < header.count; i++) {
@@ -131,12 +131,14 @@ export class VarintReader {
 
 class RecordReader {
   private readonly header: StoredHeader
+  private readonly baseTimestamp: number
   private readonly input: VarintReader
   private readonly buffer: ArrayBufferLike
   private readonly byteOffset: number
   private lastDelta = -1
 
-  constructor(bytes: Uint8Array, header: StoredHeader) {
+  constructor(bytes: Uint8Array, header: StoredHeader, baseTimestamp: number) {
+    this.baseTimestamp = baseTimestamp
     this.input = new VarintReader(bytes, corrupt)
     this.header = header
     this.buffer = bytes.buffer
@@ -161,8 +163,8 @@ class RecordReader {
     const end = input.at + length
     if (length < 0 || end > input.bytes.length) corrupt(`invalid record length ${length}`)
     input.at++
-    const { baseTimestamp, kafka, maxTimestamp, span } = this.header
-    const created = Math.max(Number.MIN_SAFE_INTEGER, baseTimestamp + input.varint())
+    const { kafka, maxTimestamp, span } = this.header
+    const created = Math.max(Number.MIN_SAFE_INTEGER, this.baseTimestamp + input.varint())
     const timestamp = kafka?.appendTime === true ? maxTimestamp : created
     const offsetDelta = input.varint()
     const key = this.field()

@@ -8,10 +8,9 @@
 //
 // Frame checksums are ignored, since the enclosing batch has its own.
 
-import { runSliced } from '../async/time-slice.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
-import type { Decompressor } from './decompress.ts'
+import { type Decompressor, stepDecompressor } from './decompress.ts'
 import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const magic = 0x184d_2204
@@ -24,7 +23,7 @@ const impreciseBytes = 512 << 10
 /** Match lengths are unbounded, so matches longer than this are copied in steps. */
 const longMatchBytes = 32 << 10
 
-export const decompressLz4: Decompressor = (bytes, bytesMax) => runSliced(lz4Steps(bytes, bytesMax))
+export const lz4Decompressor: Decompressor = stepDecompressor(lz4Steps)
 
 export function* lz4Steps(
   bytes: Uint8Array,

@@ -4,17 +4,15 @@
 //           with a distance of 1, 2 or 4 bytes.
 //   xerial  82 "SNAPPY" 00 · i32 version · i32 compatible version · { i32 length, raw } …
 
-import { runSliced } from '../async/time-slice.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
-import type { Decompressor } from './decompress.ts'
+import { type Decompressor, stepDecompressor } from './decompress.ts'
 import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const xerialMagic = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0]
 const xerialHeaderBytes = 16
 
-export const decompressSnappy: Decompressor = (bytes, bytesMax) =>
-  runSliced(snappySteps(bytes, bytesMax))
+export const snappyDecompressor: Decompressor = stepDecompressor(snappySteps)
 
 export function* snappySteps(
   bytes: Uint8Array,

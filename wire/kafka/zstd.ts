@@ -8,11 +8,10 @@
 // many blocks and a large window are rejected.
 
 import { Decompress } from 'fzstd'
-import { decompress, platformCodecs } from '#platform'
-import { runSliced } from '../async/time-slice.ts'
+import { platformCodecs } from '#platform'
 import { corrupt } from '../batches/batch-body.ts'
 import { viewOf } from '../bytes/view.ts'
-import type { Decompressor } from './decompress.ts'
+import { type Decompressor, platformDecompressor, stepDecompressor } from './decompress.ts'
 import { type OnOutput, OutputBuffer } from './output-buffer.ts'
 
 const magic = 0xfd2f_b528
@@ -24,11 +23,19 @@ const blockBytesMax = 128 << 10
 /** Limit on the total window bytes shifted for one body: enough for 64 MiB in full blocks at compression level 19. */
 const movedBytesMax = 2 ** 32
 
-export const decompressZstd: Decompressor = async (bytes, bytesMax) => {
-  if (!platformCodecs.includes('zstd')) return runSliced(zstdSteps(bytes, bytesMax))
-  // zlib accepts bodies that other readers reject, such as one with trailing bytes.
+const zlib = platformDecompressor('zstd')
+
+export const zstdDecompressor: Decompressor = platformCodecs.includes('zstd')
+  ? {
+      run: async (bytes, bytesMax) => zlib.run(checkFrames(bytes, bytesMax), bytesMax),
+      runSync: (bytes, bytesMax) => zlib.runSync(checkFrames(bytes, bytesMax), bytesMax),
+    }
+  : stepDecompressor(zstdSteps)
+
+/** zlib accepts bodies that other readers reject, such as one with trailing bytes. @returns `bytes` */
+function checkFrames(bytes: Uint8Array, bytesMax: number): Uint8Array {
   for (const _frame of framesIn(bytes, bytesMax));
-  return decompress('zstd', bytes, bytesMax)
+  return bytes
 }
 
 const isSkippable = (view: DataView, at: number): boolean =>

@@ -64,13 +64,16 @@ export function compress(
 }
 
 /** Decompresses `bytes`; rejects if the result would exceed `bytesMax`. */
-export function decompress(
+export async function decompress(
   codec: 'gzip' | 'zstd',
   bytes: Uint8Array,
   bytesMax: number,
 ): Promise<Uint8Array> {
   return pipe(new platform.DecompressionStream(checkCodec(codec)), bytes, bytesMax)
 }
+
+/** A DecompressionStream is always asynchronous. */
+export const decompressSync = undefined
 
 /** Like `decompress`, yielding a single chunk: a browser app decodes only the messages that it requested. */
 export async function* decompressChunks(

@@ -46,10 +46,34 @@ export function decompress(
   bytesMax: number,
 ): Promise<Uint8Array> {
   const run = codec === 'gzip' ? promisify(zlib.gunzip) : promisify(zlib.zstdDecompress)
-  // Use one output buffer, filled outside the event loop, because joining many would block it. Allocate no more than
-  // this input can decompress to.
-  const chunkSize = Math.max(64, Math.min(bytesMax + 1, bytes.length * deflateRatio + 64))
-  return run(bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize })
+  // Use one output buffer, filled outside the event loop, because joining many would block it.
+  return run(bytes, outputOptions(bytes, bytesMax, bytesMax))
+}
+
+/**
+ * Like {@link decompress}, but blocks, and throws. For a small body it takes a fraction of the CPU time. The output
+ * is allocated in chunks of `expectedBytes`. Undefined in runtimes that cannot do this.
+ */
+export const decompressSync:
+  | ((
+      codec: 'gzip' | 'zstd',
+      bytes: Uint8Array,
+      bytesMax: number,
+      expectedBytes?: number,
+    ) => Uint8Array)
+  | undefined = (codec, bytes, bytesMax, expectedBytes = bytesMax) => {
+  const run = codec === 'gzip' ? zlib.gunzipSync : zlib.zstdDecompressSync
+  return run(bytes, outputOptions(bytes, bytesMax, expectedBytes))
+}
+
+/** Allocates no more than this input can decompress to. A chunk needs a spare byte, or zlib allocates another. */
+function outputOptions(
+  bytes: Uint8Array,
+  bytesMax: number,
+  expectedBytes: number,
+): Pick<zlib.ZlibOptions, 'maxOutputLength' | 'chunkSize'> {
+  const chunkSize = Math.max(64, Math.min(expectedBytes + 1, bytes.length * deflateRatio + 64))
+  return { maxOutputLength: Math.max(1, bytesMax), chunkSize }
 }
 
 /**

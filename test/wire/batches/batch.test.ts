@@ -1,8 +1,8 @@
-import { gzipSync } from 'node:zlib'
+import { gzipSync, zstdCompressSync } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findKeyless } from '../../../wire/batches/batch.ts'
-import { decodedElementsMax } from '../../../wire/batches/batch-body.ts'
+import { decodedElementsMax, readBody } from '../../../wire/batches/batch-body.ts'
 import {
   BatchBuilder,
   type BatchRecord,
@@ -19,6 +19,7 @@ import {
   supportedCodecs,
   wireLimits,
 } from '../../../wire/index.ts'
+import { decompress } from '../../../wire/transport/platform.node.ts'
 import { codeOf, codeOfError, hex, join } from '../../support/wire/bytes.ts'
 
 const now = 1_760_000_000_000
@@ -467,7 +468,7 @@ describe('the broker rejects', () => {
     const raw = wireLimits.batchRawBytesMax + 1
     const bomb = batchAround(gzipSync(hex('9194c0c0c000')), { codec: 1, raw })
     expect(codeOf(() => checkBatch(bomb, { bytesMax }))).toBe('MESSAGE_TOO_LARGE')
-    expect(await codeOfAsync(decodeBatch(bomb))).toBe('BATCH_CORRUPT')
+    expect(await codeOfAsync(Promise.try(decodeBatch, bomb))).toBe('BATCH_CORRUPT')
   })
 })
 
@@ -507,7 +508,7 @@ describe('a reader reports BATCH_CORRUPT for', () => {
     const batch = batchAround(hex(body), overrides)
     checkBatch(batch, { bytesMax })
     expect(codeOf(() => decodeBatchSync(batch))).toBe('BATCH_CORRUPT')
-    expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
+    expect(await codeOfAsync(Promise.try(decodeBatch, batch))).toBe('BATCH_CORRUPT')
   })
 
   const body = hex('9194c0c0c000')
@@ -524,7 +525,39 @@ describe('a reader reports BATCH_CORRUPT for', () => {
   ])('%s', async (_, compressed, raw) => {
     const batch = batchAround(compressed, { codec: 1, raw })
     checkBatch(batch, { bytesMax })
-    expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
+    expect(await codeOfAsync(Promise.try(decodeBatch, batch))).toBe('BATCH_CORRUPT')
+  })
+
+  it.each([
+    ['gzip', 1, gzipSync],
+    ['zstd', 2, zstdCompressSync],
+  ] as const)('the same %s bodies as asynchronous decompression', async (name, codec, pack) => {
+    const change = fc.record({
+      at: fc.nat(),
+      byte: fc.nat(255),
+      kind: fc.constantFrom('none', 'byte', 'cut', 'append', 'twice', 'longer', 'shorter'),
+    })
+    let valid = 0
+    const samples = fc.sample(fc.tuple(inputs, change), { seed: 122, numRuns: 200 })
+    for (const [records, { at, byte, kind }] of await samples) {
+      const plain = encodeBatch(records, { now })
+      const header = readBatchHeader(plain)
+      let body: Uint8Array = pack(plain.subarray(batchHeaderBytes))
+      if (kind === 'byte') body[at % body.length] = byte
+      if (kind === 'cut') body = body.subarray(0, at % body.length)
+      if (kind === 'append' || kind === 'twice') body = join(body, kind === 'twice' ? body : [byte])
+      const raw = header.rawLength + Number(kind === 'longer') - Number(kind === 'shorter')
+      const batch = batchAround(body, { codec, raw, count: header.count })
+      const expected = await decompress(name, body, raw)
+        .then(out => (out.length === raw ? readBody(out, readBatchHeader(batch)) : 'BATCH_CORRUPT'))
+        .catch(() => 'BATCH_CORRUPT')
+      let found: unknown
+      const code = codeOf(() => (found = decodeBatch(batch)))
+      expect(code ?? found).toEqual(expected)
+      if (code === undefined) valid++
+    }
+    expect(valid).toBeGreaterThan(20)
+    expect(valid).toBeLessThan(120)
   })
 
   it('arbitrary bodies, and never another error', async () => {
@@ -563,7 +596,7 @@ describe('codecs', () => {
   it('that this runtime lacks cause UNSUPPORTED_CODEC in readers, but pass the broker check', async () => {
     const batch = batchAround(hex('28b52ffd'), { codec: 2, raw: 6 })
     checkBatch(batch, { bytesMax })
-    expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
+    expect(await codeOfAsync(Promise.try(decodeBatch, batch))).toBe('BATCH_CORRUPT')
     const plain = encodeBatch([{ value: 'x'.repeat(5000) }], { now })
     expect(await codeOfAsync(compressBatch(plain, 'zstd'))).toBe(undefined)
   })
@@ -599,7 +632,7 @@ describe('a reader rejects', () => {
     pairs.writeUInt32BE(2 * decodedElementsMax)
     const headers = Buffer.alloc(3 * decodedElementsMax, hex('a0c400'))
     const batch = batchAround(join(head, pairs, headers, hex('00')))
-    expect(await codeOfAsync(decodeBatch(batch))).toBe('BATCH_CORRUPT')
+    expect(await codeOfAsync(Promise.try(decodeBatch, batch))).toBe('BATCH_CORRUPT')
     expect(await findKeyless(batch, readBatchHeader(batch))).toBe(0)
   })
 

@@ -1,13 +1,14 @@
-// The SDK's decoder for stored Kafka batches, compared with the broker's conversion.
+// The SDK's batch decoder. For stored Kafka batches, it is compared with the broker's conversion, which decompresses
+// asynchronously.
 
 import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { kafkaBatch, toNative } from '../../../broker/core/batches/convert.ts'
 import { wrapInPlace } from '../../../broker/core/batches/stored-batch.ts'
-import { KafkaDecoder } from '../../../client/reader/kafka-decoder.ts'
-import { decodedElementsMax } from '../../../wire/batches/batch-body.ts'
-import { type BatchRecord, decodeBatch } from '../../../wire/index.ts'
+import { BatchDecoder, yieldAfterBytes } from '../../../client/reader/batch-decoder.ts'
+import { decodedElementsMax, syncBodyBytesMax } from '../../../wire/batches/batch-body.ts'
+import { type BatchRecord, compressBatch, decodeBatch, encodeBatch } from '../../../wire/index.ts'
 import { attribute, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { uvarint, zstdFrame } from '../../support/broker/core/batches/encoders.ts'
 import { framings } from '../../support/client/reader/kafka-batches.ts'
@@ -71,8 +72,8 @@ const comparable = (records: readonly BatchRecord[] | undefined): unknown =>
     headers: headers.map(([name, headerValue]) => [name, hex(headerValue)]),
   }))
 
-const decode = (stored: Uint8Array): ReturnType<KafkaDecoder['decode']> =>
-  new KafkaDecoder().decode(stored)
+const decode = (stored: Uint8Array): ReturnType<BatchDecoder['decode']> =>
+  new BatchDecoder().decode(stored)
 
 /** @returns whether the batch is valid */
 async function expectSameAsConverted(stored: Uint8Array): Promise<boolean> {
@@ -144,7 +145,7 @@ function bomb(mebibytes: number): Uint8Array {
 
 it('bounds the decompressed size of a batch, and of a delivery', async () => {
   expect(await decode(bomb(65))).toBeUndefined()
-  const decoder = new KafkaDecoder()
+  const decoder = new BatchDecoder()
   expect(await decoder.decode(bomb(32))).toHaveLength(1)
   expect(await decoder.decode(bomb(32))).toHaveLength(1)
   expect(await decoder.decode(bomb(1))).toBeUndefined()
@@ -158,3 +159,58 @@ it('limits the records and headers of a batch together', async () => {
   expect(await decode(withHeaders(decodedElementsMax - 1))).toHaveLength(1)
   expect(await decode(withHeaders(decodedElementsMax))).toBeUndefined()
 })
+
+function kafkaWith(framing: keyof typeof framings, value: Uint8Array): Uint8Array {
+  const { id, pack } = framings[framing]
+  const record = Buffer.concat([Uint8Array.of(0, 0, 0), field(null), field(value), varint(0)])
+  return wrap(pack(field(record)), { attributes: id })
+}
+
+const nativeWith = (codec: 'gzip' | 'zstd', value: Uint8Array): Promise<Uint8Array> =>
+  compressBatch(encodeBatch([{ value }], { now: 1 }), codec)
+
+type BatchWith = (value: Uint8Array) => Uint8Array | Promise<Uint8Array>
+const compressed: readonly [string, BatchWith][] = [
+  ['native gzip', value => nativeWith('gzip', value)],
+  ['native zstd', value => nativeWith('zstd', value)],
+  ['Kafka gzip', value => kafkaWith('gzip', value)],
+]
+const others = (['none', 'snappy', 'xerial', 'lz4', 'zstd'] as const).map(
+  (name): [string, BatchWith] => [`Kafka ${name}`, value => kafkaWith(name, value)],
+)
+
+describe.each([...compressed, ...others])('a batch in %s', (_, batchWith) => {
+  it('is decoded without a promise once its code is loaded, into plain byte arrays', async () => {
+    const value = new Uint8Array(1000).fill(7)
+    const stored = Buffer.from(await batchWith(value))
+    await decode(stored)
+    expect(decode(stored)).toStrictEqual([expect.objectContaining({ key: null })])
+    expect((await decode(stored))?.[0]?.value).toStrictEqual(value)
+  })
+
+  it('is decoded with a promise if it is large', async () => {
+    const value = Buffer.alloc(syncBodyBytesMax, 7)
+    await decode(await batchWith(value.subarray(0, 1000)))
+    const decoding = decode(await batchWith(value))
+    expect(decoding).toBeInstanceOf(Promise)
+    expect(value.equals((await decoding)?.[0]?.value as Uint8Array)).toBe(true)
+  })
+})
+
+it.each(compressed)(
+  'yields to the event loop during a large delivery in %s',
+  async (_, batchWith) => {
+    const stored = await batchWith(new Uint8Array(yieldAfterBytes / 8))
+    await decode(stored)
+    const decoder = new BatchDecoder()
+    const yieldsBefore: number[] = []
+    for (let i = 0; i < 20; i++) {
+      let hasYielded = false
+      const immediate = setImmediate(() => (hasYielded = true))
+      expect(await decoder.decode(stored)).toHaveLength(1)
+      clearImmediate(immediate)
+      if (hasYielded) yieldsBefore.push(i)
+    }
+    expect(yieldsBefore).toEqual([8, 16])
+  },
+)
