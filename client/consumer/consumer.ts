@@ -38,7 +38,7 @@ import { DeadLetterPolicy, rejectTopicName } from './dead-letter-policy.ts'
 import { GroupMember, type OffsetCommit, type OwnedPartition } from './group-member.ts'
 import {
   type BatchContext,
-  batchOf,
+  ConsumerBatch,
   ConsumerRecord,
   checkedOffset,
   type GroupBatch,
@@ -269,13 +269,14 @@ export class Consumer<V = string, K = string> {
           const writes = this.#writes.tracker.openWindow()
           this.#body.begin()
           const first = records[0] as GroupRecord<V, K>
+          const offset = storedOffset(first)
           this.#inBody = first
           yield item
-          this.#writes.add(held, storedOffset(first), seekEpoch, writes)
+          this.#writes.add(held, offset, seekEpoch, writes)
           this.#inBody = undefined
           endSpan?.()
           endSpan = undefined
-          for (const record of records) held.finish(storedOffset(record), seekEpoch)
+          held.finish(offset, seekEpoch)
           this.#body.end()
           const nextSlice = yieldIfNeeded()
           if (nextSlice === undefined) continue
@@ -293,7 +294,7 @@ export class Consumer<V = string, K = string> {
   *#deliverSingleBatches(taken: TakenBatch): Generator<GroupBatch<V, K>> {
     const { records, source } = taken
     for (const record of this.#deliverSingly(taken)) {
-      yield batchOf(
+      yield new ConsumerBatch(
         taken,
         [record],
         record === records.at(-1) ? source.next : storedOffset(record) + 1,
@@ -308,8 +309,9 @@ export class Consumer<V = string, K = string> {
     for (let from = 0; from < records.length && this.#mayDeliver(taken, from); from += maxRecords) {
       const part = records.slice(from, from + maxRecords) as GroupRecord<V, K>[]
       const next = source.records[from + maxRecords]?.offset ?? source.next
-      for (const record of part) held.deliver(storedOffset(record), next)
-      yield batchOf(taken, part, next, true)
+      const first = storedOffset(part[0] as GroupRecord<V, K>)
+      held.deliver(first, next, storedOffset(part.at(-1) as GroupRecord<V, K>))
+      yield new ConsumerBatch(taken, part, next, true)
     }
   }
 

@@ -66,6 +66,8 @@ export interface BatchContext {
 /** Without `commitAt`, the record's `commit` does nothing. */
 type RecordContext = Pick<BatchContext, 'stored'> & Partial<BatchContext>
 
+const noHeader = (): undefined => undefined
+
 /** The methods are bound properties, so that handlers can destructure them. */
 export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   readonly topic: string
@@ -93,7 +95,7 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
     this.key = record.key
     this.value = record.value
     this.headers = headers
-    this.header = name => headerText(headers, name)
+    this.header = headers.length === 0 ? noHeader : name => headerText(headers, name)
     this.signal = signal
     this.commit = () => context.commitAt?.(offset + 1, false) ?? Promise.resolve()
     this.#context = context
@@ -115,27 +117,43 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   }
 }
 
-/** A batch to yield. With `isWhole`, its commit also covers the gap after its records. */
-export function batchOf<V, K>(
-  { context, held }: TakenBatch,
-  records: readonly GroupRecord<V, K>[],
-  next: number,
-  isWhole: boolean,
-): GroupBatch<V, K> {
-  const last = records.at(-1) as GroupRecord<V, K>
-  const { topic, partition } = last
-  const end = isWhole ? next : ConsumerRecord.storedOffset(last) + 1
-  const commit = (): Promise<void> => context.commitAt(end, isWhole)
-  const batch = {
-    topic,
-    partition,
-    records,
-    next: last.replayed ? last.offset + 1 : next,
-    signal: held.abort.signal,
-    commit,
+/** A batch to yield. `commit` is a bound property, as in a record. */
+export class ConsumerBatch<V, K> implements GroupBatch<V, K> {
+  readonly topic: string
+  readonly partition: number
+  readonly records: readonly GroupRecord<V, K>[]
+  readonly next: number
+  readonly signal: AbortSignal
+  readonly commit: () => Promise<void>
+  readonly #context: BatchContext
+  readonly #end: number
+  readonly #isWhole: boolean
+
+  /** With `isWhole`, its commit also covers the gap after its records. */
+  constructor(
+    { context, held }: TakenBatch,
+    records: readonly GroupRecord<V, K>[],
+    next: number,
+    isWhole: boolean,
+  ) {
+    const last = records.at(-1) as GroupRecord<V, K>
+    const end = isWhole ? next : ConsumerRecord.storedOffset(last) + 1
+    this.topic = last.topic
+    this.partition = last.partition
+    this.records = records
+    this.next = last.replayed ? last.offset + 1 : next
+    this.signal = held.abort.signal
+    this.commit = () => context.commitAt(end, isWhole)
+    this.#context = context
+    this.#end = end
+    this.#isWhole = isWhole
   }
-  batchOrigins.set(batch, context.originAt(end, isWhole))
-  return batch
+
+  static originOf(consumed: object): Origin | undefined {
+    return #end in consumed
+      ? consumed.#context.originAt(consumed.#end, consumed.#isWhole)
+      : undefined
+  }
 }
 
 /** A consumer, as seen by a transaction. */
@@ -151,12 +169,10 @@ export interface Origin {
   readonly check: () => void
 }
 
-const batchOrigins = new WeakMap<object, Origin>()
-
 /** Undefined unless `consumed` is a record or batch that a consumer has delivered. */
 export function originOf(consumed: unknown): Origin | undefined {
   if (typeof consumed !== 'object' || consumed === null) return undefined
-  return ConsumerRecord.originOf(consumed) ?? batchOrigins.get(consumed)
+  return ConsumerRecord.originOf(consumed) ?? ConsumerBatch.originOf(consumed)
 }
 
 /** @throws INVALID_REQUEST */

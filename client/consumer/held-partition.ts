@@ -239,10 +239,13 @@ export class HeldPartition implements OwnedPartition {
     return undefined
   }
 
-  /** Marks a record as in flight until {@link finish}. The next record is at `next` or later. */
-  deliver(offset: number, next: number): void {
+  /**
+   * Marks a record as in flight until {@link finish}. It stands for all records up to `last`, which finish with it. The
+   * next record is at `next` or later.
+   */
+  deliver(offset: number, next: number, last = offset): void {
     this.#inFlight.add(offset)
-    this.#deliveredEnd = offset + 1
+    this.#deliveredEnd = last + 1
     this.#next = next
     // The offsets before this record may have been a gap.
     if (this.#inFlight.size === 1) this.#onProgress()

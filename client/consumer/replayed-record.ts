@@ -12,7 +12,7 @@ const utf8 = new TextDecoder()
 /** The original topic, offset and headers of a replayed record. Any other record is returned as it is. */
 export function originalOf(record: Position): Position {
   const { topic, partition, headers } = record
-  if (!isReplayTopicName(topic)) return record
+  if (headers.length === 0 || !isReplayTopicName(topic)) return record
   const [name, offset] = headers.at(-1) ?? []
   if (name !== replayOffsetHeader) return record
   return {

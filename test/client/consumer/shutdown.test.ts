@@ -67,6 +67,18 @@ async function unhandledIn(work: () => Promise<void>): Promise<unknown[]> {
 }
 
 describe('a consumer', () => {
+  it('commits a whole batch even if the loop has emptied its list of records', async () => {
+    const one = await topic()
+    await produce(['a', 'b', 'c'])
+    const consumer = one.consumer(group)
+    let count = 0
+    for await (const { records } of consumer.batches()) {
+      count += (records as unknown[]).splice(0).length
+      if (count === 3) void consumer.close()
+    }
+    expect(await committed(one)).toEqual({ 0: 3 })
+  })
+
   it('lets the other handlers finish when one fails, and commits their work', async () => {
     const one = await topic(2)
     await produce(['a'], 0)
