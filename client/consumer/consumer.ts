@@ -568,6 +568,8 @@ export class Consumer<V = string, K = string> {
 
   /** Starts reading, unless that has happened, a listener is running, or the partition has been stopped. */
   #begin(held: HeldPartition): void {
+    // A close has stopped only the partitions that were assigned when it began.
+    if (this.#closing !== undefined) held.stop()
     if (!held.isStarted && !held.isPreparing) this.#read(held, held.position)
   }
 

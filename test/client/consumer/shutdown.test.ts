@@ -1,8 +1,9 @@
 // Consumers and queues that end by close, failure or return, or lose their broker. Finished work is committed, and
 // nothing hangs.
 
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, connect, connectReader, type QueueRecord } from '../../../client/index.ts'
+import { SubscriptionSet } from '../../../client/reader/subscription-set.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
@@ -67,6 +68,24 @@ async function unhandledIn(work: () => Promise<void>): Promise<unknown[]> {
 }
 
 describe('a consumer', () => {
+  it('does not subscribe to a partition that it is assigned while it closes', async () => {
+    const one = await topic(2)
+    const [closing, other] = [one.consumer(group), one.consumer(group)]
+    await Promise.all([closing.join(), other.join()])
+    await until(() => closing.assignment.length === 1 && other.assignment.length === 1)
+    await produce(['a'], closing.assignment[0]?.partition)
+    const batches = closing.batches()
+    await batches.next()
+    // The close waits for the loop's body.
+    const closed = closing.close({ timeoutMs: 60_000 })
+    const added = vi.spyOn(SubscriptionSet.prototype, 'add')
+    onTestFinished(() => added.mockRestore())
+    await other.close()
+    await until(() => closing.assignment.length === 2)
+    await Promise.all([batches.next(), closed])
+    expect(added.mock.calls.map(([member]) => member.label)).toEqual([])
+  })
+
   it('commits a whole batch even if the loop has emptied its list of records', async () => {
     const one = await topic()
     await produce(['a', 'b', 'c'])
