@@ -4,8 +4,8 @@
 //   id: 0:12,1:5        see stream-position.ts
 //   data: {"partition":0,"offset":11,…}
 //
-// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Subscribers at the tail
-// share the text of their records. The stream ends when the topic is deleted.
+// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Subscribers at the
+// tail share the text of their records. The stream ends when the topic is deleted.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'

@@ -39,10 +39,10 @@ const fetchFrom = (from: number, fields: Frame): Promise<Frame> =>
   client.call('fetch', { topic: 't', partition: 0, from, ...fields })
 
 it('returns everything that fits if storage is fast enough', async () => {
-  const { items, next } = await fetchFrom(0, { maxWaitMs: 30_000 })
+  const { items, next } = await fetchFrom(0, { maxWaitMs: 30_000, stored: true })
   expect((items as Frame[]).map(item => item['offset'])).toEqual([...Array(total).keys()])
   expect(next).toBe(total)
-  const limited = await fetchFrom(0, { maxWaitMs: 30_000, maxBytes: 2000 })
+  const limited = await fetchFrom(0, { maxWaitMs: 30_000, maxBytes: 2000, stored: true })
   const sizes = (limited['items'] as Frame[]).map(item => (item['batch'] as Uint8Array).length)
   expect(sizes).toHaveLength(Math.floor(2000 / (sizes[0] as number)))
 })

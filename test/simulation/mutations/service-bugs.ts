@@ -14,8 +14,8 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'service: a fetch reads past its position',
     file: 'broker/service/read/fetch.ts',
-    find: `const until = past?.end`,
-    replace: `const until = undefined`,
+    find: `at, bytes, past?.end,`,
+    replace: `at, bytes, undefined,`,
     scenario: 'records',
   },
   {

@@ -1,6 +1,6 @@
 // The result of a read of one partition: batches and gaps that cover its offsets in order (protocol.md 6.2).
 //
-// Guarantee: merging changes no record, offset or gap. A merged batch ends at a gap, and at a batch that stays as it is.
+// Guarantee: merging changes no record, offset or gap. A gap ends a merged batch, as does one that is not merged.
 
 import type { Chain } from '../../../../loglets/chain.ts'
 import { Knob } from '../../../../loglets/knob.ts'

@@ -20,7 +20,9 @@ export async function readRunBatches(
   batches: readonly Location[],
 ): Promise<readonly (Uint8Array | undefined)[]> {
   const slices = new Float64Array(batches.length * sliceFields)
-  batches.forEach(({ lsn, start, length }, i) => setSlice(slices, i, state, lsn, start, length))
+  batches.forEach(({ lsn, start, length }, i) =>
+    setSlice(slices, i, keyOf(state, lsn), lsn, start, length),
+  )
   const { bytes, offsets } = await runs.readRuns(slices)
   const { buffer, byteOffset } = bytes
   return batches.map(({ length }, i) => {
@@ -68,13 +70,15 @@ export async function readRunExtents(
   let i = 0
   for (const { from, to } of extents) {
     const state = batches.partitionOf(rows[from] as number)
+    const key = state.origins === undefined ? keyOf(state, 0) : undefined
     for (let n = from; n < to; n++) {
       const row = rows[n] as number
+      const lsn = lsns[row] as number
       setSlice(
         slices,
         i++,
-        state,
-        lsns[row] as number,
+        key ?? keyOf(state, lsn),
+        lsn,
         starts[row] as number,
         lengths[row] as number,
       )
@@ -107,16 +111,20 @@ function cutRuns(own: SliceTable, bytes: Uint8Array, offsets: Int32Array): Runs 
   return { bytes: bytes.subarray(start, end), offsets }
 }
 
+/** A restored partition's batches keep the key of the topic that they were written to. */
+function keyOf({ origins, partition, topicId }: PartitionState, lsn: number): number {
+  return partitionKey(origins?.find(([, below]) => lsn < below)?.[0] ?? topicId, partition)
+}
+
 function setSlice(
   slices: SliceTable,
   i: number,
-  { topicId, partition, origins }: PartitionState,
+  key: number,
   lsn: number,
   start: number,
   length: number,
 ): void {
-  const writtenTo = origins?.find(([, below]) => lsn < below)?.[0] ?? topicId
-  slices[i * sliceFields + sliceField.key] = partitionKey(writtenTo, partition)
+  slices[i * sliceFields + sliceField.key] = key
   slices[i * sliceFields + sliceField.position] = lsn
   slices[i * sliceFields + sliceField.start] = start
   slices[i * sliceFields + sliceField.length] = length

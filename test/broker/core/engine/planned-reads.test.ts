@@ -21,7 +21,7 @@ function setUp(cachesAfter?: () => number) {
   )
   const { log, machine } = fed
   const readSlices = vi.spyOn(log, 'readSlices')
-  const recover = vi.fn<() => Promise<Uint8Array | undefined>>()
+  const recover = vi.fn<() => Promise<Uint8Array | 'lost'>>()
   const sources = { topics: machine.topics, history: machine.transactions.history }
   const reads = new PlannedReads({
     ...sources,
@@ -64,7 +64,7 @@ it('recovers only the corrupt batch of a slice', async () => {
   const { fed, read, recover, expected } = setUp()
   const entry = fed.index(2)[0] as IndexEntry
   ;(fed.entries[entry.lsn] as Uint8Array)[entry.start + entry.length - 10] = 0
-  recover.mockResolvedValueOnce(expected[1]).mockResolvedValueOnce(undefined)
+  recover.mockResolvedValueOnce(expected[1] as Uint8Array).mockResolvedValueOnce('lost')
   expect(await read()).toEqual(expected)
   expect(recover.mock.calls).toEqual([[fed.partition(2), entry]])
   expect(await read()).toEqual([expected[0], 'gap', ...expected.slice(2)])
