@@ -9,6 +9,7 @@
 //
 // Positions are dense from 0. `tail` is the first unwritten position. Ranges are half-open `[from, to)`.
 
+import type { Allocate } from './ports/ports.ts'
 /** A position inside one loglet: a non-negative safe integer. */
 export type Position = number & { readonly __brand: 'Position' }
 
@@ -105,9 +106,10 @@ export interface RunReads {
   /**
    * Reads slices that each end where a piece with their key ends, which costs little if those of a key are adjacent
    * and ascending. The bytes are verified. It MAY omit any slice, such as an unsorted, corrupt or trimmed one: the
-   * caller then uses `readSlices`, which finds the reason.
+   * caller then uses `readSlices`, which finds the reason. The result MAY be in memory from `allocate`, which the
+   * loglet MUST NOT use once the call has settled.
    */
-  readRuns(slices: SliceTable, signal?: AbortSignal): Promise<Runs>
+  readRuns(slices: SliceTable, signal?: AbortSignal, allocate?: Allocate): Promise<Runs>
 }
 
 /** The result of a conditional append that had no effect. */

@@ -7,10 +7,10 @@
 // Guarantees: each segment of the log has its own queues, and a plan takes only a part of the capacity that is left, so
 // slow storage delays no partition in other storage. A stream that waits holds no records.
 
+import type { Allocate } from '../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { FairShares } from '../core/engine/read/fair-shares.ts'
 import type { PlannedRead, UncachedBatch } from '../core/engine/read/planned-read.ts'
-import { allocate } from '../core/engine/read/read-result.ts'
 import { type CursorOptions, ReadCursor } from '../service/read/read-cursor.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import type { Credit } from './credit.ts'
@@ -163,10 +163,12 @@ export class Backlog {
       const plan = await this.cursor.plan(wanted, options)
       let leftBytes = plan.bytes
       let isReading = true
+      const output = owner.context.readAhead.buffers.lease()
       for await (const loaded of plan.load()) {
         for (const i of loaded) {
           const [stream, read] = [streams[i] as PartitionStream, plan.reads[i] as PlannedRead]
-          if (isReading && stream.next < read.next) isReading = await this.deliver(stream, read)
+          if (isReading && stream.next < read.next)
+            isReading = await this.deliver(stream, read, output.allocate)
           leftBytes -= read.bytes
           reserve(Math.min(reservedBytes, leftBytes))
           unreleased.delete(stream)
@@ -175,6 +177,8 @@ export class Backlog {
         owner.flush()
         owner.pumpSoon()
       }
+      plan.release()
+      owner.subscriber.pushes.afterSent(output.release)
     } catch (error) {
       for (const stream of unreleased) owner.fail(stream, error)
     } finally {
@@ -183,7 +187,11 @@ export class Backlog {
   }
 
   /** Delivers a loaded read as far as there is credit. @returns false if the client has stopped reading */
-  private async deliver(stream: PartitionStream, read: PlannedRead): Promise<boolean> {
+  private async deliver(
+    stream: PartitionStream,
+    read: PlannedRead,
+    allocate: Allocate,
+  ): Promise<boolean> {
     const { owner } = this
     const { pushes } = owner.subscriber
     try {

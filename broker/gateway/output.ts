@@ -30,6 +30,8 @@ const settleMs = 1000
 /** Under pressure, the fraction of `slowConsumerMs` that a client gets until it is first seen to read. */
 const firstProgressShare = 2 / 5
 
+const noBytes = new Uint8Array()
+
 export class Output implements SendBuffer {
   readonly memory: ResponseMemory
   /** Whether to split large frames (fragments.ts). */
@@ -107,6 +109,14 @@ export class Output implements SendBuffer {
   private send(message: SharedMessage): void {
     if (this.socket.sendShared === undefined) this.socket.sendChunks(message.chunks)
     else this.socket.sendShared(message)
+  }
+
+  /** Calls `fn` once the kernel has what was written so far. After an error or without a socket, it never does. */
+  afterSent(fn: () => void): void {
+    const { stream } = this.socket
+    if (stream?.writable !== true) return
+    if (stream.writableLength === 0) fn()
+    else stream.write(noBytes, error => error ?? fn())
   }
 
   /** Holds back writes until {@link flush}, which the caller MUST call in this event loop iteration. */

@@ -252,6 +252,7 @@ export class RequestQueue {
       if (isProduce) this.producing--
     }
     const proceed = (): void => {
+      if (activeCall?.onSent !== undefined) this.connection.output.afterSent(activeCall.onSent)
       ended()
       large.end()
       this.startNext()

@@ -12,6 +12,8 @@ import type { LaneSlot, LaneTarget } from './write/lanes.ts'
 
 /** Per-request accounting. */
 export interface Call extends Reservation {
+  /** Kafka's protocol calls it once no send buffer refers to the response. */
+  onSent?: (() => void) | undefined
   /** Time spent long polling, which is excluded from the request latency. */
   parkedMs: number
   /** Bytes of batches in the response. */

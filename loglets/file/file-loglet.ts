@@ -19,7 +19,7 @@ import {
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
-import type { Disk } from '../ports/ports.ts'
+import type { Allocate, Disk } from '../ports/ports.ts'
 import { endOfRange } from '../ranges.ts'
 import { noRuns, routeRuns } from '../runs.ts'
 import { joinResults, positionOfSlice, readSorted, runEnd } from '../slices.ts'
@@ -80,7 +80,7 @@ export class FileLoglet implements Loglet {
   readonly runs: RunReads = {
     isByBlock: false,
     sortedEnd: at => Math.min(endOfRange(this.sortable.sorted, at), this.locate(at).to) as Position,
-    readRuns: (slices, signal) => this.readRuns(slices, signal),
+    readRuns: (...args) => this.readRuns(...args),
   }
   private readonly parts: FileLogletParts
   private trimmed: number
@@ -356,7 +356,11 @@ export class FileLoglet implements Loglet {
     }
   }
 
-  private async readRuns(slices: SliceTable, signal: AbortSignal | undefined): Promise<Runs> {
+  private async readRuns(
+    slices: SliceTable,
+    signal?: AbortSignal,
+    allocate?: Allocate,
+  ): Promise<Runs> {
     signal?.throwIfAborted()
     if (this.closing !== undefined) throw this.closedError()
     return routeRuns(slices, at => {
@@ -364,14 +368,18 @@ export class FileLoglet implements Loglet {
       const { segment, to, end } = this.locate(at)
       const from = Math.max(segment?.first ?? 0, this.trimmed)
       if (segment === undefined || end !== undefined) return { from, to }
-      return { from, to, read: part => this.runsAt(segment, part) }
+      return { from, to, read: part => this.runsAt(segment, part, allocate) }
     })
   }
 
-  private async runsAt(segment: SegmentFile, slices: SliceTable): Promise<Runs> {
+  private async runsAt(
+    segment: SegmentFile,
+    slices: SliceTable,
+    allocate?: Allocate,
+  ): Promise<Runs> {
     try {
       return await this.parts.openFiles.read(async () => {
-        const found = await segment.readRuns(slices)
+        const found = await segment.readRuns(slices, allocate)
         await this.limitOpenFiles(segment)
         return found
       })

@@ -1,7 +1,7 @@
 // Detects hung and failing I/O in one directory. A latency histogram cannot, since it sees only calls that return.
 
 import { entryBytes } from '../entry-size.ts'
-import type { Clock, Disk, DiskFile, FileRange } from '../ports/ports.ts'
+import type { Allocate, Clock, Disk, DiskFile, FileRange, RangeOptions } from '../ports/ports.ts'
 import type { ReadRanges } from '../ports/read-ranges.ts'
 import { SyncMeter } from './sync-meter.ts'
 
@@ -144,16 +144,17 @@ export class IoMonitor {
     file: string,
     ranges: readonly FileRange[],
     readRanges: ReadRanges,
+    allocate: Allocate | undefined,
   ): Promise<Uint8Array> {
     const whole = this.begin('read', file, ranges)
-    const reading = readRanges(ranges, read => {
+    const run: RangeOptions['run'] = read => {
       this.pending.delete(whole)
       return this.unlessPaused(() => {
         const call = this.begin('read', file, undefined)
         return read().finally(() => this.pending.delete(call))
       })
-    })
-    return this.endWith(whole, reading)
+    }
+    return this.endWith(whole, readRanges(ranges, { allocate, run }))
   }
 
   private begin(operation: string, file: string, ranges: IoCall['ranges']): IoCall {
@@ -230,10 +231,13 @@ export class IoMonitor {
         dirtyBytes += entryBytes(buffers)
         return this.track('write', name, file.write(buffers, at))
       },
-      read: (at, length) =>
-        this.unlessPaused(() => this.track('read', name, file.read(at, length), [{ at, length }])),
+      read: (at, length, allocate) =>
+        this.unlessPaused(() =>
+          this.track('read', name, file.read(at, length, allocate), [{ at, length }]),
+        ),
       ...(readRanges && {
-        readRanges: ranges => this.trackRanges(name, ranges, readRanges),
+        readRanges: (ranges, options) =>
+          this.trackRanges(name, ranges, readRanges, options?.allocate),
       }),
       datasync: () => {
         const syncing = this.measureSync(dirtyBytes, file.datasync())

@@ -13,7 +13,7 @@ import type {
   SliceResult,
   SliceTable,
 } from '../contract.ts'
-import type { Disk, DiskFile } from '../ports/ports.ts'
+import type { Allocate, Disk, DiskFile } from '../ports/ports.ts'
 import { noRuns } from '../runs.ts'
 import { bodyMatches, decodeRecordHeader, recordHeaderBytes, recordType, saltOf } from './format.ts'
 import { scanRecords } from './scan.ts'
@@ -137,10 +137,10 @@ export class SegmentFile {
   }
 
   /** See the contract's `readRuns`. */
-  readRuns(slices: SliceTable): Promise<Runs> {
+  readRuns(slices: SliceTable, allocate?: Allocate): Promise<Runs> {
     return this.use(async file => {
       const index = await this.loadedIndex(file)
-      return index instanceof SparseIndex ? noRuns(slices) : index.runs.read(file, slices)
+      return index instanceof SparseIndex ? noRuns(slices) : index.runs.read(file, slices, allocate)
     })
   }
 

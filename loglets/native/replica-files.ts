@@ -22,6 +22,7 @@ import { isNoSpace } from '../file/segment-create.ts'
 import { gapItem } from '../file/segment-file.ts'
 import { SortableFiles } from '../file/sorted/sortable-files.ts'
 import { Knob } from '../knob.ts'
+import type { Allocate } from '../ports/ports.ts'
 import {
   covers,
   endOfRange,
@@ -246,8 +247,8 @@ export class ReplicaFiles {
   }
 
   /** See the contract's `readRuns`. */
-  async readRuns(slices: SliceTable): Promise<Runs> {
-    if (this.backfills.length === 0) return this.log.readRuns(slices)
+  async readRuns(slices: SliceTable, allocate?: Allocate): Promise<Runs> {
+    if (this.backfills.length === 0) return this.loglet.runs.readRuns(slices, undefined, allocate)
     const { sources } = this
     const { trimPoint } = this.loglet
     const bounds = [trimPoint, ...sources.flatMap(({ from, to }) => [from, to])]

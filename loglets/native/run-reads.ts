@@ -9,6 +9,7 @@ import { getU64, setU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { type Position, position, type RunReads, type Runs, type SliceTable } from '../contract.ts'
 import type { Message } from '../ports/net.ts'
+import type { Allocate } from '../ports/ports.ts'
 import { endOfRange, isRanges, type Ranges } from '../ranges.ts'
 import { countSlices, joinRuns, noRuns, sliceField, sliceFields } from '../runs.ts'
 import { NativeError, verbs } from './messages.ts'
@@ -46,10 +47,10 @@ export class NativeRunReads implements RunReads {
     )
   }
 
-  async readRuns(slices: SliceTable, signal?: AbortSignal): Promise<Runs> {
+  async readRuns(slices: SliceTable, signal?: AbortSignal, allocate?: Allocate): Promise<Runs> {
     const source = this.findSource()
     if (source === undefined) return noRuns(slices)
-    if ('files' in source) return source.files.readRuns(slices)
+    if ('files' in source) return source.files.readRuns(slices, allocate)
     const requests = splitRequests(slices).map(part => this.request(source, part, signal))
     return joinRuns(await Promise.all(requests))
   }

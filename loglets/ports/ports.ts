@@ -48,6 +48,16 @@ export interface FileRange {
   readonly length: number
 }
 
+/** Returns uninitialized memory that starts at a multiple of 8. */
+export type Allocate = (bytes: number) => Uint8Array
+
+export interface RangeOptions {
+  /** The result MAY be from there. */
+  readonly allocate?: Allocate | undefined
+  /** Runs one of the reads, so that the caller can time or delay it. If it is used, it is used for all of them. */
+  readonly run?: <T>(read: () => Promise<T>) => Promise<T>
+}
+
 export interface DiskFile {
   /**
    * Writes the buffers consecutively from `at`, continuing after short writes. After an error (ENOSPC) any prefix may
@@ -59,13 +69,13 @@ export interface DiskFile {
    * Optional.
    */
   writeDurably?(buffers: readonly Uint8Array[], at: number): Promise<void>
-  /** Reads up to `length` bytes at `at`; shorter only at the end of the file. */
-  read(at: number, length: number): Promise<Uint8Array>
+  /** Reads up to `length` bytes at `at`; shorter only at the end of the file. The result MAY be from `allocate`. */
+  read(at: number, length: number, allocate?: Allocate): Promise<Uint8Array>
   /**
    * Reads the ranges into one buffer, back to back. The result ends where the first range crosses the end of the file.
    * Optional: `read-ranges.ts` falls back to `read`.
    */
-  readRanges?(ranges: readonly FileRange[]): Promise<Uint8Array>
+  readRanges?(ranges: readonly FileRange[], options?: RangeOptions): Promise<Uint8Array>
   /** fdatasync. After an error, unsynced data in this file must never be trusted. */
   datasync(): Promise<void>
   truncate(length: number): Promise<void>

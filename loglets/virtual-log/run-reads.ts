@@ -8,6 +8,7 @@ import {
   type Runs,
   type SliceTable,
 } from '../contract.ts'
+import type { Allocate } from '../ports/ports.ts'
 import { noRuns, routeRuns } from '../runs.ts'
 import type { ChainView } from './chain-view.ts'
 
@@ -30,14 +31,14 @@ export class LogRunReads {
   }
 
   /** It omits the slices of a loglet that is gone, since only `readSlices` follows a segment that has moved. */
-  readRuns(slices: SliceTable): Promise<Runs> {
+  readRuns(slices: SliceTable, allocate?: Allocate): Promise<Runs> {
     const trimPoint = this.trimPoint()
     return routeRuns(slices, at => {
       const reader = at < trimPoint ? undefined : this.view.readerAt(lsn(at))
       if (reader === undefined) return { from: 0, to: Math.max(trimPoint, at + 1) }
       const { start, end = Infinity } = reader.segment
       const read = (part: SliceTable): Promise<Runs> =>
-        reader.readRuns(part).catch((error: unknown) => {
+        reader.readRuns(part, allocate).catch((error: unknown) => {
           if (error instanceof LogletClosedError || error instanceof LogletLostError)
             return noRuns(part)
           throw error

@@ -20,6 +20,7 @@ import {
   type SliceTable,
 } from '../contract.ts'
 import { followTail } from '../follow-tail.ts'
+import type { Allocate } from '../ports/ports.ts'
 import { readEntries } from '../read-entries.ts'
 import { noRuns, sliceField, sliceFields, toInnerSlices } from '../runs.ts'
 import { readMarkedSlices } from './filler-marker.ts'
@@ -185,11 +186,12 @@ export class SegmentReader {
   }
 
   /** See the contract's `RunReads`. The slices must be in the segment. */
-  async readRuns(slices: SliceTable): Promise<Runs> {
+  async readRuns(slices: SliceTable, allocate?: Allocate): Promise<Runs> {
     const { loglet, segment } = this
     if (loglet?.runs === undefined || segment.isTrimmed === true) return noRuns(slices)
     const { start: first, holes, trimmedTo, missing, discarded } = segment
-    const runs = await loglet.runs.readRuns(first === 0 ? slices : toInnerSlices(slices, { first }))
+    const inner = first === 0 ? slices : toInnerSlices(slices, { first })
+    const runs = await loglet.runs.readRuns(inner, undefined, allocate)
     if ((holes ?? trimmedTo ?? missing ?? discarded) === undefined) return runs
     const offsets = runs.offsets.map((offset, i) => {
       const at = lsn(slices[i * sliceFields + sliceField.position] as number)

@@ -24,40 +24,36 @@ const itemHeaderBytesMax =
   mapAndOffset.length + lsnKey.length + timestampKey.length + batchKey.length + 3 * 9 + 5
 const arrayHeaderBytesMax = 5
 
-/** Encodes the list into one buffer, which the caller owns. Items that are not batches go through `packField`. */
-export function packItemsContiguous(items: readonly Frame[], alloc = allocate): Uint8Array {
-  const others = items.map(item => (isBatch(item) ? undefined : packField(item)))
+/**
+ * Encodes the list into one buffer from `alloc`, except that each batch of at least `referencedBytesMin` is returned as
+ * a chunk of its own. Items that are not batches go through `packField`.
+ */
+export function packBatchItems(
+  items: readonly Frame[],
+  referencedBytesMin: number,
+  alloc = allocate,
+): readonly Uint8Array[] {
+  const contents = items.map(item => (isBatch(item) ? item.batch : packField(item)))
   let capacity = arrayHeaderBytesMax
-  items.forEach((item, i) => {
-    capacity += others[i]?.length ?? itemHeaderBytesMax + (item as BatchItem).batch.length
-  })
+  for (const { length } of contents)
+    capacity += itemHeaderBytesMax + (length < referencedBytesMin ? length : 0)
   const bytes = alloc(capacity)
+  const chunks: Uint8Array[] = []
+  let from = 0
   let at = put(bytes, 0, arrayHeader(items.length))
   items.forEach((item, i) => {
-    const other = others[i]
-    if (other === undefined) {
-      const { batch } = item as BatchItem
-      at = putItemHeader(bytes, at, item as BatchItem)
-      bytes.set(batch, at)
-      at += batch.length
-    } else at = put(bytes, at, other)
-  })
-  return bytes.subarray(0, at)
-}
-
-/** Encodes the list without copying the batches: each batch is returned as a separate chunk. */
-export function packItemsZeroCopy(items: readonly Frame[]): readonly Uint8Array[] {
-  const chunks: Uint8Array[] = []
-  const headers = allocate(arrayHeaderBytesMax + items.length * itemHeaderBytesMax)
-  let from = 0
-  let at = put(headers, 0, arrayHeader(items.length))
-  for (const item of items) {
-    if (isBatch(item)) at = putItemHeader(headers, at, item)
-    if (at > from) chunks.push(headers.subarray(from, at))
-    chunks.push(isBatch(item) ? item.batch : packField(item))
+    const content = contents[i] as Uint8Array
+    if (isBatch(item)) at = putItemHeader(bytes, at, item)
+    if (content.length < referencedBytesMin) {
+      bytes.set(content, at)
+      at += content.length
+      return
+    }
+    chunks.push(bytes.subarray(from, at), content)
     from = at
-  }
-  return chunks.length > 0 ? chunks : [headers.subarray(0, at)]
+  })
+  if (at > from) chunks.push(bytes.subarray(from, at))
+  return chunks
 }
 
 const slotKey = packedKey('slot')

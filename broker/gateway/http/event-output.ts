@@ -26,6 +26,11 @@ export class EventOutput {
     return this.http.response.writableNeedDrain
   }
 
+  /** Events are copies of their records. */
+  afterSent(fn: () => void): void {
+    fn()
+  }
+
   /** Resolves after an error, a disconnect, or when the broker stops. `reauthorize` is called if permissions change. */
   async run(reauthorize: () => void): Promise<void> {
     const { caller, context, message, response } = this.http

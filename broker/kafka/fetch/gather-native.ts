@@ -55,7 +55,7 @@ class NativeOutput {
 
   constructor(batches: PlannedBatches, reads: readonly PlannedRead[]) {
     this.batches = batches
-    this.regionIndexes = new Int32Array(batches.size).fill(-1)
+    this.regionIndexes = batches.newTable(Int32Array, batches.size).fill(-1)
     let start = 0
     for (const read of reads) {
       for (let i = 0; i < read.size; i++) this.regionIndexes[read.rowOf(i)] = this.regions.length
@@ -68,9 +68,7 @@ class NativeOutput {
       (max, extent) => (extent.isSmall ? Math.max(max, contentBytes(extent)) : max),
       0,
     )
-    this.bytes = new Uint8Array(
-      Buffer.allocUnsafeSlow(start + transcodedBytesMax(extentBytes)).buffer,
-    )
+    this.bytes = batches.newTable(Uint8Array, start + transcodedBytesMax(extentBytes))
     this.view = viewOf(this.bytes)
   }
 

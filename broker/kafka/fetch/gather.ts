@@ -54,7 +54,7 @@ function* gatherPlan(
   reads: readonly PlannedRead[],
   records: Gathered,
 ): Steps {
-  const targets = new Int32Array(batches.size).fill(-1)
+  const targets = batches.newTable(Int32Array, batches.size).fill(-1)
   const total = assignTargets(reads, targets)
   if (reads.length > rowsPerStep) yield
   const output = new Output(batches, targets, total)
@@ -99,8 +99,7 @@ class Output {
     this.extentAt = recordBytes
     this.extents = batches.extents.filter(({ isSmall, isUnwrapped }) => isSmall && !isUnwrapped)
     const extentBytes = this.extents.reduce((max, extent) => Math.max(max, contentBytes(extent)), 0)
-    const { buffer } = Buffer.allocUnsafeSlow(recordBytes + extentBytes)
-    this.bytes = new Uint8Array(buffer)
+    this.bytes = batches.newTable(Uint8Array, recordBytes + extentBytes)
     this.view = viewOf(this.bytes)
   }
 

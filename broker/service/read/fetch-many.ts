@@ -2,7 +2,7 @@
 // snapshots use it. Each page is what a `fetch` of that partition would return.
 
 import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
+import { packBatchItems } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import type { StateView } from '../../core/api.ts'
 import type { PastResult } from '../../core/engine/read/past-read.ts'
@@ -114,6 +114,7 @@ export async function sweepPartitions(
       from = result.next
     }
   }
+  plan.release()
   caller.output.release(call, pages.bytes)
   call.readBytes = pages.bytes
   return pages
@@ -124,12 +125,16 @@ function addPage(pages: Pages, partition: number, read: PastResult): void {
   const { items, next } = batchItems(read, storedFormat)
   const prefix = packFramePrefix(read.compacted ? { next, compacted: true } : { next }, 'items')
   let page = prefix
-  const { length } = packItemsContiguous(items, bytes => {
+  const [packed] = packBatchItems(items, Infinity, bytes => {
     page = Buffer.allocUnsafe(prefix.length + bytes)
     return page.subarray(prefix.length)
   })
   page.set(prefix)
-  pages.results.push({ partition, next, page: page.subarray(0, prefix.length + length) })
+  pages.results.push({
+    partition,
+    next,
+    page: page.subarray(0, prefix.length + (packed as Uint8Array).length),
+  })
   pages.bytes += read.bytes
   pages.records += countRecords(read)
 }

@@ -25,6 +25,8 @@ export interface CursorPlan {
   readonly bytes: number
   /** Starts loading. It yields the indexes of the reads as they are loaded, and MUST be iterated to its end. */
   load(): AsyncIterable<readonly number[]>
+  /** Call this once it is loaded, and nothing refers to its small batches. */
+  release(): void
 }
 
 export class ReadCursor {
@@ -48,7 +50,15 @@ export class ReadCursor {
   ): Promise<CursorPlan> {
     const { budget, positions: cursors, source } = this
     const owed = shares?.allocate(wanted, wanted, limits.maxBytes)
-    const options = { ...limits, uncommitted: false, isCachedOnly: false, cursors, shares: owed }
+    const lease = budget.buffers.lease()
+    const options = {
+      ...limits,
+      uncommitted: false,
+      isCachedOnly: false,
+      cursors,
+      lease,
+      shares: owed,
+    }
     const plan = await runSliced(source.plan(wanted, options), 'background')
     const { reads } = plan
     shares?.onPlan(plan)
@@ -64,7 +74,7 @@ export class ReadCursor {
     this.reservation = budget.reserve(heldBytes, () => this.expire())
     if (this.reservation === undefined) this.expire()
     const bytes = reads.reduce((sum, read) => sum + read.bytes, 0)
-    return { reads, bytes, load: () => asLoaded(reads, source.load(plan)) }
+    return { reads, bytes, load: () => asLoaded(reads, source.load(plan)), release: lease.release }
   }
 
   /** Drops the index positions. */

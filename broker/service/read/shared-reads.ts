@@ -6,11 +6,11 @@
 // connection.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { packItemsContiguous, packItemsZeroCopy } from '../../../wire/batches/batch-items.ts'
-import { type Frame, packField } from '../../../wire/frames/frame.ts'
+import { packBatchItems } from '../../../wire/batches/batch-items.ts'
+import { packField } from '../../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../../wire/transport/binary-frame.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { ReadResult } from '../../core/engine/read/read-result.ts'
+import { allocate, type ReadResult } from '../../core/engine/read/read-result.ts'
 import { copyBatches } from '../../core/engine/read/reader.ts'
 import type { TopicIdPartition } from '../../core/state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
@@ -22,7 +22,7 @@ import {
   type ReportedRead,
 } from './items.ts'
 
-/** Batches of at least this average size are not copied. For smaller ones, a separate write would cost more. */
+/** Batches of at least this size are not copied. For smaller ones, a separate write would cost more. */
 const zeroCopyBytesMin = 8 * 1024
 
 /** The items of one read, encoded as a frame field. */
@@ -131,10 +131,6 @@ export class SharedReads {
   }
 }
 
-/** Node pools small buffers. Those are copied into their message, so a send buffer does not retain them. */
-const packPooled = (items: readonly Frame[]): Uint8Array =>
-  packItemsContiguous(items, bytes => Buffer.allocUnsafe(bytes))
-
 /** The {@link Pack} of the WebSocket protocol. */
 export function packRead(
   result: ReportedRead,
@@ -143,11 +139,11 @@ export function packRead(
   isOwned: boolean,
 ): PackedRead | Promise<PackedRead> {
   const formatted = formatItems(result, from, format)
-  const packWhole = format.records ? packField : packPooled
-  const isZeroCopy =
-    isOwned && !format.records && result.bytes >= result.items.length * zeroCopyBytesMin
   const packed = (page: FormattedItems): PackedRead => {
-    const chunks = isZeroCopy ? packItemsZeroCopy(page.items) : [packWhole(page.items)]
+    // Node pools small buffers. Those are copied into their message, so a send buffer does not retain them.
+    const chunks = format.records
+      ? [packField(page.items)]
+      : packBatchItems(page.items, isOwned ? zeroCopyBytesMin : Infinity, allocate)
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     return describeRead(result, page, chunks, bytes)
   }

@@ -35,9 +35,9 @@ it('times each range, so that a long call is not hung', async () => {
   const read = inner.readRanges?.bind(inner) as ReadRanges
   const problems = new Set<string | undefined>()
   // One call per range, so that the time passes in a fixed order.
-  const slowRead: ReadRanges = async (all, run) => {
+  const slowRead: ReadRanges = async (all, options) => {
     for (const range of all) {
-      await read([range], run)
+      await read([range], options)
       time.now += hungIoMs / 10
       problems.add(io.problem)
     }
@@ -81,10 +81,12 @@ it('leaves most of the thread pool to writes, however many calls there are', asy
   // Each call first asks the worker.
   let [started, active, most] = [0, 0, 0]
   const calls = Array.from({ length: 20 }, () =>
-    read(ranges, async start => {
-      if (++started <= 20) return start()
-      most = Math.max(most, ++active)
-      return start().finally(() => active--)
+    read(ranges, {
+      run: async start => {
+        if (++started <= 20) return start()
+        most = Math.max(most, ++active)
+        return start().finally(() => active--)
+      },
     }),
   )
   await Promise.all(calls)

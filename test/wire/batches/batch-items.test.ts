@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { packItemsContiguous, packItemsZeroCopy } from '../../../wire/batches/batch-items.ts'
+import { packBatchItems } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packField } from '../../../wire/frames/frame.ts'
 import { edgeNumbers } from '../../support/fuzz/msgpack-generator.ts'
 import { FuzzRandom } from '../../support/fuzz/random.ts'
@@ -16,9 +16,9 @@ it.each([0, 1, 2, 15, 16, 300])('%i items are encoded exactly as msgpackr encode
     return { offset: number(), lsn: number(), timestamp: number(), batch }
   })
   const expected = Buffer.from(packField(items))
-  expect(Buffer.compare(packItemsContiguous(items), expected)).toBe(0)
-  const pieces = packItemsZeroCopy(items)
+  expect(packBatchItems(items, Infinity).map(chunk => Buffer.compare(chunk, expected))).toEqual([0])
+  const pieces = packBatchItems(items, 256)
   expect(Buffer.compare(Buffer.concat(pieces), expected)).toBe(0)
-  // No batch is copied.
-  for (const { batch } of items) if (batch !== undefined) expect(pieces).toContain(batch)
+  for (const { batch } of items)
+    if (batch instanceof Uint8Array) expect(pieces.includes(batch)).toBe(batch.length >= 256)
 })

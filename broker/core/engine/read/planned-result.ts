@@ -1,10 +1,10 @@
 // Turns a loaded read of a plan into results, as `Reader.read` returns them. A batch that is merged gets no object.
 
+import type { Allocate } from '../../../../loglets/ports/ports.ts'
 import { stage } from '../../batches/merge.ts'
 import { column, type Extent } from './planned-batches.ts'
 import type { PlannedRead } from './planned-read.ts'
 import {
-  type Allocate,
   batchesPerReadMax,
   type ReadResult,
   ResultBuilder,

@@ -4,6 +4,7 @@
 
 import type { Chain } from '../../../../loglets/chain.ts'
 import { Knob } from '../../../../loglets/knob.ts'
+import type { Allocate } from '../../../../loglets/ports/ports.ts'
 import { isMergedComplete, stageIfIntact, takeMerged, tryMerge } from '../../batches/merge.ts'
 import { continuesLoss, isPowerCut, isShortJump } from '../../state/topics/lost-ranges.ts'
 import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
@@ -59,8 +60,6 @@ export interface ResultSources {
   readonly log: { readonly chain: Chain }
 }
 
-/** Returns uninitialized memory. */
-export type Allocate = (bytes: number) => Uint8Array
 export const allocate: Allocate = bytes => Buffer.allocUnsafe(bytes)
 
 /** Maximum batches per result, regardless of their size. */

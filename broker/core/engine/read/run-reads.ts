@@ -64,7 +64,7 @@ export async function readRunExtents(
 ): Promise<readonly Uint8Array[]> {
   const { inExtentOrder: rows } = batches
   const count = extents.reduce((sum, { from, to }) => sum + to - from, 0)
-  const slices = new Float64Array(count * sliceFields)
+  const slices = batches.newTable(Float64Array, count * sliceFields)
   const [lsns, starts] = [batches.columnOf(column.lsn), batches.columnOf(column.start)]
   const lengths = batches.columnOf(column.length)
   let i = 0
@@ -84,7 +84,9 @@ export async function readRunExtents(
       )
     }
   }
-  const found = await runs.readRuns(slices)
+  // A large batch is sent without a copy, so it may outlive the plan.
+  const areSmall = extents.every(({ isSmall }) => isSmall)
+  const found = await runs.readRuns(slices, areSmall ? batches.lease.allocate : undefined)
   let [first, usedEnd] = [0, 0]
   return extents.map(({ from, to }) => {
     const own = slices.subarray(first * sliceFields, (first + to - from) * sliceFields)
