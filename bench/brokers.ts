@@ -126,7 +126,7 @@ export interface Cluster {
   /** URLs of the nodes that serve clients, in node order. */
   readonly urls: readonly string[]
   readonly pids: readonly number[]
-  stop(signal?: NodeJS.Signals): Promise<void>
+  readonly stop: (signal?: NodeJS.Signals) => Promise<void>
 }
 
 /** Starts a cluster with one process per node. */

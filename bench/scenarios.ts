@@ -31,7 +31,7 @@ export const scenarios: readonly Scenario[] = [
   workloads,
   producerSettings,
   replicated,
-  ...oldRecords,
+  oldRecords,
   switchScenario,
   saturatedScenario,
   switchDisks,

@@ -1,11 +1,10 @@
 // The cost of authentication, ACLs and TLS: the same load on brokers that differ only in these.
 
-import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type NewAclBinding } from '../../client/index.ts'
-import { NotRunError } from '../../test/harness/not-run-error.ts'
 import { type Server, startBroker } from '../brokers.ts'
+import { makeCertificate, type Tls } from '../certificate.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { type FramesResult, framesLoad, framesResult } from '../load/common-loads.ts'
 import { withGenerator } from '../load/generator.ts'
@@ -137,30 +136,6 @@ function quartilesOf(values: readonly number[], base: readonly number[]): Spread
   const ratios = values.map((value, i) => value / (base[i] as number))
   const [min, max] = [quantileOf(ratios, 0.25), quantileOf(ratios, 0.75)]
   return { median: medianOf(ratios), min, max, n: ratios.length }
-}
-
-interface Tls {
-  readonly cert: string
-  readonly key: string
-}
-
-/** Creates a self-signed loopback certificate. @throws NotRunError if openssl is missing */
-function makeCertificate(context: BenchContext): Tls {
-  const directory = context.directory('tls')
-  const [cert, key] = [join(directory, 'tls.crt'), join(directory, 'tls.key')]
-  const command =
-    'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost ' +
-    '-addext subjectAltName=DNS:localhost,IP:127.0.0.1'
-  try {
-    execFileSync('openssl', [...command.split(' '), '-keyout', key, '-out', cert], {
-      stdio: 'ignore',
-    })
-  } catch (error) {
-    throw new NotRunError(
-      `openssl could not create a certificate: ${(error as Error).message.slice(0, 200)}`,
-    )
-  }
-  return { cert, key }
 }
 
 /** Starts a broker and creates the topic and, if tokens are required, a principal that may write to it. */

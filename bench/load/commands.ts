@@ -9,6 +9,7 @@ import { Meter } from './meter.ts'
 import { checkEvent } from './records.ts'
 import { runShape } from './shapes.ts'
 import { type Received, subscribe } from './subscribers.ts'
+import { Tally, type Totals } from './tally.ts'
 
 /** What the group or the subscribers of this process receive. */
 interface Deliveries {
@@ -17,12 +18,15 @@ interface Deliveries {
   expected: number
 }
 
+/** An SQL query counts its records only at its end. */
+const stallMs = 30_000
+
 export class Commands {
   readonly #drivers: readonly Driver[]
   #background: { readonly meter: Meter; readonly done: Promise<void> } | undefined
   #deliveries: Deliveries | undefined
   #received: Received | undefined
-  #leave: (() => Promise<void>) | undefined
+  #leave: (() => Promise<unknown>) | undefined
 
   constructor(drivers: readonly Driver[]) {
     this.#drivers = drivers
@@ -75,9 +79,18 @@ export class Commands {
     return meter.take()
   }
 
-  /** See {@link Driver.replay}. */
-  replay(replay: Replay): Promise<number> {
-    return this.#operation('replay')(replay)
+  /** See {@link Driver.replay}. Its clients stay connected until `leave`. If it stalls, the process fails. */
+  async replay(replay: Replay): Promise<Totals> {
+    const tally = new Tally()
+    let seen = 0
+    const watchdog = setInterval(() => {
+      if (tally.records === seen)
+        throw new Error(`the replay has stalled after ${seen} of ${replay.records} records`)
+      seen = tally.records
+    }, stallMs)
+    this.#leave = await this.#operation('replay')(replay, tally)
+    clearInterval(watchdog)
+    return tally
   }
 
   /** See {@link Driver.work}. The jobs are events. */
@@ -147,10 +160,11 @@ export class Commands {
   }
 
   #senders(load: Load): readonly Sender[] {
-    const senders = this.#drivers.flatMap((driver, position) => {
+    const senders = this.#drivers.flatMap(({ sender: createSender }, position) => {
       if (load.target !== undefined && load.target !== position) return []
+      if (createSender === undefined) throw new Error('the target does not support sending')
       const length = load.producers ?? 1
-      const sender = joinSenders(Array.from({ length }, (_, i) => driver.sender(load, position, i)))
+      const sender = joinSenders(Array.from({ length }, (_, i) => createSender(load, position, i)))
       return [load.awaitsDelivery ? this.#awaitingDelivery(sender) : sender]
     })
     if (senders.length === 0) throw new Error('the load has no target')

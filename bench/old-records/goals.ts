@@ -1,44 +1,56 @@
-// The goals for reading old records with the Java client, checked after a run. The report shows only figures.
+// The goals for reading old records, checked after a run. The report shows only figures.
 
 import { type Goal, goalsText } from '../report/goals.ts'
-import { ackRatio, medianFigure, readRatio } from './ratios.ts'
-import type { OldRecordsParams, OldRecordsResult, ReadName, ReadRound } from './result.ts'
+import { count } from '../report/text.ts'
+import type { ConditionName } from './conditions.ts'
+import {
+  type Figure,
+  figureOf,
+  findRow,
+  pairingRatio,
+  pairings,
+  partitionCountsOf,
+  ratioTo,
+} from './ratios.ts'
+import type { ClientName, OldRecordsResult } from './result.ts'
 
-export function goalsTable(result: OldRecordsResult, p: OldRecordsParams): string {
-  const isOwn = (row: { side: string; client?: string }): boolean =>
-    row.side === 'logloom' && row.client === 'java'
-  const rowOf = (name: ReadName) => result.reads.find(row => isOwn(row) && row.read === name)
-  const ratio = (name: ReadName, figure: keyof ReadRound): number | undefined => {
-    const row = rowOf(name)
-    return row && readRatio(result, row, figure)
-  }
-  const cold = (figure: keyof ReadRound): number => medianFigure(rowOf('partition'), figure)
-  const acks = result.acks.find(isOwn)
-  const sorting = result.fills.find(({ side }) => side === 'logloom')?.sorting
-  const sortingUs = sorting && (sorting.cpuSeconds * 1e6) / p.records / p.nodes
+export function goalsTable(result: OldRecordsResult): string {
+  const fill = result.fills.find(({ log, side }) => log === 'standalone' && side === 'logloom')
+  const sortingUs = fill?.sorting && (fill.sorting.cpuSeconds * 1e6) / fill.records
   const goals: readonly Goal[] = [
-    { label: 'all partitions: CPU vs Kafka', value: ratio('all', 'cpuUs'), max: 3 },
-    { label: 'group: CPU vs Kafka', value: ratio('group', 'cpuUs'), max: 4 },
-    { label: 'group: rate vs Kafka', value: ratio('group', 'recordsPerSecond'), min: 0.7 },
-    {
-      label: 'cold partition: rate vs Kafka',
-      value: ratio('partition', 'recordsPerSecond'),
-      min: 0.6,
-    },
-    { label: 'cold topic: rate vs Kafka', value: ratio('topic', 'recordsPerSecond'), min: 0.6 },
-    { label: 'cold partition: device bytes per byte', value: cold('deviceBytes'), max: 1.5 },
-    { label: 'cold partition: requests per 1,000 records', value: cold('deviceRequests'), max: 3 },
-    {
-      label: 'ack during a replay: p50 vs Kafka',
-      value: acks && ackRatio(result, acks, 'p50'),
-      max: 3,
-    },
-    {
-      label: 'ack during a replay: p99 vs Kafka',
-      value: acks && ackRatio(result, acks, 'p99'),
-      max: 3,
-    },
-    { label: 'sorting: µs per record and node', value: sortingUs, max: 2 },
+    ...partitionCountsOf(result).flatMap(partitions =>
+      goalsAt(result, partitions).map(goal => ({
+        ...goal,
+        label: `${count(partitions)} partitions, ${goal.label}`,
+      })),
+    ),
+    { label: 'sorting: µs per record', value: sortingUs, max: 2 },
   ]
   return goalsText(goals.filter(({ value }) => Number.isFinite(value)))
+}
+
+function goalsAt(result: OldRecordsResult, partitions: number): readonly Goal[] {
+  const rowOf = (condition: ConditionName, client: ClientName) =>
+    findRow(result, { condition, partitions, client, side: 'logloom' })
+  const ratio = (condition: ConditionName, client: ClientName, figure: Figure) => {
+    const row = rowOf(condition, client)
+    return row && ratioTo('kafka', result, row, figure)
+  }
+  const coldRate = (condition: ConditionName) => ratio(condition, 'java', 'recordsPerSecond')
+  const cold = (figure: Figure): number => figureOf(rowOf('cold-partition', 'java'), figure)
+  return [
+    ...pairings.map(pairing => ({
+      label: pairing.label,
+      value: pairingRatio(result, pairing, partitions),
+      ...pairing.goal,
+    })),
+    { label: 'Java: CPU vs Kafka', value: ratio('warm', 'java', 'cpuUs'), max: 3 },
+    { label: 'Java group: CPU vs Kafka', value: ratio('warm', 'java-group', 'cpuUs'), max: 4 },
+    { label: 'cold partition: rate vs Kafka', value: coldRate('cold-partition'), min: 0.6 },
+    { label: 'cold topic: rate vs Kafka', value: coldRate('cold-topic'), min: 0.6 },
+    { label: 'cold partition: device bytes per byte', value: cold('deviceBytes'), max: 1.5 },
+    { label: 'cold partition: requests per 1,000 records', value: cold('deviceRequests'), max: 3 },
+    { label: 'acks: p50 vs Kafka', value: ratio('acks', 'java-group', 'p50'), max: 3 },
+    { label: 'acks: p99 vs Kafka', value: ratio('acks', 'java-group', 'p99'), max: 3 },
+  ]
 }

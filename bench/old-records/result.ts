@@ -1,48 +1,43 @@
-// The parameters and results of the scenarios old-records*.
+// The parameters and results of the scenario old-records.
 
-export const sideLabels = {
-  logloom: 'Logloom',
-  unsorted: 'Logloom, unsorted',
-  baseline: 'baseline',
-  kafka: 'Kafka',
-} as const
+export const sideLabels = { logloom: 'Logloom', baseline: 'baseline', kafka: 'Kafka' } as const
 export type SideName = keyof typeof sideLabels
 
-export const clientLabels = { java: 'Java', sdk: 'SDK' } as const
+export const clientLabels = {
+  java: 'Java',
+  'java-group': 'Java group',
+  sdk: 'SDK',
+  'sdk-group': 'SDK group',
+  platformatic: 'platformatic',
+  subscribe: '`subscribe`',
+  browser: 'SDK',
+  sse: 'SSE',
+  pages: 'pages',
+  sql: 'SQL',
+} as const
 export type ClientName = keyof typeof clientLabels
 
 export const groupMembers = 8
-/** In the order in which they run. */
-export const reads = {
-  all: { label: 'all partitions', isCold: false },
-  group: { label: `a group of ${groupMembers}`, isCold: false },
-  partition: { label: 'one cold partition', isCold: true },
-  topic: { label: 'a small cold topic', isCold: true },
-} as const
-export type ReadName = keyof typeof reads
-
-export const valueBytes = 200
-/** The large topic's records in each produce request. The small topic gets one. */
-export const stepRecords = 100
 /** Records per second of the producer whose acks are timed. */
 export const liveRate = 200
 
 export interface OldRecordsParams {
-  readonly nodes: number
-  readonly partitions: number
-  readonly records: number
-  /** The keys of `reads`, and `acks`. */
-  readonly cases: readonly string[]
+  /** See `selectCases`. */
+  readonly conditions: readonly string[]
   readonly clients: readonly ClientName[]
-  /** `unsorted` is this build with `--sort-files=false`. */
   readonly sides: readonly SideName[]
   /** A revision or a built checkout, as one more side. */
   readonly baseline: string
-  /** A directory that keeps the logs of standalone Logloom brokers for the next run; empty for none. */
+  /** A keyed topic is written for each count. Some conditions use only the first. */
+  readonly partitions: readonly number[]
+  /** Of each keyed topic. Some conditions scale it. */
+  readonly records: number
+  /** A directory that keeps Logloom's logs for the next run; empty for none. */
   readonly data: string
   readonly rounds: number
-  readonly warmUps: number
-  /** In each round of `acks`, the replay is repeated for at least this long. */
+  /** A row gets no more rounds once its reads have taken this long. */
+  readonly rowSeconds: number
+  /** The producer is warmed up for this long, and its acks at rest are timed for as long. */
   readonly ackSeconds: number
 }
 
@@ -50,29 +45,30 @@ export interface ReadRound {
   readonly recordsPerSecond: number
   /** Per record, of all nodes. */
   readonly cpuUs: number
+  /** Per record. Null for a browser. */
+  readonly clientUs: number | null
   /** Per byte of the batches that were read. */
   readonly deviceBytes: number
   /** Per 1,000 records. Null if the directory is not on a block device. */
   readonly deviceRequests: number | null
-  /** How long the Java consumers took to close afterwards. */
+  /** How long the clients took to close afterwards. */
   readonly closeMs: number
 }
 
-export interface ReadRow {
-  readonly read: ReadName
-  readonly client: ClientName
-  readonly side: SideName
-  readonly rounds: readonly ReadRound[]
-}
-
 /** The latencies of all rounds, in ms. */
-export interface AckRow {
-  /** The client of the group that replays; absent at rest. */
-  readonly client?: ClientName
-  readonly side: SideName
+export interface Acks {
   readonly sends: number
   readonly p50: number
   readonly p99: number
+}
+
+export interface ReadRow {
+  readonly condition: string
+  readonly partitions: number
+  readonly client: ClientName
+  readonly side: SideName
+  readonly rounds: readonly ReadRound[]
+  readonly acks?: Acks
 }
 
 /** Of all nodes. */
@@ -85,8 +81,11 @@ export interface Sorting {
 }
 
 export interface Fill {
+  readonly log: string
+  /** The side that wrote it. */
   readonly side: SideName
-  readonly seconds: number
+  readonly nodes: number
+  readonly records: number
   /** The brokers' CPU time per record. */
   readonly cpuUs: number
   /** The size of the data directories. */
@@ -96,8 +95,9 @@ export interface Fill {
 }
 
 export interface OldRecordsResult {
-  readonly kafkaVersion: string
+  /** Absent if Kafka did not run. */
+  readonly kafkaVersion?: string
   readonly fills: readonly Fill[]
-  readonly reads: readonly ReadRow[]
-  readonly acks: readonly AckRow[]
+  readonly rows: readonly ReadRow[]
+  readonly acksAtRest: readonly (Acks & { readonly side: SideName })[]
 }

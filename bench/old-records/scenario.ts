@@ -1,166 +1,157 @@
-// What it costs to read old records, on Logloom and on Kafka, and how a replay delays a producer. Each variant is a
-// scenario with its own result.
+// What it costs to read old records, on Logloom and on Kafka, and how a replay delays a producer. conditions.ts lists
+// what can be measured, of which the published run selects a part.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../../test/harness/kafka.ts'
 import { NotRunError } from '../../test/harness/not-run-error.ts'
 import { checkNames } from '../arguments.ts'
 import { resolveBaseline } from '../compare/baseline.ts'
-import { alternate, type BenchContext, flushPageCache } from '../context.ts'
-import { requireDiskSpace } from '../disk-space.ts'
+import { type BenchContext, withContext } from '../context.ts'
 import { blocks } from '../report/text.ts'
-import { type Scenario, scenario } from '../scenario.ts'
-import { quantileOf } from '../stats.ts'
-import { startJavaClient } from '../workloads/java-client.ts'
+import { scenario } from '../scenario.ts'
+import { sum } from '../stats.ts'
+import { type JavaClient, startJavaClient } from '../workloads/java-client.ts'
+import { runsOn, startClient } from './clients.ts'
+import { type Case, conditionNames, type Deployment, selectCases } from './conditions.ts'
 import { goalsTable } from './goals.ts'
-import { measureRead, type Read, replay } from './reads.ts'
+import { measureCase, type Reader } from './reads.ts'
 import {
-  type AckRow,
   type ClientName,
-  type Fill,
+  clientLabels,
   liveRate,
   type OldRecordsParams,
   type OldRecordsResult,
-  type ReadName,
   type ReadRow,
-  reads,
 } from './result.ts'
 import { oldRecordsSection } from './section.ts'
-import { fill, type Setup, type Side, startSide, topics, waitUntilSorted } from './sides.ts'
-import { startSteadyProducer } from './steady-producer.ts'
+import { type Setup, type Side, startSides } from './sides.ts'
+import { acksOf, type SteadyProducer, startSteadyProducer } from './steady-producer.ts'
 
 const short: OldRecordsParams = {
-  nodes: 1,
-  partitions: 100,
-  records: 2_000_000,
-  cases: [...Object.keys(reads), 'acks'],
-  clients: ['java', 'sdk'],
+  conditions: ['warm', 'acks', 'cold-partition', 'cold-topic'],
+  clients: Object.keys(clientLabels) as ClientName[],
   sides: ['logloom', 'kafka'],
   baseline: '',
+  partitions: [100, 1000],
+  records: 1_000_000,
   data: '',
   rounds: 5,
-  warmUps: 2,
-  ackSeconds: 1.5,
+  rowSeconds: 10,
+  ackSeconds: 2,
 }
-const tiny = { partitions: 10, records: 2000, rounds: 1, warmUps: 0, ackSeconds: 0.05 }
-/** On disk, with 1,000 partitions and a log file that is being sorted. */
-const recordBytesMax = 400
 
-export const oldRecords: readonly Scenario[] = [
-  variant('old-records', 'One node', '1 node', {}),
-  variant('old-records-1000', 'A thousand partitions', '1,000', { partitions: 1000 }),
-]
-
-function variant(
-  name: string,
-  title: string,
-  label: string,
-  changes: Partial<OldRecordsParams>,
-): Scenario {
-  const params = { ...short, ...changes }
-  return scenario<OldRecordsParams, OldRecordsResult>({
-    name,
-    group: 'old-records',
-    title,
-    isOptIn: true,
-    params: { tiny: { ...params, ...tiny }, short: params, full: { ...params, rounds: 15 } },
-    seconds: p => {
-      const perMillion = 25 * p.nodes + (p.rounds + p.warmUps) * p.clients.length * 4
-      const perSide = (perMillion * p.records * (p.partitions > 100 ? 2 : 1)) / 1e6
-      return (p.sides.length + Number(p.baseline !== '')) * (perSide + 20 * p.nodes)
+export const oldRecords = scenario<OldRecordsParams, OldRecordsResult>({
+  name: 'old-records',
+  group: 'old-records',
+  title: 'Replays',
+  isOptIn: true,
+  params: {
+    tiny: {
+      ...short,
+      // The others need more tools, or three Kafka nodes.
+      conditions: conditionNames.filter(
+        name => !['browser', 's3', 'three-nodes', 'tenfold'].includes(name),
+      ),
+      partitions: [10],
+      records: 2000,
+      rounds: 1,
+      ackSeconds: 0.05,
     },
-    run,
-    section: (result, p) => oldRecordsSection(result, p, label),
-    printout: (result, p) =>
-      blocks(oldRecordsSection(result, p, label).body, goalsTable(result, p)),
+    short,
+    full: { ...short, rounds: 15, rowSeconds: 120 },
+  },
+  seconds: estimateSeconds,
+  run,
+  section: oldRecordsSection,
+  printout: (result, p) => blocks(oldRecordsSection(result, p).body, goalsTable(result)),
+})
+
+const byDeployment = (p: OldRecordsParams) => Map.groupBy(selectCases(p), one => one.deployment)
+
+function estimateSeconds(p: OldRecordsParams): number {
+  const builds = p.baseline === '' ? 1 : 2
+  const writes = [...byDeployment(p).keys()].map(({ topics, nodes = 1 }) => {
+    const millions = sum(topics(p).map(({ records }) => records)) / 1e6
+    return nodes * (20 + 20 * millions)
   })
+  const reads = selectCases(p).map(({ clients, part, topic }) => {
+    const read = 0.3 + (part === undefined ? (2 * topic.records) / 1e6 : 0)
+    return (builds + 0.5) * clients.length * (read + Math.min(p.rounds * read, p.rowSeconds))
+  })
+  return sum([...writes, ...reads])
 }
 
-async function run(params: OldRecordsParams, context: BenchContext): Promise<OldRecordsResult> {
-  checkNames('cases', params.cases, short.cases)
+async function run(params: OldRecordsParams, outer: BenchContext): Promise<OldRecordsResult> {
   checkNames('clients', params.clients, short.clients)
-  checkNames('sides', params.sides, [...short.sides, 'unsorted'])
+  checkNames('sides', params.sides, short.sides)
   if (process.platform !== 'linux') throw new NotRunError("needs Linux, to count a device's reads")
   const home = requireKafkaHome()
-  const checkout = resolveBaseline(params.baseline, context)
-  const names = checkout === undefined ? params.sides : [...params.sides, 'baseline' as const]
-  requireDiskSpace(names.length * params.nodes * params.records * recordBytesMax)
-  const jars = jarsOf(home)
-  const setup = { params, context, jars, client: startJavaClient(context, jars, '1G') }
-  const sides: Side[] = []
-  const fills: Fill[] = []
-  for (const name of names) {
-    const side = await startSide(name, setup, name === 'baseline' ? checkout : undefined)
-    sides.push(side)
-    if (side.isFilled) await waitUntilSorted(side)
-    else fills.push(await fill(side, params))
-    flushPageCache()
+  let client: JavaClient | undefined
+  const shared = {
+    params,
+    data: params.data === '' ? outer.directory('logs') : params.data,
+    baseline: resolveBaseline(params.baseline, outer),
+    java: () => (client ??= startJavaClient(outer, jarsOf(home), '1G')),
   }
-  // The cold reads come last, because they evict the logs from the page cache.
-  const warm = await measureReads(sides, setup, false)
-  const acks = params.cases.includes('acks') ? await measureAcks(sides, setup) : []
-  const cold = await measureReads(sides, setup, true)
-  return { kafkaVersion: kafkaVersionOf(home), fills, reads: [...warm, ...cold], acks }
-}
-
-const sidesFor = (sides: readonly Side[], client: ClientName | undefined): readonly Side[] =>
-  sides.filter(({ sdk }) => client !== 'sdk' || sdk !== undefined)
-
-async function measureReads(
-  all: readonly Side[],
-  { context, params }: Setup,
-  isCold: boolean,
-): Promise<readonly ReadRow[]> {
-  const chosen = (Object.keys(reads) as ReadName[])
-    .filter(read => params.cases.includes(read) && reads[read].isCold === isCold)
-    .flatMap(read => params.clients.map((client): Read => ({ read, client })))
-  const rows: ReadRow[] = []
-  for (const read of chosen) {
-    context.tick(`${reads[read.read].label}, ${read.client}`)
-    const sides = sidesFor(all, read.client)
-    const bySide = await alternate(context, params.warmUps + params.rounds, sides, side =>
-      measureRead(side, read, params),
+  const results: OldRecordsResult[] = []
+  for (const [deployment, cases] of byDeployment(params))
+    results.push(
+      await withContext(outer.directory('deployment'), outer.tick, context =>
+        measureDeployment(deployment, cases, { ...shared, context }),
+      ),
     )
-    for (const [i, { name }] of sides.entries())
-      rows.push({ ...read, side: name, rounds: bySide[i]?.slice(params.warmUps) ?? [] })
+  const rows = results.flatMap(result => result.rows)
+  // Deployments can share a log.
+  const fills = new Map(results.flatMap(each => each.fills).map(f => [`${f.log} ${f.side}`, f]))
+  return {
+    ...(rows.some(({ side }) => side === 'kafka') && { kafkaVersion: kafkaVersionOf(home) }),
+    fills: [...fills.values()],
+    rows,
+    acksAtRest: results.flatMap(result => result.acksAtRest),
   }
-  return rows
 }
 
-/** The producer has its own process, so that the consumers' garbage collections do not delay it. */
-async function measureAcks(all: readonly Side[], setup: Setup): Promise<readonly AckRow[]> {
-  const { context, jars, params } = setup
-  const steady = startSteadyProducer(jars, context)
-  const timeAcks = async (side: Side, rate: number, work: () => Promise<unknown>) => {
-    await steady.start(side.bootstrap, topics.live, rate)
-    await work()
-    return steady.stop(side.bootstrap)
-  }
-  const rest = (): Promise<void> => sleep(1000 * params.ackSeconds)
-  const timeRound = async (side: Side, client: ClientName | undefined): Promise<number[]> => {
-    if (client === undefined) return timeAcks(side, liveRate, () => sleep(500 * params.ackSeconds))
-    const latencies: number[] = []
-    while (latencies.length < liveRate * params.ackSeconds) {
-      const work = () => replay(side, { read: 'group', client }, params)
-      latencies.push(...(await timeAcks(side, liveRate, work)))
-      await side.java('close', {})
+async function measureDeployment(
+  deployment: Deployment,
+  cases: readonly Case[],
+  setup: Setup,
+): Promise<OldRecordsResult> {
+  const { context, params } = setup
+  const sides = await startSides(deployment, setup)
+  for (const { name, pids } of sides) context.tick(`${name} runs as process ${pids.join(', ')}`)
+  const readers: Reader[] = []
+  for (const name of params.clients.filter(each => cases.some(one => one.clients.includes(each))))
+    for (const side of sides.filter(each => runsOn(name, each.name)))
+      readers.push({ name, side, client: await startClient(name, side, setup) })
+  const rows: ReadRow[] = []
+  let producer: SteadyProducer | undefined
+  let acksAtRest: OldRecordsResult['acksAtRest'] = []
+  for (const one of cases) {
+    if (one.hasAcks && producer === undefined) {
+      // It has its own process, so that the consumers' garbage collections do not delay it.
+      producer = startSteadyProducer(jarsOf(requireKafkaHome()), context)
+      acksAtRest = await timeAcksAtRest(producer, sides, params)
     }
-    return latencies
+    const own = readers.filter(({ name }) => one.clients.includes(name))
+    rows.push(...(await measureCase(one, own, setup, one.hasAcks ? producer : undefined)))
   }
-  for (const side of all) {
-    await timeRound(side, params.clients[0])
-    for (let i = 0; i < params.warmUps; i++) await timeAcks(side, 10 * liveRate, rest)
+  return { fills: sides.flatMap(side => side.fill ?? []), rows, acksAtRest }
+}
+
+/** It first warms up the producer and the brokers, at ten times the rate. */
+async function timeAcksAtRest(
+  producer: SteadyProducer,
+  sides: readonly Side[],
+  { ackSeconds }: OldRecordsParams,
+): Promise<OldRecordsResult['acksAtRest']> {
+  const send = async ({ bootstrap }: Side, rate: number): Promise<readonly number[]> => {
+    await producer.start(bootstrap, rate)
+    await sleep(1000 * ackSeconds)
+    return producer.stop(bootstrap)
   }
-  const rows: AckRow[] = []
-  for (const client of [undefined, ...params.clients]) {
-    context.tick(client === undefined ? 'acks at rest' : `acks during a replay, ${client}`)
-    const sides = sidesFor(all, client)
-    const bySide = await alternate(context, params.rounds, sides, side => timeRound(side, client))
-    for (const [i, { name }] of sides.entries()) {
-      const latencies = bySide[i]?.flat() ?? []
-      const [p50, p99] = [quantileOf(latencies, 0.5), quantileOf(latencies, 0.99)]
-      rows.push({ ...(client && { client }), side: name, sends: latencies.length, p50, p99 })
-    }
-  }
-  return rows
+  for (const side of sides) await send(side, 10 * liveRate)
+  return Array.fromAsync(sides, async side => ({
+    side: side.name,
+    ...acksOf(await send(side, liveRate)),
+  }))
 }

@@ -1,165 +1,155 @@
-// Starts the brokers of the scenarios old-records*, and gives them the same topics and records.
+// Starts the sides of a deployment, each with the same records.
+//
+// On local disks, one build writes Logloom's log, and the other gets a copy. The writer is the baseline if there is
+// one, because an older build may be unable to open a newer one's data. Both read after a restart, so that a kept log
+// is measured like a new one.
 
-import { existsSync, mkdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { startKafkaCluster } from '../../test/harness/kafka.ts'
-import { trackUsage, type Usage } from '../../test/harness/process-usage.ts'
-import { startBroker, startCluster } from '../brokers.ts'
-import type { BenchContext } from '../context.ts'
-import { diskBytesOf } from '../disk-space.ts'
-import { type LoadGenerator, startGenerator } from '../load/generator.ts'
-import { scrapeMetrics } from '../metrics.ts'
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
+import { jarsOf, requireKafkaHome } from '../../test/harness/kafka.ts'
+import { startMinio } from '../backends/minio.ts'
+import { makeCertificate } from '../certificate.ts'
+import { type BenchContext, flushPageCache } from '../context.ts'
+import { requireDiskSpace } from '../disk-space.ts'
 import { sum } from '../stats.ts'
-import type { JavaCall, JavaClient } from '../workloads/java-client.ts'
-import {
-  type Fill,
-  type OldRecordsParams,
-  type SideName,
-  type Sorting,
-  stepRecords,
-  valueBytes,
-} from './result.ts'
-
-export const topics = { large: 'large', small: 'small', live: 'live' } as const
-/** Exceeds the default tail cache and a log file, so that the records before it are in full files only. */
-const filler = { topic: topics.live, records: 800, bytes: 100_000 } as const
-const fillProducers = 3
-/** The gauge changes once a second, and a scrape takes CPU time. */
-const backlogPollMs = 1100
-
-interface Brokers {
-  readonly bootstrap: string
-  readonly pids: readonly number[]
-  /** Empty for Kafka. */
-  readonly urls: readonly string[]
-}
+import type { JavaClient } from '../workloads/java-client.ts'
+import { type Brokers, startKafkaNodes, startLogloomNodes } from './brokers.ts'
+import type { Deployment } from './conditions.ts'
+import { type Contents, fill } from './fill.ts'
+import type { Fill, OldRecordsParams, SideName } from './result.ts'
+import type { Written } from './write-topic.ts'
 
 export interface Side extends Brokers {
   readonly name: SideName
-  /** Contains the data of all nodes. */
-  readonly directory: string
-  /** Whether an earlier run has written the records. */
-  readonly isFilled: boolean
-  readonly java: JavaCall
-  /** Absent for Kafka. */
-  readonly sdk: LoadGenerator | undefined
+  readonly written: Written
+  /** Absent if the log is a copy. */
+  readonly fill?: Fill | undefined
+  /** The baseline's built checkout. */
+  readonly checkout?: string | undefined
+  /** The certificate of brokers with TLS. */
+  readonly caFile?: string | undefined
 }
 
 export interface Setup {
   readonly params: OldRecordsParams
+  /** Ends with the deployment. */
   readonly context: BenchContext
-  readonly jars: string
-  readonly client: JavaClient
+  /** Contains Logloom's logs, and outlives the deployment. */
+  readonly data: string
+  /** The baseline's built checkout. */
+  readonly baseline: string | undefined
+  /** Starts the client on first use. */
+  readonly java: () => JavaClient
 }
 
-/** `checkout` is that of the baseline. */
-export async function startSide(name: SideName, setup: Setup, checkout?: string): Promise<Side> {
-  const { client, context, params } = setup
-  const isKept = params.data !== '' && name !== 'kafka' && params.nodes === 1
-  const directory = isKept
-    ? resolve(params.data, `${name}-${params.partitions}-${params.records}`)
-    : context.directory(name)
-  const isFilled = isKept && existsSync(directory)
-  const folders = Array.from({ length: params.nodes }, (_, i) => join(directory, `n${i + 1}`))
-  for (const folder of folders) mkdirSync(folder, { recursive: true })
-  const brokers = await (name === 'kafka'
-    ? startKafkaNodes(folders, setup)
-    : startLogloomNodes(
-        folders,
-        name === 'unsorted' ? ['--sort-files=false'] : [],
-        context,
-        checkout,
-      ))
-  const [url] = brokers.urls
-  const sdk =
-    url === undefined ? undefined : await startGenerator([{ driver: 'sdk', url, checkout }])
-  context.defer(() => sdk?.stop())
-  context.tick(`${name} runs as process ${brokers.pids.join(', ')}`)
-  return { ...brokers, name, directory, isFilled, java: client.callsTo(brokers.bootstrap), sdk }
+interface Build {
+  readonly name: SideName
+  readonly checkout: string | undefined
 }
 
-async function startKafkaNodes(
-  folders: readonly string[],
-  { context, jars }: Setup,
-): Promise<Brokers> {
-  const servers = await startKafkaCluster(jars, folders)
-  for (const server of servers) context.defer(() => server.stop())
-  const bootstrap = servers.map(server => server.bootstrap).join()
-  return { bootstrap, pids: servers.map(({ pid }) => pid), urls: [] }
+/** On disk, with 1,000 partitions and a log file that is being sorted. */
+const recordBytesMax = 400
+
+export async function startSides(deployment: Deployment, setup: Setup): Promise<readonly Side[]> {
+  const { params, baseline } = setup
+  const builds: readonly Build[] = [
+    ...(params.sides.includes('logloom')
+      ? [{ name: 'logloom', checkout: undefined } as const]
+      : []),
+    ...(baseline === undefined ? [] : [{ name: 'baseline', checkout: baseline } as const]),
+  ]
+  const hasKafka = deployment.hasKafka === true && params.sides.includes('kafka')
+  const records = sum(deployment.topics(params).map(topic => topic.records))
+  const copies = (builds.length + Number(hasKafka)) * (deployment.nodes ?? 1)
+  requireDiskSpace(copies * records * recordBytesMax)
+  const sides = await Promise.all([
+    (deployment.isOnS3 ? startOnS3 : startOnDisks)(deployment, builds, setup),
+    hasKafka ? startKafkaSide(deployment, setup) : [],
+  ])
+  flushPageCache()
+  return sides.flat()
 }
 
-async function startLogloomNodes(
-  folders: readonly string[],
-  args: readonly string[],
-  context: BenchContext,
-  checkout: string | undefined,
-): Promise<Brokers> {
-  const nodes = folders.map(data => ({ data, args }))
-  const { urls, pids } =
-    nodes.length > 1
-      ? await startCluster(context, 'native', nodes, checkout)
-      : await startBroker(context, { ...nodes[0], checkout, gauges: false }).then(server => ({
-          urls: [server.url],
-          pids: [server.process.pid],
-        }))
-  return { bootstrap: urls.map(url => new URL(url).host).join(), pids, urls }
+async function startKafkaSide(
+  { log, nodes = 1, topics }: Deployment,
+  { context, java, params }: Setup,
+): Promise<Side> {
+  const where = { directory: context.directory('kafka'), nodes }
+  const brokers = await startKafkaNodes(context, where, jarsOf(requireKafkaHome()), java())
+  const { written, cost } = await fill(brokers, topics(params))
+  return { ...brokers, name: 'kafka', written, fill: { log, side: 'kafka', nodes, ...cost } }
 }
 
-/** @returns a function that gives a figure of the usage of all nodes since this call */
-export function trackNodes({ pids }: Side): () => (figure: keyof Usage) => number {
-  const trackers = pids.map(trackUsage)
-  return () => {
-    const usages = trackers.map(usage => usage())
-    return figure => sum(usages.map(usage => usage[figure]))
-  }
+async function startOnDisks(
+  deployment: Deployment,
+  builds: readonly Build[],
+  setup: Setup,
+): Promise<readonly Side[]> {
+  const { context, params } = setup
+  const { log, nodes = 1, args = [], hasTls } = deployment
+  const writer = builds.at(-1)
+  if (writer === undefined) return []
+  const writerName = writer.name === 'baseline' ? basename(params.baseline) : writer.name
+  const name = [log, ...params.partitions, params.records, 'by', writerName].join('-')
+  const root = resolve(setup.data, name)
+  const { written, cost } = await writeOnce(root, deployment, writer, setup)
+  for (const build of builds) copyOnce(join(root, writer.name), join(root, build.name))
+  const tls = hasTls ? makeCertificate(context) : undefined
+  const tlsArgs = tls ? ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key] : []
+  return Promise.all(
+    builds.map(async build => {
+      const where = { directory: join(root, build.name), nodes }
+      const options = { args: [...args, ...tlsArgs], checkout: build.checkout }
+      const brokers = await startLogloomNodes(context, where, options)
+      const own = build === writer ? { log, side: build.name, nodes, ...cost } : undefined
+      return { ...brokers, ...build, written, fill: own, caFile: tls?.cert }
+    }),
+  )
 }
 
-/** Writes the records, and waits until they are sorted. */
-export async function fill(side: Side, { partitions, records }: OldRecordsParams): Promise<Fill> {
-  const { java, name } = side
-  for (const topic of Object.values(topics))
-    await java('create', {
-      topic,
-      partitions: topic === topics.large ? partitions : 1,
-      flush: false,
-    })
-  const [usage, startedAt] = [trackNodes(side), performance.now()]
-  await java('fill', {
-    topic: topics.large,
-    otherTopic: topics.small,
-    records,
-    bytes: valueBytes,
-    step: stepRecords,
-    producers: fillProducers,
-  })
-  const seconds = (performance.now() - startedAt) / 1000
-  const cpuUs = (usage()('cpuMs') * 1000) / records
-  await java('write', filler)
-  await java('close', {})
-  const sorting = await waitUntilSorted(side)
-  const diskBytes = diskBytesOf(side.directory)
-  return { side: name, seconds, cpuUs, diskBytes, ...(sorting.writtenBytes > 0 && { sorting }) }
+/** Writes the log, unless an earlier deployment or run has completed it. */
+async function writeOnce(
+  root: string,
+  { log, nodes = 1, args = [], topics }: Deployment,
+  { name, checkout }: Build,
+  { context, params }: Setup,
+): Promise<Contents> {
+  const file = join(root, 'contents.json')
+  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')) as Contents
+  context.tick(`writing the log ${log}`)
+  rmSync(root, { recursive: true, force: true })
+  const where = { directory: join(root, name), nodes }
+  const brokers = await startLogloomNodes(context, where, { args, checkout })
+  const contents = await fill(brokers, topics(params))
+  await brokers.stop()
+  writeFileSync(file, JSON.stringify(contents))
+  return contents
 }
 
-/** A broker that does not sort has none of these metrics, so they count as 0. */
-export async function waitUntilSorted(side: Side): Promise<Sorting> {
-  const scrape = async (): Promise<{ backlogBytes: number; writtenBytes: number }> => {
-    const nodes = await Promise.all(side.urls.map(scrapeMetrics))
-    const total = (name: string): number => sum(nodes.map(metric => metric(name)))
-    return {
-      backlogBytes: total('logloom_sort_backlog_bytes'),
-      writtenBytes: total('logloom_sort_written_bytes_total'),
-    }
-  }
-  const before = await scrape()
-  const [usage, startedAt] = [trackNodes(side), performance.now()]
-  for (;;) {
-    await sleep(backlogPollMs)
-    const { backlogBytes, writtenBytes } = await scrape()
-    if (backlogBytes > 0) continue
-    const share = (writtenBytes - before.writtenBytes) / writtenBytes
-    const catchUpSeconds = (performance.now() - startedAt) / 1000
-    return { cpuSeconds: usage()('cpuMs') / 1000 / share, writtenBytes, catchUpSeconds }
-  }
+function copyOnce(from: string, to: string): void {
+  if (existsSync(to)) return
+  const partial = `${to}.partial`
+  rmSync(partial, { recursive: true, force: true })
+  execFileSync('cp', ['-a', from, partial])
+  renameSync(partial, to)
+}
+
+/** A log names its endpoint and its prefix, so it is neither copied nor kept. */
+async function startOnS3(
+  { log, topics }: Deployment,
+  builds: readonly Build[],
+  { context, params }: Setup,
+): Promise<readonly Side[]> {
+  const { bucket, port, env } = await startMinio(context)
+  return Promise.all(
+    builds.map(async build => {
+      const { name, checkout } = build
+      const args = ['--storage', `s3://${bucket}/${name}?endpoint=http://127.0.0.1:${port}`]
+      const where = { directory: context.directory(name), nodes: 1 }
+      const brokers = await startLogloomNodes(context, where, { args, env, checkout })
+      const { written, cost } = await fill(brokers, topics(params))
+      return { ...brokers, ...build, written, fill: { log, side: name, nodes: 1, ...cost } }
+    }),
+  )
 }

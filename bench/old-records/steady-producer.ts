@@ -4,10 +4,13 @@ import { join } from 'node:path'
 import { javaOptions, quickStartOptions } from '../../test/harness/kafka.ts'
 import { startProgram, thisCheckout } from '../../test/harness/processes.ts'
 import type { BenchContext } from '../context.ts'
+import { quantileOf } from '../stats.ts'
+import { liveTopic } from './fill.ts'
+import { type Acks, liveRate } from './result.ts'
 
 export interface SteadyProducer {
-  /** Sends `rate` records per second until `stop`. */
-  start(bootstrap: string, topic: string, rate: number): Promise<unknown>
+  /** Sends `rate` records per second, by default `liveRate`, until `stop`. */
+  start(bootstrap: string, rate?: number): Promise<unknown>
   /** @returns the milliseconds from each record's due time to its ack */
   stop(bootstrap: string): Promise<number[]>
 }
@@ -23,7 +26,16 @@ export function startSteadyProducer(jars: string, context: BenchContext): Steady
     return JSON.parse(await java.line()) as T
   }
   return {
-    start: (bootstrap, topic, rate) => call({ do: 'start', bootstrap, topic, rate }),
+    start: (bootstrap, rate = liveRate) =>
+      call({ do: 'start', bootstrap, topic: liveTopic.name, rate }),
     stop: bootstrap => call({ do: 'stop', bootstrap }),
+  }
+}
+
+export function acksOf(latencies: readonly number[]): Acks {
+  return {
+    sends: latencies.length,
+    p50: quantileOf(latencies, 0.5),
+    p99: quantileOf(latencies, 0.99),
   }
 }

@@ -20,12 +20,11 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
-import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -38,6 +37,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 public class WorkloadClient {
   private static final Duration POLL_TIMEOUT = Duration.ofSeconds(1);
+  private static final Duration STALL_TIMEOUT = Duration.ofSeconds(30);
   private static final Duration SETUP_TIMEOUT = Duration.ofMinutes(3);
   /** Ack latency is measured for one record in this many. Odd, so that all positions of a step are sampled. */
   private static final int SAMPLE_INTERVAL = 7;
@@ -99,9 +99,8 @@ public class WorkloadClient {
       case "interleave" -> interleave(topic, records);
       case "roundTrips" -> roundTrips(topic, records);
       case "read" -> read(topic, records);
-      case "fill" -> fill(topic, records);
       case "replay" -> {
-        return Map.of("records", replay(topic));
+        return replay(topic, records);
       }
       case "close" -> close();
       case "traffic" -> {
@@ -181,26 +180,12 @@ public class WorkloadClient {
     for (int pass = 0; pass < integer("passes"); pass++) consume(openConsumer(topic), records);
   }
 
-  /** Each producer writes steps of keyed records, with one record of another topic in each step. */
-  private void fill(String topic, int records) throws Exception {
-    int step = integer("step");
-    int bytes = integer("bytes");
-    var left = new AtomicInteger(records);
-    var writers = IntStream.range(0, integer("producers")).mapToObj(this::producer).toList();
-    forEachInParallel(writers, producer -> {
-      while (left.getAndAdd(-step) > 0) {
-        for (int i = 0; i < step; i++) producer.send(record(topic, true, bytes), EXIT_ON_ERROR);
-        producer.send(record(command.get("otherTopic").asText(), true, bytes), EXIT_ON_ERROR);
-        producer.flush();
-      }
-    });
-  }
-
-  /** Each member is a new consumer that reads its partitions from their start to their end, and stays open. */
-  private long replay(String topic) throws Exception {
+  /** Each member is a new consumer that reads its partitions from their start, and stays open. */
+  private Map<String, Number> replay(String topic, int recordsMax) throws Exception {
     var members = new ArrayList<JsonNode>();
     command.get("members").forEach(members::add);
-    var total = new AtomicLong();
+    var total = new AtomicInteger();
+    var checksum = new AtomicInteger();
     forEachInParallel(members, member -> {
       var partitions = new ArrayList<TopicPartition>();
       member.forEach(partition -> partitions.add(new TopicPartition(topic, partition.asInt())));
@@ -209,12 +194,28 @@ public class WorkloadClient {
         consumers.add(consumer);
       }
       consumer.assign(partitions);
-      long records = consumer.endOffsets(partitions).values().stream().mapToLong(end -> end).sum();
+      long left = consumer.endOffsets(partitions).values().stream().mapToLong(end -> end).sum();
       for (var partition : partitions) consumer.seek(partition, 0);
-      consume(consumer, Math.toIntExact(records));
-      total.addAndGet(records);
+      while (left > 0 && total.get() < recordsMax) {
+        var records = consumer.poll(STALL_TIMEOUT);
+        if (records.isEmpty()) throw new IllegalStateException("the replay has stalled after " + total + " records");
+        int sum = 0;
+        for (var record : records) sum += checksumOf(record);
+        checksum.addAndGet(sum);
+        total.addAndGet(records.count());
+        left -= records.count();
+      }
     });
-    return total.get();
+    return Map.of("records", total.get(), "checksum", checksum.get());
+  }
+
+  /** As in bench/load/tally.ts. */
+  private static int checksumOf(ConsumerRecord<byte[], byte[]> record) {
+    byte[] key = record.key();
+    byte[] value = record.value();
+    int samples = (value[0] & 255) + ((value[value.length >> 1] & 255) << 8) + ((value[value.length - 1] & 255) << 16);
+    int content = (int) record.timestamp() + (key[key.length - 1] & 255) + value.length + samples;
+    return content * (2 * ((int) record.offset() * 1021 + record.partition()) + 1);
   }
 
   private static <T> void forEachInParallel(List<T> items, Consumer<T> action) throws Exception {
@@ -362,7 +363,13 @@ public class WorkloadClient {
   }
 
   private Map<String, Object> config() {
-    return new HashMap<>(Map.of("bootstrap.servers", bootstrap));
+    var config = new HashMap<String, Object>(Map.of("bootstrap.servers", bootstrap));
+    if (command.has("caFile")) {
+      config.put("security.protocol", "SSL");
+      config.put("ssl.truststore.type", "PEM");
+      config.put("ssl.truststore.location", command.get("caFile").asText());
+    }
+    return config;
   }
 
   private int integer(String field) {

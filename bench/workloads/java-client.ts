@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { javaOptions } from '../../test/harness/kafka.ts'
 import { startProgram } from '../../test/harness/processes.ts'
 import type { BenchContext } from '../context.ts'
+import type { Totals } from '../load/tally.ts'
 
 const source = fileURLToPath(
   new URL('../../../bench/workloads/WorkloadClient.java', import.meta.url),
@@ -34,14 +35,12 @@ export interface JavaCommands {
   readonly roundTrips: Records & { readonly skipLinger: boolean }
   /** Each pass uses a new consumer. */
   readonly read: { readonly topic: string; readonly records: number; readonly passes: number }
-  /** Each producer waits for its acks after `step` keyed records and one record of `otherTopic`. */
-  readonly fill: Records & {
-    readonly step: number
-    readonly producers: number
-    readonly otherTopic: string
+  /** New consumers read at the same time, each a list of partitions from the start, up to `records` in total. */
+  readonly replay: Omit<Records, 'bytes'> & {
+    readonly members: readonly (readonly number[])[]
+    /** The CA certificate (PEM) of a broker with TLS. */
+    readonly caFile?: string | undefined
   }
-  /** New consumers read at the same time, each a list of partitions from the start to the end. */
-  readonly replay: { readonly topic: string; readonly members: readonly (readonly number[])[] }
   readonly saturate: Omit<Records, 'records'> & {
     readonly seconds: number
     readonly step?: number
@@ -84,7 +83,7 @@ export interface Saturation {
 
 interface Responses {
   readonly traffic: Traffic
-  readonly replay: { readonly records: number }
+  readonly replay: Totals
   readonly saturate: Saturation
   /** At a fixed rate, latency counts from when a record was due. */
   readonly load: Pick<Saturation, 'records' | 'recordsPerSecond' | 'p50' | 'p99'>

@@ -56,9 +56,7 @@ describe('npm run bench', () => {
     (name === 'paper-move' && 'skip' in zookeeper) ||
     (name === 'old-records' && 'skip' in kafka) ||
     (['storage', 'mirror'].includes(name) && 'skip' in minio)
-  // With `--tiny`, this is the same as `old-records`.
-  const duplicates = ['old-records-1000']
-  const standalone = scenarios.filter(({ name }) => ![...needKafka, ...duplicates].includes(name))
+  const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = standalone.toSorted(
     (a, b) => Number(a.name === a.group) - Number(b.name === b.group),

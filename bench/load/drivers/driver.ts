@@ -2,6 +2,7 @@
 // need. An error in the background, such as a failed consumer, is left unhandled, so that it ends the generator.
 
 import type { Load } from '../load.ts'
+import type { Tally } from '../tally.ts'
 
 export interface Driver {
   /**
@@ -9,14 +10,17 @@ export interface Driver {
    * @param position the index of the target, which offsets the round-robin over partitions
    * @param producer the index among the load's `producers`
    */
-  sender(load: Load, position: number, producer: number): Sender
+  readonly sender?: (load: Load, position: number, producer: number) => Sender
   /** Creates an empty topic, or the system's equivalent. */
   create?(topic: string, partitions: number): Promise<void>
   drop?(topic: string): Promise<void>
   /** Iterates over the first records of a topic, as an application would. `json` parses and checks events. */
   read?(topic: string, records: number, as: 'bytes' | 'json'): Promise<void>
-  /** Reads the bytes of a topic from its start to its end, on new connections. @returns the number of records */
-  replay?(replay: Replay): Promise<number>
+  /**
+   * Reads a topic from its start on new connections, and adds its records to `tally`.
+   * @returns a function that closes the connections
+   */
+  replay?(replay: Replay, tally: Tally): Promise<() => Promise<unknown>>
   /**
    * Reads a topic from its start in a new consumer group, and passes each parsed value to an async handler.
    * @returns a function that leaves the group
@@ -33,10 +37,18 @@ export interface Driver {
 
 export interface Replay {
   readonly topic: string
+  /** The topic's partition count. */
+  readonly partitions: number
   /** By default, all partitions. */
   readonly partition?: number
-  /** A new consumer group reads the topic, until it has received its `records`. */
-  readonly group?: { readonly members: number; readonly records: number }
+  /** The replay may stop once it has this many. */
+  readonly records: number
+  /** Instead of its plain reader, the SDK uses a new consumer group of this size, or an SQL query. */
+  readonly via?: { readonly members: number } | 'sql'
+}
+
+export function partitionsOf({ partition, partitions }: Replay): readonly number[] {
+  return partition === undefined ? Array.from({ length: partitions }, (_, i) => i) : [partition]
 }
 
 /** Creates and sends the records of one load. */

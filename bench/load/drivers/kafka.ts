@@ -71,6 +71,28 @@ export function kafkaDriver(url: string): Driver {
       await stream.close()
       await consumer.close()
     },
+    replay: async ({ topic, records }, tally) => {
+      const consumer = new Consumer({ ...base, groupId: randomUUID(), maxWaitTime: fetchWaitMs })
+      const stream = await consumer.consume({
+        topics: [topic],
+        mode: 'earliest',
+        autocommit: false,
+      })
+      const done = Promise.withResolvers<void>()
+      // A listener costs less than async iteration.
+      stream.on('error', done.reject).on('data', ({ partition, offset, timestamp, key, value }) => {
+        const record = {
+          partition,
+          offset: Number(offset),
+          timestamp: Number(timestamp),
+          key,
+          value,
+        }
+        if (tally.add(record) === records) done.resolve()
+      })
+      await done.promise
+      return async () => consumer.close(true)
+    },
     join: async (topic, handle) => {
       const consumer = new Consumer({
         ...base,

@@ -7,7 +7,9 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Client, Producer } from '../../../client/index.ts'
 import type { Load, ProducerSettings, Target } from '../load.ts'
 import { checkEvent, recordSource } from '../records.ts'
+import { checksumSql, type Tally } from '../tally.ts'
 import type { Driver, Replay, Sender } from './driver.ts'
+import { readFromStart } from './sdk-reader.ts'
 
 interface WatchedProducer {
   readonly producer: Producer
@@ -43,14 +45,13 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
       }
       throw new Error(`received ${read} of ${records} records`)
     },
-    replay: async replay => {
-      const length = replay.group?.members ?? 1
+    replay: async (replay, tally) => {
+      const { via } = replay
+      const length = typeof via === 'object' ? via.members : 1
       const clients = await Promise.all(Array.from({ length }, () => connect(url)))
-      const records = await (replay.group === undefined
-        ? readToEnd(clients[0] as Client, replay)
-        : readInGroup(clients, replay.topic, replay.group.records))
-      await Promise.all(clients.map(each => each.close()))
-      return records
+      if (typeof via === 'object') await readInGroup(clients, replay, tally)
+      else await (via === 'sql' ? query : readFromStart)(clients[0] as Client, replay, tally)
+      return () => Promise.all(clients.map(each => each.close()))
     },
     join: async (topics, handle) => {
       const groupId = randomUUID()
@@ -64,40 +65,32 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
   }
 }
 
-async function readToEnd(client: Client, { topic, partition }: Replay): Promise<number> {
-  const options = { from: 'beginning', until: 'end', as: 'bytes' } as const
-  let records = 0
-  for await (const _ of client.read(topic, {
-    ...options,
-    ...(partition !== undefined && { partition }),
-  }))
-    records++
-  return records
+async function query(client: Client, { topic }: Replay, tally: Tally): Promise<void> {
+  const text = `select count(*) as records, ${checksumSql} as checksum from "${topic}"`
+  const { rows } = await client.sql<{ records: number; checksum: number }>(text)
+  for (const totals of rows) tally.merge(totals)
 }
 
+/** The consumers run until their clients are closed. */
 async function readInGroup(
   clients: readonly Client[],
-  topics: string,
-  records: number,
-): Promise<number> {
+  { topic, records }: Replay,
+  tally: Tally,
+): Promise<void> {
   const options = {
     groupId: randomUUID(),
-    topics,
+    topics: topic,
     autoOffsetReset: 'earliest',
     as: 'bytes',
   } as const
-  const consumers = clients.map(client => client.consumer(options))
-  let received = 0
-  await Promise.race(
-    consumers.map(async consumer => {
-      for await (const batch of consumer.batches()) {
-        received += batch.records.length
-        if (received >= records) return
-      }
-    }),
-  )
-  await Promise.all(consumers.map(consumer => consumer.close()))
-  return received
+  const done = Promise.withResolvers<void>()
+  const consumers = clients.map(async client => {
+    for await (const batch of client.consumer(options).batches()) {
+      for (const record of batch.records) tally.add(record)
+      if (tally.records >= records) done.resolve()
+    }
+  })
+  await Promise.race([done.promise, ...consumers])
 }
 
 /** Prefers the bundle, which Node applications get. Older builds have none. */
