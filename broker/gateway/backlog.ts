@@ -30,18 +30,18 @@ export interface BacklogOwner extends StreamOwner {
 
 /** The streams whose next batches are in one segment, and are all sorted or all unsorted. */
 interface Queue {
-  readonly kind: (typeof kinds)[keyof typeof kinds]
+  readonly isSorted: boolean
   /** Longest-waiting first. */
   readonly streams: Set<PartitionStream>
-  /** Its plans in flight that are not overdue. */
-  plans: number
+  /** Its plan in flight, unless that is overdue. */
+  plan: Promise<void> | undefined
 }
 
-/** A plan's part of the capacity that is left, its size limit in pushes, and how many may be in flight. */
-const kinds = {
-  sorted: { share: 1 / 2, pushes: 1, plansMax: 2 },
-  unsorted: { share: 3 / 4, pushes: 2, plansMax: 1 },
-} as const
+/** A plan takes this part of the capacity that is left, and at most this many pushes. */
+const planShare = 3 / 4
+const planPushesMax = 2
+/** A sorted partition's turn, in stored bytes. A plan has at least two turns, if they are not too small. */
+const turnBytesMax = 768 << 10
 /** After this long, the other streams of a queue stop waiting for a plan. */
 const overdueMs = 200
 /** A loaded plan is dropped if the client reads nothing for this long. */
@@ -68,11 +68,10 @@ export class Backlog {
 
   add(stream: PartitionStream, { isSorted, lsn }: UncachedBatch): void {
     const key = 2 * this.owner.context.broker.plannedReads.segmentAt(lsn) + Number(isSorted)
-    const kind = isSorted ? kinds.sorted : kinds.unsorted
     const queue = this.queues.getOrInsertComputed(key, () => ({
-      kind,
+      isSorted,
       streams: new Set(),
-      plans: 0,
+      plan: undefined,
     }))
     stream.phase = 'busy'
     queue.streams.add(stream)
@@ -90,33 +89,31 @@ export class Backlog {
   /** @returns `blocked` if the connection's output, quota or memory keeps a plan from starting */
   startPlans(): 'blocked' | undefined {
     const { credit, subscriber } = this.owner
+    const { pushes } = subscriber
     for (const [key, queue] of [...this.queues]) {
-      const { kind, streams } = queue
-      if (streams.size === 0 && queue.plans === 0) this.queues.delete(key)
-      while (streams.size > 0 && queue.plans < kind.plansMax) {
-        const { pushes } = subscriber
-        const capacity = Math.min(credit.storageBytes, pushes.catchUpBytes)
-        const fullBytes = Math.min(Math.ceil(kind.share * capacity), kind.pushes * pushes.pushBytes)
-        const bytes = Math.min(fullBytes, credit.availableBytes)
-        // A smaller plan waits only for another to end, because the client need not return credit while any is left.
-        if (credit.availableBytes <= 0 || credit.storageBytes <= 0) return undefined
-        if (queue.plans > 0 && bytes < fullBytes / 2) break
-        if (!pushes.mayPush(streams.values().next().value as PartitionStream)) return 'blocked'
+      for (const first of queue.streams) {
+        // However little credit is left, the client need not return any before it is used.
+        if (queue.plan !== undefined || credit.availableBytes <= 0) break
+        if (credit.storageBytes <= 0) return undefined
+        if (!pushes.mayPush(first)) return 'blocked'
+        const share = Math.ceil(planShare * Math.min(credit.storageBytes, pushes.catchUpBytes))
+        const bytes = Math.min(share, planPushesMax * pushes.pushBytes, credit.availableBytes)
+        this.startPlan(queue, Math.max(1, bytes))
         this.queues.delete(key)
         this.queues.set(key, queue)
-        this.startPlan(queue, Math.max(1, bytes))
       }
+      if (queue.streams.size === 0 && queue.plan === undefined) this.queues.delete(key)
     }
     return undefined
   }
 
   private startPlan(queue: Queue, maxBytes: number): void {
     const { owner } = this
-    const turnBytes = Math.max(pushBytesMin, Math.ceil(maxBytes / 2))
+    const turnBytes = Math.max(pushBytesMin, Math.min(turnBytesMax, Math.ceil(maxBytes / 2)))
     const streams: PartitionStream[] = []
     let namedBytes = 0
     for (const stream of queue.streams) {
-      if (queue.kind === kinds.sorted && namedBytes >= maxBytes) break
+      if (queue.isSorted && namedBytes >= maxBytes) break
       queue.streams.delete(stream)
       if (owner.check(stream)) {
         streams.push(stream)
@@ -124,21 +121,18 @@ export class Backlog {
       } else owner.release(stream)
     }
     if (streams.length === 0) return
-    queue.plans++
-    let isCounted = true
-    const stopCounting = (): void => {
-      if (isCounted) queue.plans--
-      isCounted = false
-      owner.pumpSoon()
-    }
-    const cancel = owner.context.timers.after(overdueMs, stopCounting)
-    const shares = queue.kind === kinds.unsorted ? this.shares : undefined
+    const shares = queue.isSorted ? undefined : this.shares
     const reservedBytes = Math.max(maxBytes, (streams[0] as PartitionStream).nextBytesMin)
     const reading = this.readPlan(streams, { maxBytes, turnBytes, shares })
-    void owner.subscriber.pushes.trackRead(reservedBytes, reading).then(() => {
+    const plan = owner.subscriber.pushes.trackRead(reservedBytes, reading)
+    const stopWaiting = (): void => {
       cancel()
-      stopCounting()
-    })
+      if (queue.plan === plan) queue.plan = undefined
+      owner.pumpSoon()
+    }
+    const cancel = owner.context.timers.after(overdueMs, stopWaiting)
+    queue.plan = plan
+    void plan.then(stopWaiting)
   }
 
   /** Never rejects. */

@@ -67,9 +67,9 @@ export function isMergedComplete(time: number): boolean {
 /**
  * Adds the records of the batch at this byte of the staged range. Its header MUST be valid and its CRC verified, since
  * the result gets a new one. It MUST NOT exceed 64 KiB.
- * @returns false, without any change, for a batch that is compressed, sparse, invalid, or older than the first
+ * @returns their number; 0, without any change, for a batch that is compressed, sparse, invalid or older than the first
  */
-export function tryMerge(start: number, length: number, isFirst: boolean): boolean {
+export function tryMerge(start: number, length: number, isFirst: boolean): number {
   const from = inputAt + start
   const kafka = from + wrapperBytes
   const isKafka = bytes[from + nativeAt.version] === kafkaVersion
@@ -84,19 +84,19 @@ export function tryMerge(start: number, length: number, isFirst: boolean): boole
     ? kafka + (hasOneTime ? kafkaAt.maxTimestamp : kafkaAt.baseTimestamp)
     : from + nativeAt.baseTimestamp
   const time = view.getInt32(timeAt) * 2 ** 32 + view.getUint32(timeAt + 4)
-  if (!isPlain || time < 0 || time > timestampMax) return false
+  if (!isPlain || time < 0 || time > timestampMax) return 0
   const distance = isFirst ? 0 : time - merged.baseTimestamp
   const to = isFirst ? recordsAt : merged.end
   added.deltaMax = isFirst ? 0 : merged.deltaMax
   const end = isKafka
     ? addKafka(kafka + kafkaHeaderBytes, from + length, to, count, distance, hasOneTime ? 0 : 1)
     : addNative(from + batchHeaderBytes, from + length, to, count, distance)
-  if (end === invalid) return false
+  if (end === invalid) return 0
   if (isFirst) merged.baseTimestamp = time
   merged.count = isFirst ? count : merged.count + count
   merged.deltaMax = added.deltaMax
   merged.end = end
-  return true
+  return count
 }
 
 /** Completes the merged batch. It has no producer. */

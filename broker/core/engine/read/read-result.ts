@@ -99,12 +99,12 @@ export class ResultBuilder {
     aborted: readonly AbortedRange[],
   ): void {
     const { from, items } = this
-    const { base, count, effectLsn, length, timestamp } = entry
+    const { base, effectLsn, length, timestamp } = entry
     if (batch instanceof Uint8Array && !isAborted(batch, base, aborted)) {
       const mayMerge = this.allocate !== undefined && length <= smallBatchBytesMax
       // A merged batch gets a new CRC, which would hide a corruption of the tail cache.
       const isStaged = mayMerge && stageIfIntact(batch)
-      if (!isStaged || !this.tryMerge(0, batch.length, base, count, effectLsn, timestamp))
+      if (!isStaged || !this.tryMerge(0, batch.length, base, effectLsn, timestamp))
         this.addAsStored(entry, batch)
       return
     }
@@ -131,16 +131,17 @@ export class ResultBuilder {
     start: number,
     length: number,
     base: number,
-    count: number,
     effectLsn: number,
     timestamp: number,
   ): boolean {
     if (base !== this.next) this.skipTo(base)
+    let count = tryMerge(start, length, this.mergedCount === 0)
     // A batch that is older than the open one can start the next.
-    if (this.mergedCount === 0 || !tryMerge(start, length, false)) {
+    if (count === 0 && this.mergedCount > 0) {
       this.endMerged()
-      if (!tryMerge(start, length, true)) return false
+      count = tryMerge(start, length, true)
     }
+    if (count === 0) return false
     this.next = base + count
     this.mergedCount += count
     this.mergedLsn = effectLsn
