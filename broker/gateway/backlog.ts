@@ -1,5 +1,5 @@
-// The streams of a delivery loop whose next batches are not cached. The credit is their read-ahead: a plan is made only
-// for credit that the client has granted, and each partition's records are sent as soon as they are loaded.
+// The streams of a delivery loop whose next batches are small and uncached. The credit is their read-ahead: a plan is
+// made only for credit that the client has granted, and each partition's records are sent as soon as they are loaded.
 //
 //   sorted     a a a a │ b b b b │ c c c c │ …     the partitions take turns, and a plan names only the next few
 //   unsorted   a b c a c b a b c │ a b c …         one plan at a time sweeps the log for all of them
@@ -61,9 +61,9 @@ export class Backlog {
     this.cursor = new ReadCursor(owner.context.broker.plannedReads, owner.context.readAhead)
   }
 
-  /** True if a stream waits for a plan. */
-  get isWaiting(): boolean {
-    return this.queues.values().some(({ streams }) => streams.size > 0)
+  /** The number of queues that have streams or a plan. */
+  get size(): number {
+    return this.queues.size
   }
 
   add(stream: PartitionStream, { isSorted, lsn }: UncachedBatch): void {

@@ -1,6 +1,6 @@
 // Delivers the records of many partitions to one client, for all kinds of subscriptions and for server-sent events. The
 // partitions that have records are served round-robin. Those at the tail or in the tail cache are read one by one, and
-// share their reads with other subscribers. The others are read together, by backlog.ts.
+// share their reads with other subscribers. Those with small batches in storage are read together, by backlog.ts.
 //
 // Guarantees: a partition that fails or waits for slow storage does not delay the others. A read starts only while
 // credit is left beyond what the reads in flight have reserved, so each partition overdraws the credit at most once
@@ -18,6 +18,8 @@ import type { PartitionStream, Subscriber } from './partition-stream.ts'
 import { type Pump, pumpMsMax, pushBytesMin } from './push-scheduler.ts'
 
 const tailReadBytesMin = 4096
+/** From this size on, a batch is worth a log read of its own. */
+const largeBatchBytes = 16 << 10
 const atTail = { isAtTail: true }
 
 export class DeliveryLoop implements Pump, BacklogOwner {
@@ -47,7 +49,7 @@ export class DeliveryLoop implements Pump, BacklogOwner {
   }
 
   get isAtTail(): boolean {
-    return this.ready.size > 0 || (this.deferred.size === 0 && this.backlog?.isWaiting !== true)
+    return this.ready.size > 0 || this.deferred.size + (this.backlog?.size ?? 0) === 0
   }
 
   /** Starts pushing the records of a new stream. */
@@ -135,7 +137,7 @@ export class DeliveryLoop implements Pump, BacklogOwner {
   /** Takes back a stream that was busy. `uncached` is its next batch, if that is known. */
   release(stream: PartitionStream, uncached?: UncachedBatch): void {
     if (stream.phase === 'closed') return
-    if (uncached !== undefined) return this.backlog?.add(stream, uncached)
+    if (isSmall(uncached)) return this.backlog?.add(stream, uncached)
     stream.phase = 'idle'
     // Changes in the meantime did not wake it.
     this.ready.add(stream)
@@ -154,11 +156,11 @@ export class DeliveryLoop implements Pump, BacklogOwner {
       if (this.credit.availableBytes <= 0) break
       const isReady = this.check(stream)
       const uncached = isReady ? stream.uncached : undefined
-      const isDirect = isReady && uncached === undefined
-      const maxBytes = isDirect && pushes.mayPush(stream) ? this.maxBytesFor(stream) : 0
+      const isDirect = isReady && !isSmall(uncached)
+      const maxBytes = isDirect && pushes.mayPush(stream) ? this.maxBytesFor(stream, uncached) : 0
       if (isDirect && maxBytes <= 0 && (queue === this.deferred || !pushes.mayPush(atTail))) break
       queue.delete(stream)
-      if (uncached !== undefined) (this.backlog ??= new Backlog(this)).add(stream, uncached)
+      if (isSmall(uncached)) (this.backlog ??= new Backlog(this)).add(stream, uncached)
       else if (maxBytes > 0) this.read(stream, maxBytes)
       else if (isDirect) this.deferred.add(stream)
       if (queue.size > 0 && sliceClock.now() >= deadline) return false
@@ -166,17 +168,19 @@ export class DeliveryLoop implements Pump, BacklogOwner {
     return true
   }
 
-  /** The size limit of a stream's next read, or 0 if it has to wait. */
-  private maxBytesFor(stream: PartitionStream): number {
+  /** The size limit of a stream's next read. It has to wait unless that is positive. */
+  private maxBytesFor(stream: PartitionStream, uncached: UncachedBatch | undefined): number {
     const { availableBytes, storageBytes, windowBytes } = this.credit
     const half = Math.ceil(windowBytes / 2)
-    const catchingUp = this.ready.size + this.deferred.size + this.readsInFlight
+    const catchingUp =
+      this.ready.size + this.deferred.size + this.readsInFlight + (this.backlog?.size ?? 0)
     const share = stream.isAtTail
       ? Math.max(tailReadBytesMin, windowBytes / this.streams)
       : Math.min(half, Math.max(pushBytesMin, half / catchingUp))
     const bytes = stream.withinCredit(Math.min(Math.floor(share), this.subscriber.pushes.pushBytes))
-    const mayWaitForStorage = !stream.isAtTail && (stream.filter !== undefined || stream.isIsolated)
-    return mayWaitForStorage && bytes > storageBytes ? 0 : Math.min(bytes, availableBytes)
+    const mayWaitForStorage =
+      uncached !== undefined || stream.isIsolated || (stream.filter && !stream.isAtTail)
+    return Math.min(bytes, availableBytes, mayWaitForStorage ? storageBytes : Infinity)
   }
 
   private read(stream: PartitionStream, maxBytes: number): void {
@@ -212,4 +216,8 @@ export class DeliveryLoop implements Pump, BacklogOwner {
       this.pumpSoon()
     }
   }
+}
+
+function isSmall(batch: UncachedBatch | undefined): batch is UncachedBatch {
+  return batch !== undefined && batch.length < largeBatchBytes
 }

@@ -57,7 +57,7 @@ export class PlannedReads {
     const [entry] = topics.entriesFrom(state, offset)
     if (entry === undefined || cache.has(entry.lsn, entry.start)) return undefined
     const isSorted = isInRun(log.runs, entry) && !log.runs.isByBlock(entry.lsn as Lsn)
-    return { lsn: entry.lsn, isSorted }
+    return { lsn: entry.lsn, length: entry.length, isSorted }
   }
 
   /** The index of the segment that has a position. Each segment has its own storage. */
