@@ -6,6 +6,8 @@ import { until } from '../../until.ts'
 export interface EventStream {
   /** Record values and gap objects. */
   readonly events: unknown[]
+  /** The whole `data` of each event. */
+  readonly data: unknown[]
   id: string
   isEnded: boolean
 }
@@ -22,7 +24,7 @@ export async function openEventStream(
     signal: abort.signal,
   })
   expect(status).toBe(200)
-  const stream: EventStream = { events: [], id: '', isEnded: false }
+  const stream: EventStream = { events: [], data: [], id: '', isEnded: false }
   const read = async (): Promise<void> => {
     let rest = ''
     for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
@@ -32,7 +34,9 @@ export async function openEventStream(
         stream.id = /^id: (.*)$/m.exec(block)?.[1] ?? stream.id
         const data = /^data: (.*)$/m.exec(block)?.[1]
         const event = data === undefined ? undefined : (JSON.parse(data) as { value?: string })
-        if (event !== undefined) stream.events.push(event.value ?? event)
+        if (event === undefined) continue
+        stream.events.push(event.value ?? event)
+        stream.data.push(event)
       }
     }
     stream.isEnded = true
