@@ -22,6 +22,9 @@ export class RawClient {
   private readonly clientId: string
   private readonly waiting = new Map<number, Waiting>()
   private received: Buffer = Buffer.alloc(0)
+  /** They are joined with `received` only once a response is complete. */
+  private readonly chunks: Buffer[] = []
+  private missingBytes = 0
   private lastId = 0
   private isClosed = false
 
@@ -51,6 +54,11 @@ export class RawClient {
     return new RawClient(socket, silentAfterMs, clientId)
   }
 
+  /** Wraps a socket, which the caller may pause. */
+  static over(socket: Socket, silentAfterMs: number): RawClient {
+    return new RawClient(socket, silentAfterMs, 'raw')
+  }
+
   /** `version` is sent as is; `readAs` is the response's version, if that differs. */
   send(api: AnyApi, version: number, request: unknown, readAs = version): Promise<Outcome> {
     const correlationId = ++this.lastId
@@ -76,10 +84,14 @@ export class RawClient {
   }
 
   private receive(bytes: Buffer): void {
-    this.received = Buffer.concat([this.received, bytes])
+    this.chunks.push(bytes)
+    this.missingBytes -= bytes.length
+    if (this.missingBytes > 0) return
+    this.received = Buffer.concat([this.received, ...this.chunks.splice(0)])
     while (this.received.length >= 4) {
       const end = 4 + this.received.readInt32BE()
-      if (this.received.length < end) return
+      this.missingBytes = end - this.received.length
+      if (this.missingBytes > 0) return
       const message = this.received.subarray(4, end)
       this.received = this.received.subarray(end)
       const id = message.readInt32BE()
