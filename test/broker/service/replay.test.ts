@@ -1,37 +1,30 @@
-// Replays of small batches that are interleaved in the log: how the log is read, and what the read-ahead holds.
+// A replay of small batches that are interleaved in the log reads the log in order, whichever protocol it uses.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
-import { MemoryBudget } from '../../../broker/core/load/memory-budget.ts'
-import { ReadAheadBudget } from '../../../broker/core/load/read-ahead-budget.ts'
-import type { PartitionState } from '../../../broker/core/state/topics/topics.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
-import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { RawClient, rawBatch } from '../../support/broker/gateway/raw-client.ts'
-import { expireSlices, trackPerIteration } from '../../support/time-slice.ts'
-import { until } from '../../support/until.ts'
+import { RawSubscriber } from '../../support/broker/gateway/raw-subscriber.ts'
+import { entriesOf } from '../../support/broker/gateway/read-items.ts'
 
 const partitions = 50
 /** Each log entry has one batch of each partition. */
 const entries = 60
 const batch = rawBatch([{ value: 'x'.repeat(200) }])
+const indexes = Array.from({ length: partitions }, (_, i) => i)
 const offsets = Array.from({ length: entries }, (_, i) => i)
 const readSlices = vi.spyOn(VirtualLog.prototype, 'readSlices')
 
 let running: RunningBroker
 let client: RawClient
 
-async function fill(topic: string, count: number, depth = entries): Promise<void> {
-  await client.call('createTopic', { topic, partitions: count })
-  const batches = Array.from({ length: count }, (_, partition) => ({ topic, partition, batch }))
-  for (let i = 0; i < depth; i++) await client.call('publish', { batches })
-}
-
 beforeAll(async () => {
   running = await startBroker({ loglet: 'memory', port: 0, tailCacheBytes: 0 })
   client = await RawClient.connect(running.url)
-  await fill('t', partitions)
+  await client.call('createTopic', { topic: 't', partitions })
+  const batches = indexes.map(partition => ({ topic: 't', partition, batch }))
+  for (let i = 0; i < entries; i++) await client.call('publish', { batches })
 })
 
 beforeEach(() => void readSlices.mockClear())
@@ -67,6 +60,30 @@ describe('the log is read in order', () => {
     expect(seen).toEqual(seen.map(() => offsets))
     expect(logReads().visits).toBeLessThan(visitsMax)
   })
+
+  it.each([1 << 20, 8 * batch.length])(
+    'for single subscriptions on one connection, with %i bytes of credit each',
+    async credit => {
+      const subscriber = await RawSubscriber.connect(running.url)
+      const subscriptions = await Promise.all(
+        subscriber.client.inOneWrite(() =>
+          indexes.map(partition =>
+            subscriber.subscribe(
+              'subscribe',
+              { topic: 't', partition, from: 0, credit },
+              () => credit,
+            ),
+          ),
+        ),
+      )
+      for (const subscription of subscriptions) {
+        const received = await entriesOf(await subscriber.readTo(subscription, 0, entries))
+        expect(received.map(([offset]) => offset)).toEqual(offsets)
+      }
+      expectReadOnce()
+      expect(logReads().visits).toBeLessThan(visitsMax)
+    },
+  )
 
   it('for an event stream', async () => {
     const url = `http://127.0.0.1:${running.port}/topics/t/records?from=beginning`

@@ -99,12 +99,13 @@ describe('reads in one event loop iteration', () => {
   })
 
   it.each([
-    ['another place', { from: 1 }],
+    ['another offset', { from: 1 }],
     ['another partition', { partition: 1 }],
     ['another topic', { topicId: 2 }],
     ['the past', { until: 3 }],
+    ['stored batches', { format: readFormat({ stored: true }) }],
     ['other codecs', { format: readFormat({ codecs: ['none'] }) }],
-    ['opened records', { format: readFormat({ format: 'records' }) }],
+    ['decoded records', { format: readFormat({ format: 'records' }) }],
   ])('of %s are not shared', async (_, more) => {
     const partition = new OneBatchEach(3)
     const { read } = reader(partition)
