@@ -13,7 +13,7 @@ import { FairShares } from '../core/engine/read/fair-shares.ts'
 import type { PlannedRead, UncachedBatch } from '../core/engine/read/planned-read.ts'
 import { type CursorOptions, ReadCursor } from '../service/read/read-cursor.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
-import type { Credit } from './credit.ts'
+import { type Credit, storageShare } from './credit.ts'
 import type { PartitionStream, StreamOwner } from './partition-stream.ts'
 import { pushBytesMin } from './push-scheduler.ts'
 
@@ -37,8 +37,7 @@ interface Queue {
   plan: Promise<void> | undefined
 }
 
-/** A plan takes this part of the capacity that is left, and at most this many pushes. */
-const planShare = 3 / 4
+/** The size limit of a plan, in pushes. */
 const planPushesMax = 2
 /** A sorted partition's turn, in stored bytes. A plan has at least two turns, if they are not too small. */
 const turnBytesMax = 768 << 10
@@ -90,13 +89,15 @@ export class Backlog {
   startPlans(): 'blocked' | undefined {
     const { credit, subscriber } = this.owner
     const { pushes } = subscriber
-    for (const [key, queue] of [...this.queues]) {
+    // The loop reorders them.
+    const queues = [...this.queues]
+    for (const [key, queue] of queues) {
       for (const first of queue.streams) {
         // However little credit is left, the client need not return any before it is used.
         if (queue.plan !== undefined || credit.availableBytes <= 0) break
         if (credit.storageBytes <= 0) return undefined
         if (!pushes.mayPush(first)) return 'blocked'
-        const share = Math.ceil(planShare * Math.min(credit.storageBytes, pushes.catchUpBytes))
+        const share = Math.min(credit.storageBytes, Math.ceil(storageShare * pushes.catchUpBytes))
         const bytes = Math.min(share, planPushesMax * pushes.pushBytes, credit.availableBytes)
         this.startPlan(queue, Math.max(1, bytes))
         this.queues.delete(key)
@@ -156,6 +157,7 @@ export class Backlog {
       })
       const plan = await this.cursor.plan(wanted, options)
       let leftBytes = plan.bytes
+      reserve(Math.min(reservedBytes, leftBytes))
       let isReading = true
       const output = owner.context.readAhead.buffers.lease()
       for await (const loaded of plan.load()) {

@@ -1,6 +1,8 @@
 // The broker's side of one credit window (protocol.md 6.4).
 
 const windowDecay = 15 / 16
+/** A read from storage takes at most this part of the capacity that is left, so that one that hangs blocks no other. */
+export const storageShare = 3 / 4
 
 export class Credit {
   /** Deliveries can take it below zero. It is infinite if only the send buffer limits them. */
@@ -20,11 +22,11 @@ export class Credit {
   }
 
   /**
-   * What more reads from storage may reserve. They share half of the window, so that other partitions continue while
-   * storage is slow, even if the client returns credit by halves.
+   * What the next read from storage may reserve. Those reads share half of the window, so that other partitions
+   * continue while storage is slow, even if the client returns credit by halves.
    */
   get storageBytes(): number {
-    return Math.ceil(this.windowBytes / 2) - this.reservedBytes
+    return Math.ceil(storageShare * (this.windowBytes / 2 - this.reservedBytes))
   }
 
   add(bytes: number, bytesMax: number): void {

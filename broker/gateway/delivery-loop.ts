@@ -180,7 +180,10 @@ export class DeliveryLoop implements Pump, BacklogOwner {
     const bytes = stream.withinCredit(Math.min(Math.floor(share), this.subscriber.pushes.pushBytes))
     const mayWaitForStorage =
       uncached !== undefined || stream.isIsolated || (stream.filter && !stream.isAtTail)
-    return Math.min(bytes, availableBytes, mayWaitForStorage ? storageBytes : Infinity)
+    const bytesMax = mayWaitForStorage ? storageBytes : Infinity
+    // Each read may return a whole batch, so many small ones would fill the connection's limit.
+    if (this.readsInFlight > 0 && bytesMax < pushBytesMin) return 0
+    return Math.min(bytes, availableBytes, bytesMax)
   }
 
   private read(stream: PartitionStream, maxBytes: number): void {

@@ -133,6 +133,8 @@ class EventStream implements StreamSink {
       if (streams.has(partition)) continue
       const state = topic.partitions[partition] as PartitionState
       const next = offset === 0 ? firstOffset(state) : offset
+      // The limits compare it with the partition's earlier ends, which are not below its start.
+      position.offsets.set(partition, next)
       const pack = eventPacker(loop.context, topic.name, partition, asJson)
       const start = { topic, partition, next, format, pack, target: filter && { state, filter } }
       const stream = new PartitionStream(loop, start, this, partition)

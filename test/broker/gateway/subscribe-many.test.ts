@@ -200,7 +200,7 @@ describe('a set', () => {
     })
     const credit = 20 * batch.length
     const sub = await subscribe(
-      range(5).map(slot => rowOf(slot)),
+      range(5).map(slot => rowOf(slot, { stored: true })),
       credit,
     )
     await until(() => reads.mock.calls.length > 0)
