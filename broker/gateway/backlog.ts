@@ -14,6 +14,7 @@ import type { PlannedRead, UncachedBatch } from '../core/engine/read/planned-rea
 import { type CursorOptions, ReadCursor } from '../service/read/read-cursor.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import { type Credit, storageShare } from './credit.ts'
+import { LinkedQueue } from './linked-queue.ts'
 import type { PartitionStream, StreamOwner } from './partition-stream.ts'
 import { pushBytesMin } from './push-scheduler.ts'
 
@@ -32,7 +33,7 @@ export interface BacklogOwner extends StreamOwner {
 interface Queue {
   readonly isSorted: boolean
   /** Longest-waiting first. */
-  readonly streams: Set<PartitionStream>
+  readonly streams: LinkedQueue<PartitionStream>
   /** Its plan in flight, unless that is overdue. */
   plan: Promise<void> | undefined
 }
@@ -69,15 +70,11 @@ export class Backlog {
     const key = 2 * this.owner.context.broker.plannedReads.segmentAt(lsn) + Number(isSorted)
     const queue = this.queues.getOrInsertComputed(key, () => ({
       isSorted,
-      streams: new Set(),
+      streams: new LinkedQueue(),
       plan: undefined,
     }))
     stream.phase = 'busy'
-    queue.streams.add(stream)
-  }
-
-  remove(stream: PartitionStream): void {
-    for (const { streams } of this.queues.values()) streams.delete(stream)
+    queue.streams.push(stream)
   }
 
   /** Frees the index positions, which otherwise expire. */
@@ -92,11 +89,11 @@ export class Backlog {
     // The loop reorders them.
     const queues = [...this.queues]
     for (const [key, queue] of queues) {
-      for (const first of queue.streams) {
+      while (queue.streams.first !== undefined) {
         // However little credit is left, the client need not return any before it is used.
         if (queue.plan !== undefined || credit.availableBytes <= 0) break
         if (credit.storageBytes <= 0) return undefined
-        if (!pushes.mayPush(first)) return 'blocked'
+        if (!pushes.mayPush(queue.streams.first)) return 'blocked'
         const share = Math.min(credit.storageBytes, Math.ceil(storageShare * pushes.catchUpBytes))
         const bytes = Math.min(share, planPushesMax * pushes.pushBytes, credit.availableBytes)
         this.startPlan(queue, Math.max(1, bytes))
@@ -113,8 +110,8 @@ export class Backlog {
     const turnBytes = Math.max(pushBytesMin, Math.min(turnBytesMax, Math.ceil(maxBytes / 2)))
     const streams: PartitionStream[] = []
     let namedBytes = 0
-    for (const stream of queue.streams) {
-      if (queue.isSorted && namedBytes >= maxBytes) break
+    while (queue.streams.first !== undefined && (!queue.isSorted || namedBytes < maxBytes)) {
+      const stream = queue.streams.first
       queue.streams.delete(stream)
       if (owner.check(stream)) {
         streams.push(stream)

@@ -14,6 +14,7 @@ import type { ReadContext, ShareContext } from '../service/context.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import { Backlog, type BacklogOwner } from './backlog.ts'
 import { Credit } from './credit.ts'
+import { LinkedQueue } from './linked-queue.ts'
 import type { PartitionStream, Subscriber } from './partition-stream.ts'
 import { type Pump, pumpMsMax, pushBytesMin } from './push-scheduler.ts'
 
@@ -29,9 +30,9 @@ export class DeliveryLoop implements Pump, BacklogOwner {
   /** Sends what the sinks have collected. */
   readonly flush: () => void
   /** The streams that may have something to push, longest-waiting first. */
-  private readonly ready = new Set<PartitionStream>()
+  private readonly ready = new LinkedQueue<PartitionStream>()
   /** Streams that catch up by reads of their own, and that wait because too many reads are in flight. */
-  private readonly deferred = new Set<PartitionStream>()
+  private readonly deferred = new LinkedQueue<PartitionStream>()
   private backlog: Backlog | undefined
   private streams = 0
   private readsInFlight = 0
@@ -64,15 +65,12 @@ export class DeliveryLoop implements Pump, BacklogOwner {
     if (stream.phase === 'closed') return
     if (stream.phase !== 'new') this.streams--
     stream.close()
-    this.ready.delete(stream)
-    this.deferred.delete(stream)
-    this.backlog?.remove(stream)
     if (this.streams === 0) this.backlog?.expire()
   }
 
   wake(stream: PartitionStream): void {
     if (stream.phase !== 'idle') return
-    if (!this.deferred.has(stream)) this.ready.add(stream)
+    if (stream.queue === undefined) this.ready.push(stream)
     this.pumpSoon()
   }
 
@@ -140,7 +138,7 @@ export class DeliveryLoop implements Pump, BacklogOwner {
     if (isSmall(uncached)) return this.backlog?.add(stream, uncached)
     stream.phase = 'idle'
     // Changes in the meantime did not wake it.
-    this.ready.add(stream)
+    this.ready.push(stream)
   }
 
   private hasMore(stream: PartitionStream): boolean {
@@ -150,19 +148,19 @@ export class DeliveryLoop implements Pump, BacklogOwner {
   }
 
   /** Serves streams while credit and output allow. @returns false if the time is up */
-  private serve(queue: Set<PartitionStream>, deadline: number): boolean {
+  private serve(queue: LinkedQueue<PartitionStream>, deadline: number): boolean {
     const { pushes } = this.subscriber
-    for (const stream of queue) {
-      if (this.credit.availableBytes <= 0) break
+    while (queue.first !== undefined && this.credit.availableBytes > 0) {
+      const stream = queue.first
       const isReady = this.check(stream)
       const uncached = isReady ? stream.uncached : undefined
       const isDirect = isReady && !isSmall(uncached)
       const maxBytes = isDirect && pushes.mayPush(stream) ? this.maxBytesFor(stream, uncached) : 0
       if (isDirect && maxBytes <= 0 && (queue === this.deferred || !pushes.mayPush(atTail))) break
-      queue.delete(stream)
+      stream.queue?.delete(stream)
       if (isSmall(uncached)) (this.backlog ??= new Backlog(this)).add(stream, uncached)
       else if (maxBytes > 0) this.read(stream, maxBytes)
-      else if (isDirect) this.deferred.add(stream)
+      else if (isDirect) this.deferred.push(stream)
       if (queue.size > 0 && sliceClock.now() >= deadline) return false
     }
     return true
@@ -191,7 +189,7 @@ export class DeliveryLoop implements Pump, BacklogOwner {
       const read = stream.read(maxBytes)
       if (read instanceof Promise) return void this.deliverWhenRead(stream, read, maxBytes)
       this.deliver(stream, read)
-      if (read.items > 0 && this.hasMore(stream)) this.ready.add(stream)
+      if (read.items > 0 && this.hasMore(stream)) this.ready.push(stream)
     } catch (error) {
       this.fail(stream, error)
     }
@@ -209,7 +207,7 @@ export class DeliveryLoop implements Pump, BacklogOwner {
       const read = await reading
       this.deliver(stream, read)
       this.release(stream)
-      if (read.items === 0) this.ready.delete(stream)
+      if (read.items === 0) stream.queue?.delete(stream)
     } catch (error) {
       this.fail(stream, error)
     } finally {
