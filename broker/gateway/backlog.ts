@@ -193,7 +193,7 @@ export class Backlog {
         if (drained !== undefined && !(await drained)) return false
         const wait = yieldIfNeeded('background')
         if (wait !== undefined) await wait
-        if (stream.phase === 'closed' || !stream.isReady || owner.credit.bytes <= 0) break
+        if (stream.phase === 'closed' || !owner.check(stream) || owner.credit.bytes <= 0) break
         const maxBytes = stream.withinCredit(Math.min(deliveryBytesMax, owner.credit.bytes))
         const packed = stream.readFrom(read, maxBytes, allocate)
         stream.isIsolated = packed === undefined

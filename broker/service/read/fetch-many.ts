@@ -107,9 +107,11 @@ export async function sweepPartitions(
       const wait = yieldIfNeeded('background')
       if (wait !== undefined) await wait
       let result = view.plannedReads.resultOf(read, { from, end, maxBytes: Infinity })
-      // This read reports why the plan lacks the batch, or an offset that is out of range.
-      if (result.items.length === 0)
-        result = await readPage(view, { topicId, partition, from, to: until, bytesMax: 1 })
+      // This read has what the plan lacks, or reports the error.
+      if (result.items.length === 0) {
+        const bytesMax = read.bytes - read.bytesBefore(read.indexAt(from))
+        result = await readPage(view, { topicId, partition, from, to: until, bytesMax })
+      }
       addPage(pages, partition, view.asOf(topicId, partition, asOf, { ...result, end }))
       from = result.next
     }

@@ -50,7 +50,7 @@ async function fill(
 
 beforeAll(async () => {
   ;[running, budget] = await withBudget(() =>
-    startBroker({ loglet: 'memory', port: 0, tailCacheBytes: 0 }),
+    startBroker({ loglet: 'memory', port: 0, tailCacheBytes: 0, logCleanerBackoffMs: 5 }),
   )
   writer = await RawClient.connect(running.url)
   await fill('broken')
@@ -98,15 +98,19 @@ function interceptReads(topic: string, fault: () => Promise<void>): void {
   })
 }
 
-/** The reads of a topic hang until `resume` is called. `started` resolves with the first. */
-function holdReads(topic: string): {
+/** The next `count` reads of a topic hang until `resume` is called. `started` resolves with the first. */
+function holdReads(
+  topic: string,
+  count = Infinity,
+): {
   readonly started: Promise<void>
   readonly resume: () => void
 } {
   const [started, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-  interceptReads(topic, () => {
+  let held = 0
+  interceptReads(topic, async () => {
     started.resolve()
-    return resumed.promise
+    if (held++ < count) await resumed.promise
   })
   onTestFinished(() => resumed.resolve())
   return { started: started.promise, resume: resumed.resolve }
@@ -140,7 +144,8 @@ async function openReader(op: 'subscribe' | 'subscribeMany', credit = 1 << 20) {
     subscriber.readTo(...slotOf(topic), end)
   const expectAll = async (topic: string, end = 20): Promise<void> =>
     expect(await offsetsOf(await items(topic, end))).toEqual(range(0, end))
-  return { add, items, expectAll, nextOf: (topic: string) => received(...slotOf(topic)).next }
+  const receivedOf = (topic: string) => received(...slotOf(topic))
+  return { add, items, expectAll, receivedOf, nextOf: (topic: string) => receivedOf(topic).next }
 }
 
 describe.each(['subscribe', 'subscribeMany'] as const)('with %s', op => {
@@ -213,6 +218,54 @@ describe.each(['subscribe', 'subscribeMany'] as const)('with %s', op => {
     expect(items[0]).toEqual({ gap: 'trimmed', offset: 0, next: 5 })
     expect(await offsetsOf(items)).toEqual(range(5, 20))
   })
+
+  it('a topic that is deleted while it is being read delivers only the error', async () => {
+    const topic = `deleted-${op}`
+    await fill(topic)
+    const { resume, started } = holdReads(topic)
+    const reader = await openReader(op)
+    await reader.add(topic)
+    await started
+    await writer.call('deleteTopic', { topic })
+    resume()
+    await expect(reader.items(topic)).rejects.toThrow('UNKNOWN_TOPIC')
+    expect(reader.receivedOf(topic).items).toEqual([])
+  })
+
+  it('values that compaction removes while they are being read are not delivered', async () => {
+    const topic = `compacted-${op}`
+    await writer.call('createTopic', { topic, partitions: 1 })
+    const batch = rawBatch([{ key: 'k', value: `<${topic}>` }])
+    for (let i = 0; i < 20; i++)
+      await writer.call('publish', { batches: [{ topic, partition: 0, batch }] })
+    const { resume, started } = holdReads(topic, 1)
+    const reader = await openReader(op)
+    await reader.add(topic)
+    await started
+    const config = {
+      'cleanup.policy': 'compact',
+      'min.cleanable.dirty.ratio': '0',
+      'segment.bytes': '14',
+    }
+    await writer.call('alterTopic', { topic, config })
+    const { broker } = running
+    await until(() => {
+      broker.enforceRetention()
+      return (broker.topicByName(topic)?.partitions[0]?.compaction.to ?? 0) > 0
+    })
+    resume()
+    expect((await reader.items(topic))[0]).toMatchObject({ gap: 'compacted', offset: 0 })
+  })
+})
+
+it('after a failed plan, fetchMany reads the rest of a partition in one piece', async () => {
+  const fault = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error('transient I/O error'))
+  interceptReads('broken', fault)
+  const { position: asOf } = await writer.call('snapshot')
+  const partitions = [{ partition: 0, from: 0, to: 20 }]
+  const { results } = await writer.call('fetchMany', { topic: 'broken', asOf, partitions })
+  expect(results).toMatchObject([{ partition: 0, next: 20 }])
+  expect(fault).toHaveBeenCalledTimes(2)
 })
 
 describe('credit', () => {

@@ -26,8 +26,8 @@ export interface ResultLimits {
 }
 
 /**
- * The result ends before a batch that could not be loaded, or that has left the tail cache, so it may be empty. Batches
- * that are not merged may be views of the plan's buffers.
+ * The result ends before a batch that could not be loaded, or that has left the tail cache. It is empty if compaction
+ * may have removed records of the plan. Batches that are not merged may be views of the plan's buffers.
  */
 export function resultOf(
   sources: ResultSources & { readonly cache: TailCache },
@@ -39,6 +39,7 @@ export function resultOf(
   if (from < state.start) return trimmedResult(from, state.start, end)
   const isMerging = allocate !== undefined && size > 1
   const result = new ResultBuilder(sources, state, from, isMerging ? allocate : undefined)
+  if (!read.isCurrent) return result.finish(undefined, end)
   const first = read.indexAt(from)
   const last = limitOf(read, first, { from, maxBytes, recordsMax })
   let staged: Extent | undefined
