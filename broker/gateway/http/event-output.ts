@@ -33,14 +33,14 @@ export class EventOutput {
 
   /** Resolves after an error, a disconnect, or when the broker stops. `reauthorize` is called if permissions change. */
   async run(reauthorize: () => void): Promise<void> {
-    const { caller, context, message, response } = this.http
+    const { caller, context, message } = this.http
     if (message.method === 'HEAD' || caller.isClosing) return
     const keepAlive = (): void => {
       cancelTimer = context.timers.after(keepAliveMs, keepAlive)
       // Node emits no 'close' for a pipelined response that is still queued when its socket closes.
       if (message.socket.destroyed) this.end()
       // A comment keeps proxies from closing the connection.
-      else if (this.checkCredential() && !this.isFull) response.write(':\n\n')
+      else if (this.checkCredential() && !this.isFull) this.write(':\n\n')
     }
     let cancelTimer = context.timers.after(keepAliveMs, keepAlive)
     const stops = [

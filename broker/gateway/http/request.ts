@@ -38,6 +38,7 @@ export class HttpRequest {
   private readonly pipeline: RequestPipeline<HttpCaller>
   private lazyInput: RequestBody | undefined
   private running = 0
+  private draining: Promise<void> | undefined
   /** Releases the memory of the last reply, which is held until it has been written. */
   private releaseReply: () => void = () => {}
 
@@ -144,15 +145,18 @@ export class HttpRequest {
   write(chunk: string | Uint8Array): Promise<void> {
     const hasCapacity = this.response.write(toChunk(chunk))
     this.releaseReply()
-    return hasCapacity || this.caller.isInterrupted ? Promise.resolve() : this.drained()
+    if (hasCapacity || this.caller.isInterrupted) return Promise.resolve()
+    // Node passes the chunk to the socket only in the next tick.
+    process.nextTick(() => this.connection.output.recount())
+    return (this.draining ??= this.drained())
   }
 
   private async drained(): Promise<void> {
     const { caller, connection, response } = this
-    connection.output.recount()
     connection.blockedWriters++
     await new Promise<void>(resolve => {
       const done = (): void => {
+        this.draining = undefined
         response.off('drain', done)
         stop()
         resolve()

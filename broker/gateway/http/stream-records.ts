@@ -197,9 +197,7 @@ function eventPacker(
       const offset = Number(error.details['offset'])
       page = { items: [{ gap: 'too-large', offset, next: offset + 1 }], next: offset + 1 }
     }
-    const events = page.items as StreamItem[]
-    const length = events.reduce((sum, { text = '' }) => sum + text.length, 0)
-    return { ...describeRead(result, page, [], length), events }
+    return { ...describeRead(result, page, []), events: page.items as StreamItem[] }
   }
 }
 

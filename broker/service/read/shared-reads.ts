@@ -20,7 +20,9 @@ import {
   formatItems,
   type ReadFormat,
   type ReportedRead,
+  recordBytesMax,
 } from './items.ts'
+import { responseBytesOf } from './read-size.ts'
 
 /** Batches of at least this size are not copied. For smaller ones, a separate write would cost more. */
 const zeroCopyBytesMin = 8 * 1024
@@ -28,7 +30,6 @@ const zeroCopyBytesMin = 8 * 1024
 /** The items of one read, encoded as a frame field. */
 export interface PackedRead {
   readonly packed: readonly Uint8Array[]
-  readonly packedBytes: number
   /** Batches and gaps; 0 if there was nothing to read. */
   readonly items: number
   readonly next: number
@@ -42,6 +43,11 @@ export interface PackedRead {
   readonly endsWithGap: boolean
   /** The whole messages that carry this read, by subscription. Undefined until a second subscriber gets it. */
   messages: Map<number | string, SharedMessage> | undefined
+}
+
+export interface PendingRead extends Promise<PackedRead> {
+  /** The size of its records once they are decoded, if their batches were cached. */
+  readonly decodedBytes?: number
 }
 
 /** Encodes a result. `isOwned`: its batches stay valid, so large ones need no copy. */
@@ -91,7 +97,7 @@ export class SharedReads {
    * Synchronous if the tail cache has all the data and nothing has to be decoded.
    * @throws the errors of {@link BrokerCore.read}, and UNSUPPORTED_CODEC
    */
-  read(params: ReadParams, maxBytes: number, merges: boolean): PackedRead | Promise<PackedRead> {
+  read(params: ReadParams, maxBytes: number, merges: boolean): PackedRead | PendingRead {
     const { topicId, partition, from, until, format } = params
     const key = until === undefined ? `${topicId}/${partition}/${from}/${format.name}` : undefined
     const cached = key === undefined ? undefined : this.cache?.get(key)
@@ -104,6 +110,12 @@ export class SharedReads {
     // An asynchronous result is ours to keep. A synchronous one is a view of the tail cache and must be copied now.
     if (found instanceof Promise) return found.then(result => this.pack(params, result, true))
     const read = this.pack(params, found, false)
+    if (format.records) {
+      const decodedBytes = responseBytesOf(found, format)
+      void Object.assign(read, { decodedBytes })
+      // Each event stream copies its text, so each must pass the `LargeRecordGate`.
+      if (decodedBytes > recordBytesMax) return read
+    }
     const wholeBytes = found.next === found.end ? found.bytes : Infinity
     if (key !== undefined) this.store(key, { maxBytes, wholeBytes, read })
     return read
@@ -144,8 +156,7 @@ export function packRead(
     const chunks = format.records
       ? [packField(page.items)]
       : packBatchItems(page.items, isOwned ? zeroCopyBytesMin : Infinity, allocate)
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
-    return describeRead(result, page, chunks, bytes)
+    return describeRead(result, page, chunks)
   }
   return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
 }
@@ -155,11 +166,9 @@ export function describeRead(
   result: ReportedRead,
   page: FormattedItems,
   packed: readonly Uint8Array[],
-  packedBytes: number,
 ): PackedRead {
   return {
     packed,
-    packedBytes,
     items: result.items.length,
     next: page.next,
     end: result.end,

@@ -1,14 +1,18 @@
-// How server-sent events read: together at the tail, and in key order while they replay from storage.
+// How server-sent events read: together at the tail, within bounded memory, and in key order while they replay.
 
+import { get, ServerResponse } from 'node:http'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Reader } from '../../../broker/core/engine/read/reader.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { SharedReads } from '../../../broker/service/read/shared-reads.ts'
+import { compressBatch } from '../../../wire/batches/batch.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
 import { eventsOf, openEventStream } from '../../support/broker/gateway/event-stream.ts'
 import { RawClient, rawBatch } from '../../support/broker/gateway/raw-client.ts'
+import { untilOutputBlocks, withBudget } from '../../support/broker/memory-use.ts'
 import { httpUrl } from '../../support/metrics-page.ts'
 import { stopSliceClock } from '../../support/time-slice.ts'
+import { until } from '../../support/until.ts'
 
 const topic = 't'
 
@@ -87,4 +91,85 @@ it('a stream continues after two increases of the partitions, although a new one
     expect((await eventsOf(stream, i + 1)).at(-1)).toBe(`of ${partitions}`)
   }
   expect(broker.broker.topicByName(topic)?.partitions[1]?.start).toBeGreaterThan(0)
+})
+
+async function publishToAll(writer: RawClient, count: number, batch: Uint8Array): Promise<void> {
+  const batches = Array.from({ length: count }, (_, partition) => ({ topic, partition, batch }))
+  await writer.call('publish', { batches })
+}
+
+function compressed(valueBytes: number): Promise<Uint8Array> {
+  return compressBatch(rawBatch([{ key: 'k', value: 'x'.repeat(valueBytes) }]), 'gzip')
+}
+
+/** Opens a stream that stops reading after `count` records. @returns whether it has them */
+async function openStalling(url: string, count: number): Promise<() => boolean> {
+  const { promise, reject, resolve } = Promise.withResolvers<() => boolean>()
+  const request = get(url, { headers: { accept: 'text/event-stream' } }, response => {
+    let text = ''
+    const hasAll = (): boolean => text.split('data: ').length > count
+    response.on('data', (chunk: Buffer) => {
+      text += chunk.toString()
+      if (hasAll()) response.pause()
+    })
+    resolve(hasAll)
+  }).on('error', reject)
+  onTestFinished(() => void request.destroy())
+  return promise
+}
+
+it.each([
+  { name: 'one stream', streams: 1, partitions: 48, valueBytes: 900_000 },
+  { name: 'many streams', streams: 12, partitions: 1, valueBytes: 7_500_000 },
+])('compressed records do not pile up for clients that do not read, with $name', async each => {
+  const [broker, budget] = await withBudget(() =>
+    startBroker({ loglet: 'memory', port: 0, memoryBudgetBytes: 64 << 20 }),
+  )
+  onTestFinished(() => broker.close())
+  const writer = await writerOf(broker)
+  await writer.call('createTopic', { topic, partitions: each.partitions })
+  const url = httpUrl(broker, `/topics/${topic}/records`)
+  const streams = await Promise.all(
+    Array.from({ length: each.streams }, () => openStalling(url, each.partitions)),
+  )
+  await publishToAll(writer, each.partitions, rawBatch([{ key: 'k', value: 'small' }]))
+  await until(() => streams.every(hasAll => hasAll()))
+  stopSliceClock()
+  await publishToAll(writer, each.partitions, await compressed(each.valueBytes))
+  await untilOutputBlocks(budget)
+  expect(budget.heldOf('output')).toBeLessThan(6 * each.valueBytes)
+})
+
+it('a filtered replay of compressed records does not pile up for a client that does not read', async () => {
+  const [broker, budget] = await withBudget(() => startBroker({ loglet: 'memory', port: 0 }))
+  onTestFinished(() => broker.close())
+  const writer = await writerOf(broker)
+  await writer.call('createTopic', { topic, partitions: 48 })
+  await publishToAll(writer, 48, await compressed(900_000))
+  await openStalling(httpUrl(broker, `/topics/${topic}/records?from=beginning&key=k`), 0)
+  await untilOutputBlocks(budget)
+  expect(budget.heldOf('output')).toBeLessThan(6 * 900_000)
+})
+
+it('reads that complete while the response is full wait for one drain together', async () => {
+  const broker = await startBroker({ loglet: 'memory', port: 0 })
+  onTestFinished(() => broker.close())
+  const writer = await writerOf(broker)
+  const partitions = [...Array(32).keys()]
+  await writer.call('createTopic', { topic, partitions: partitions.length })
+  const stream = await openEventStream(httpUrl(broker, `/topics/${topic}/records`))
+  const write = Reflect.get(ServerResponse.prototype, 'write')
+  const spy = vi.spyOn(ServerResponse.prototype, 'write')
+  onTestFinished(() => spy.mockRestore())
+  let listenersMax = 0
+  spy.mockImplementation(function (this: ServerResponse, ...args) {
+    listenersMax = Math.max(listenersMax, this.listenerCount('drain'))
+    return write.apply(this, args)
+  })
+  stopSliceClock()
+  for (const round of [1, 2]) {
+    await publish(writer, partitions, 'x'.repeat(20_000))
+    await eventsOf(stream, round * partitions.length)
+  }
+  expect(listenersMax).toBe(1)
 })
