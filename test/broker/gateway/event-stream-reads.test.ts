@@ -3,6 +3,7 @@
 import { get, ServerResponse } from 'node:http'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Reader } from '../../../broker/core/engine/read/reader.ts'
+import { Timers } from '../../../broker/core/host/timers.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { SharedReads } from '../../../broker/service/read/shared-reads.ts'
 import { compressBatch } from '../../../wire/batches/batch.ts'
@@ -172,4 +173,22 @@ it('reads that complete while the response is full wait for one drain together',
     await eventsOf(stream, round * partitions.length)
   }
   expect(listenersMax).toBe(1)
+})
+
+it('a replay under a quota continues its plan as soon as the response has drained', async () => {
+  const settings = { tailCacheBytes: 0, quotaConsumerByteRate: 500_000 }
+  const broker = await startBroker({ loglet: 'memory', port: 0, ...settings })
+  onTestFinished(() => broker.close())
+  const writer = await writerOf(broker)
+  await writer.call('createTopic', { topic, partitions: 4 })
+  for (let i = 0; i < 25; i++) await publish(writer, [0, 1, 2, 3], 'x'.repeat(3000))
+  // The plan is never dropped, so only the drain can resume it.
+  const after = Reflect.get(Timers.prototype, 'after')
+  const spy = vi.spyOn(Timers.prototype, 'after')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(function (this: Timers, ms, fn) {
+    return after.call(this, ms === 1000 ? 3_600_000 : ms, fn)
+  })
+  const stream = await openEventStream(httpUrl(broker, `/topics/${topic}/records?from=beginning`))
+  expect(await eventsOf(stream, 100)).toHaveLength(100)
 })
