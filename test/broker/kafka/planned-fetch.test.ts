@@ -11,6 +11,7 @@ import { LogletUnavailableError } from '../../../loglets/contract.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { fetch as fetchApi, listOffsets } from '../../../wire/kafka/messages/records.ts'
+import { deleteRecords } from '../../../wire/kafka/messages/topics.ts'
 import { requestOnce, sideOf } from '../../support/broker/kafka/side-of.ts'
 import { batchOf } from '../../support/kafka/batches.ts'
 import { begin, end, makeTopic, transactional, write } from '../../support/kafka/steps.ts'
@@ -182,6 +183,26 @@ describe('a fetch from slow storage', () => {
       expect(log.reads).toHaveLength(1)
     },
   )
+
+  it('drops that read if the partition has changed since, as by a compaction', async () => {
+    const { append, block, client, log, topic } = await setUp(1)
+    await append([0, 0, 0])
+    const open = block()
+    await fetchFrom(client, topic, { 0: 1 }, { maxWaitMs: 1 })
+    const partitions = [{ index: 0, offset: 1 }]
+    await client.request(
+      deleteRecords,
+      {
+        topics: [{ name: topic.name, partitions }],
+        timeoutMs: 1000,
+      },
+      2,
+    )
+    open()
+    const response = await fetchFrom(client, topic, { 0: 1 }, longWait)
+    expect(response.partitions[0]?.offsets).toEqual([1, 2])
+    expect(log.reads).toHaveLength(2)
+  })
 
   it('waits for the storage if the previous read could not be kept', async () => {
     const { append, block, client, log, topic } = await setUp(1)

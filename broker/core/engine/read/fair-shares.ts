@@ -14,6 +14,7 @@
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { PlannedBatches } from './planned-batches.ts'
 import type { ReadPlan, ReadShare, ReadShares } from './read-plan.ts'
+import { byPartition } from './run-reads.ts'
 
 /** A partition that has records at the consumer's position. */
 interface Backlog {
@@ -74,6 +75,9 @@ export class FairShares {
       totalWeight += weight
     })
     const smallBatchesMax = Math.floor(scatteredReadsMax * this.batchesPerRead)
+    const stateOf = (index: number): PartitionState => (wanted[index] as Backlog).state
+    // Partitions that are owed the same take their turns with their neighbors in a sorted file.
+    owed.sort((a, b) => b.bytes - a.bytes || byPartition(stateOf(a.index), stateOf(b.index)))
     const reads = owed.map(
       ({ bytes, index, weight }): ReadShare => ({
         index,
@@ -81,7 +85,7 @@ export class FairShares {
         smallBatchesMax: Math.ceil((smallBatchesMax * weight) / totalWeight),
       }),
     )
-    return { reads: reads.sort((a, b) => b.bytes - a.bytes), smallBatchesMax }
+    return { reads, smallBatchesMax }
   }
 
   /** Call this with each plan that got shares. */

@@ -84,7 +84,7 @@ export class PlannedReads {
     const firstRun = partitionPoint(batches.extents, ({ sortedEnd }) => sortedEnd === undefined)
     const chunks = [
       ...chunksOf(batches.extents.slice(0, firstRun), this.options.log.chain),
-      ...runCallsOf(batches.extents.slice(firstRun)),
+      ...runCallsOf(batches, batches.extents.slice(firstRun)),
     ]
     return chunks.map(chunk =>
       (chunk[0]?.sortedEnd === undefined

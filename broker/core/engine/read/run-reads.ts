@@ -35,12 +35,27 @@ export function isInRun(runs: LogRunReads, { lsn }: Pick<Location, 'lsn'>): bool
   return runs.sortedEnd(lsn as Lsn) > lsn
 }
 
-/** Groups the run extents of a plan by their call of {@link readRunExtents}: by file or block, in log order. */
-export function runCallsOf(extents: readonly Extent[]): readonly (readonly Extent[])[] {
+/** The order of the partitions' runs in a file. */
+export function byPartition(a: PartitionState, b: PartitionState): number {
+  return a.topicId - b.topicId || a.partition - b.partition
+}
+
+/**
+ * Groups the run extents of a plan by their call of {@link readRunExtents}: by file or block, in log order.
+ * Within a call they are in the order of their runs, so that neighbors are read together.
+ */
+export function runCallsOf(
+  batches: PlannedBatches,
+  extents: readonly Extent[],
+): readonly (readonly Extent[])[] {
   const calls: Extent[][] = []
   let call: Extent[] = []
   let bytes = 0
-  for (const extent of extents.toSorted((a, b) => (a.sortedEnd ?? 0) - (b.sortedEnd ?? 0))) {
+  const stateOf = ({ from }: Extent) => batches.partitionOf(batches.inExtentOrder[from] as number)
+  const inOrder = extents.toSorted(
+    (a, b) => (a.sortedEnd ?? 0) - (b.sortedEnd ?? 0) || byPartition(stateOf(a), stateOf(b)),
+  )
+  for (const extent of inOrder) {
     const { isByBlock, length, sortedEnd } = extent
     if (sortedEnd !== call[0]?.sortedEnd || (!isByBlock && bytes >= callBytes)) {
       call = []
