@@ -69,10 +69,7 @@ export class ReadCursor {
       }),
       limits.maxBytes,
     )
-    this.reservation?.release()
-    const heldBytes = Math.max(cursors.size, wanted.length) * cursorBytes
-    this.reservation = budget.reserve(heldBytes, () => this.expire())
-    if (this.reservation === undefined) this.expire()
+    this.reserve(Math.max(cursors.size, wanted.length))
     const bytes = reads.reduce((sum, read) => sum + read.bytes, 0)
     return { reads, bytes, load: () => asLoaded(reads, source.load(plan)), release: lease.release }
   }
@@ -83,6 +80,13 @@ export class ReadCursor {
     this.reservation = undefined
     this.positions.clear()
     this.onExpired?.()
+  }
+
+  /** It is a method of its own, because a closure in {@link plan} would retain the plan until it expires. */
+  private reserve(positions: number): void {
+    this.reservation?.release()
+    this.reservation = this.budget.reserve(positions * cursorBytes, () => this.expire())
+    if (this.reservation === undefined) this.expire()
   }
 }
 

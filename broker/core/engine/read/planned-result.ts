@@ -27,7 +27,8 @@ export interface ResultLimits {
 
 /**
  * The result ends before a batch that could not be loaded, or that has left the tail cache. It is empty if compaction
- * may have removed records of the plan. Batches that are not merged may be views of the plan's buffers.
+ * may have removed records of the plan. Batches that are not merged may be views of the plan's buffers,
+ * or if the read `hasCached`, of the tail cache.
  */
 export function resultOf(
   sources: ResultSources & { readonly cache: TailCache },
@@ -68,7 +69,7 @@ export function resultOf(
     staged = undefined
     const content =
       extent === 'cached'
-        ? sources.cache.slice(read.lsnOf(i), read.startOf(i), read.lengthOf(i))?.slice()
+        ? sources.cache.slice(read.lsnOf(i), read.startOf(i), read.lengthOf(i))
         : read.contentOf(i)
     if (content === undefined || content instanceof Error) break
     if (content === 'pending' || content === 'cached') break
