@@ -4,6 +4,7 @@
 // killed, another member may print some records again. Like any SDK consumer, it stops at lost or expired records.
 
 import type { Consumer, ConsumerOptions } from '../../../client/index.ts'
+import { handleLostGap } from '../../../client/reader/lost-records.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { writeBytes } from '../base/output.ts'
@@ -13,6 +14,7 @@ import { ByteSink } from './byte-sink.ts'
 import { openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { currentEnds } from './consume-until.ts'
+import { reportGap } from './read-warnings.ts'
 import type { RecordWriter } from './record-format.ts'
 
 const commitIntervalMs = 1000
@@ -44,6 +46,12 @@ export async function consumeAsMember(
       as: 'bytes',
       autoOffsetReset: offset === 'end' ? 'latest' : 'earliest',
       autoCommitIntervalMs: commitIntervalMs,
+      onTrimmed: 'error',
+      onGap: gap => {
+        // A loss with a cause has been accepted by an operator. The SDK's warning would name its own options.
+        if (gap.type === 'lost' && gap.cause === undefined) handleLostGap(gap, 'error')
+        reportGap(gap, o)
+      },
     }
     const consumer = client.consumer(options)
     const release = onStopSignal(() => void consumer.close())
