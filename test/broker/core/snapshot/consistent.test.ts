@@ -157,7 +157,11 @@ describe('a snapshot of a busy cluster', () => {
       }
       const read = async (topic: string): Promise<Frame[]> => {
         const fields = { topic, partition: 0, from: 'beginning', maxWaitMs: 0 }
-        const reply = await connection.call('fetch', { ...fields, asOf: second['position'] })
+        const reply = await connection.call('fetch', {
+          stored: true,
+          ...fields,
+          asOf: second['position'],
+        })
         return reply['items'] as Frame[]
       }
       expect((await read('short')).every(({ gap }) => gap === undefined)).toBe(true)

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import type { Connection } from '../../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../../client/connection/open-connection.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
+import { isKafkaBatch } from '../../../../../wire/kafka/batch-format.ts'
 
 export interface DumpedPartition {
   readonly start: number
@@ -69,9 +70,22 @@ async function dumpPartition(
   const at = asOf === undefined ? {} : { asOf }
   let from: unknown = 'beginning'
   for (;;) {
-    const fields = { topic, partition, from, maxBytes: 4 << 20, maxWaitMs: 0, stored: false, ...at }
+    const fields = { topic, partition, from, maxBytes: 4 << 20, maxWaitMs: 0, stored: true, ...at }
     const reply = await connection.call('fetch', fields)
-    for (const item of reply['items'] as Frame[]) items.push(itemOf(item))
+    for (const item of reply['items'] as Frame[]) {
+      const { batch, offset } = item as { batch?: Uint8Array; offset: number }
+      if (batch === undefined || !isKafkaBatch(batch)) items.push(itemOf(item))
+      else {
+        // The fixtures have Kafka's batches converted. One that is read alone is not merged.
+        const alone = {
+          from: Math.max(offset, reply['start'] as number),
+          maxBytes: 1,
+          stored: false,
+        }
+        const converted = await connection.call('fetch', { ...fields, ...alone })
+        items.push(...(converted['items'] as Frame[]).map(itemOf))
+      }
+    }
     const { end, next, start } = reply as { end: number; next: number; start: number }
     if (next >= end) return { start, end, items }
     from = next
