@@ -253,7 +253,7 @@ it.each([
       restored.resolve()
       await cluster.clock.sleep(2000)
       expect(cluster.machines.newestLog()?.trimPoint).toBeGreaterThan(30)
-      const { items } = await client.read('fetch', { topic, partition: 0, from: 0 })
+      const { items } = await client.read('fetch', { stored: true, topic, partition: 0, from: 0 })
       expect(items.filter(item => 'batch' in item)).toHaveLength(30)
     },
     { isStandalone },
