@@ -4,6 +4,7 @@
 // from `produce`. Lanes, sequence numbers and retries therefore do not know about joining.
 
 import { allocate } from '#platform'
+import { Joiner } from '../../wire/async/joiner.ts'
 import { type Frame, LogloomError, wireLimits } from '../../wire/index.ts'
 import { zeroCopyField } from '../../wire/transport/channel.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
@@ -50,7 +51,7 @@ export class ProduceSender {
   /** Requests that await a response. */
   inFlight = 0
   readonly #options: SenderOptions
-  #queue: Queued[] = []
+  readonly #joiner = new Joiner<Queued>(queue => this.#sendJoined(queue))
   #queuedBytes = 0
   #link: Link | undefined
 
@@ -64,29 +65,26 @@ export class ProduceSender {
     const bytes = length + fields.topic.length + fieldBytesMax
     const isAlone = length > joinedBatchBytesMax || fields.expectOffset !== undefined
     const isFull =
-      this.#queue.length === wireLimits.batchesPerProduceMax ||
+      this.#joiner.waiting.length === wireLimits.batchesPerProduceMax ||
       this.#queuedBytes + bytes > Math.min(joinedBytesMax, link.limits.frameBytesMax / 2)
-    if (isAlone || isFull || link !== this.#link || !this.#mayJoin(fields.topic)) this.#flush()
+    if (isAlone || isFull || link !== this.#link || !this.#mayJoin(fields.topic))
+      this.#joiner.flush()
     if (isAlone) return this.#produce(link, fields)
     this.#link = link
     this.#queuedBytes += bytes
-    if (this.#queue.length === 0) void Promise.resolve().then(this.#flush)
-    return new Promise((resolve, reject) => this.#queue.push({ fields, resolve, reject }))
+    return new Promise((resolve, reject) => this.#joiner.add({ fields, resolve, reject }))
   }
 
   /** The broker may have to look up or create a new topic, which would delay the response for the others. */
   #mayJoin(topic: string): boolean {
     const { acks, hasAck } = this.#options
-    const last = this.#queue.at(-1)?.fields.topic ?? topic
+    const last = this.#joiner.waiting.at(-1)?.fields.topic ?? topic
     return last === topic || acks === 0 || (hasAck(last) && hasAck(topic))
   }
 
-  readonly #flush = (): void => {
-    const queue = this.#queue
-    const [first] = queue
-    if (first === undefined) return
+  #sendJoined(queue: readonly Queued[]): void {
+    const first = queue[0] as Queued
     const link = this.#link as Link
-    this.#queue = []
     this.#queuedBytes = 0
     if (queue.length === 1) this.#produce(link, first.fields).then(first.resolve, first.reject)
     else
