@@ -8,11 +8,14 @@ import { type Entry, SortedMap } from '../sorted-map.ts'
 /** Values from the store are not converted. */
 export type Value = string | Uint8Array
 
+/** A row from the store also has its key as bytes. */
+export type ScannedRow = readonly [key: string, value: Value, keyBytes?: Uint8Array]
+
 /** A memtable, or the store. */
 export interface Level {
   get(key: string): Value | undefined
   /** The rows in `[from, to)`, lazily. */
-  scan(from: string, to: string, reverse: boolean): Iterable<Entry<Value>>
+  scan(from: string, to: string, reverse: boolean): Iterable<ScannedRow>
 }
 
 type Tombstone = readonly [from: string, to: string]
@@ -59,11 +62,11 @@ export class Memtable implements Level {
     return this.tombstoneAt(key) === undefined ? this.below.get(key) : undefined
   }
 
-  scan(from: string, to: string, reverse: boolean): Iterable<Entry<Value>> {
+  scan(from: string, to: string, reverse: boolean): Iterable<ScannedRow> {
     return this.isEmpty ? this.below.scan(from, to, reverse) : this.merge(from, to, reverse)
   }
 
-  private *merge(from: string, to: string, reverse: boolean): Generator<Entry<Value>> {
+  private *merge(from: string, to: string, reverse: boolean): Generator<ScannedRow> {
     const puts = this.putRows.scan(from, to, reverse)
     let put = puts.next()
     for (const row of this.visibleBelow(from, to, reverse)) {
@@ -79,7 +82,7 @@ export class Memtable implements Level {
    * Seeks past each tombstone that hides several rows. Tombstones without a visible row between them are merged, so
    * only the first read pays for a run of deletions.
    */
-  private *visibleBelow(start: string, end: string, reverse: boolean): Generator<Entry<Value>> {
+  private *visibleBelow(start: string, end: string, reverse: boolean): Generator<ScannedRow> {
     let [from, to] = [start, end]
     let previous: Tombstone | undefined
     seek: while (from < to) {

@@ -69,8 +69,9 @@ export class StoredRows implements Rows {
     const [from, to] = this.boundsOf(range)
     const rows: StorePair[] = []
     if (from >= to || range.limit <= 0) return rows
-    for (const [key, value] of this.top.scan(from, to, range.reverse === true))
-      if (rows.push([bytesOf(key.slice(1)), bytesOf(value)]) >= range.limit) break
+    for (const [key, value, bytes] of this.top.scan(from, to, range.reverse === true))
+      if (rows.push([bytes?.subarray(1) ?? bytesOf(key.slice(1)), bytesOf(value)]) >= range.limit)
+        break
     return rows
   }
 
@@ -156,7 +157,7 @@ function storeLevel(store: StateStore): Level {
           const key = latin1Of(bytes)
           if (reverse) to = key
           else from = `${key}\0`
-          yield [key, value]
+          yield [key, value, bytes]
         }
         if (!isFull(page, range)) return
       }

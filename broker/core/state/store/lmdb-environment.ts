@@ -11,6 +11,7 @@ import {
   pagesNeededToClear,
   type TreePages,
 } from './file-preallocator.ts'
+import { rowCopy } from './row-bytes.ts'
 import type { StoreOp, StoreSize } from './store.ts'
 
 /** Gets each pending write, to detect a hung disk. */
@@ -47,8 +48,19 @@ export async function openEnvironment(path: string, track: TrackIo): Promise<Lmd
     readonly permissionsMode: number
   } = {
     path,
-    encoding: 'binary',
-    keyEncoding: 'binary',
+    // The built-in binary encodings allocate an ArrayBuffer for each key and value, which takes most of a scan's time.
+    encoder: {
+      encode: (value: Uint8Array) => value,
+      decode: (reused: Uint8Array) => rowCopy(reused.subarray(0, reused.length)),
+    },
+    keyEncoder: {
+      writeKey: (key: Uint8Array, target: Uint8Array, start: number) => {
+        target.set(key, start)
+        return start + key.length
+      },
+      readKey: (reused: Uint8Array, start: number, end: number) =>
+        rowCopy(reused.subarray(start, end)),
+    },
     // The broker already groups writes into large transactions; LMDB's event-turn batching would only add latency.
     eventTurnBatching: false,
     noMemInit: true,

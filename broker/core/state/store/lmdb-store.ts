@@ -72,18 +72,17 @@ class LmdbStore implements StateStore {
   }
 
   range(range: StoreRange): readonly StorePair[] {
-    const { low, high, reverse = false, limit, bytesMax = Infinity } = range
+    const { low, high, reverse = false, limit = Infinity, bytesMax = Infinity } = range
     const pairs: StorePair[] = []
     let bytes = 0
-    const start = reverse ? high : low
-    const stop = reverse ? low : high
+    const [start, end] = reverse ? [high, low] : [low, high]
     for (const { key, value } of this.db.getRange({
       start,
+      end,
+      inclusiveEnd: true,
       reverse,
-      ...(limit === undefined ? {} : { limit }),
+      limit,
     })) {
-      const order = Buffer.compare(key, stop)
-      if (reverse ? order < 0 : order > 0) break
       pairs.push([key, value])
       bytes += key.length + value.length
       if (bytes >= bytesMax) break

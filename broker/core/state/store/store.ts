@@ -40,6 +40,7 @@ export interface StoreFile {
   compact(beforeStep: () => Promise<void>): Promise<void>
 }
 
+/** A result may be a view of Node's shared buffer pool, so copy the bytes that are kept for long. */
 export interface StateStore {
   readonly file?: StoreFile | undefined
   get(key: Uint8Array): Uint8Array | undefined
