@@ -50,6 +50,7 @@ import type { TableClient } from './table/context.ts'
 import { type Lease, type LeaseOptions, Leases, leaseOptions } from './table/lease.ts'
 import { RevisionTracker } from './table/revision-tracker.ts'
 import { RowCodec } from './table/row.ts'
+import { RowReader } from './table/row-reader.ts'
 import { Table } from './table/table.ts'
 import { type TableOptions, tableOptions } from './table/table-options.ts'
 import { TransactionWrite } from './table/transaction-write.ts'
@@ -101,10 +102,12 @@ export class Client {
     this.#readers = new Readers(connection, this.#metadata)
     this.#deliveryTimeoutMs = deliveryTimeoutMs
     const committer = new Committer(connection, deliveryTimeoutMs)
+    const revisions = new RevisionTracker(connection)
     this.#tables = {
       connection,
       committer,
-      revisions: new RevisionTracker(connection),
+      revisions,
+      rows: new RowReader(connection, revisions),
       waiters: new UpdateQueue(connection.clock, Infinity),
       leases: new Leases(connection, committer.stepTimeoutMs),
       draining: this.#draining.signal,

@@ -6,11 +6,10 @@
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
 import { invalidRequest } from '../wire/errors.ts'
-import { withoutUndefined } from '../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
-import { type PlainValue, type Topic, topicName } from './base/topic.ts'
+import type { PlainValue, Topic } from './base/topic.ts'
 import { type CommitRequest, isConditional, putOf, type Write } from './commit/commit-request.ts'
 import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, originOf } from './consumer/group-record.ts'
@@ -19,11 +18,12 @@ import { type JobAction, type JobClient } from './jobs/job-client.ts'
 import { jobIdOf } from './jobs/job-headers.ts'
 import type { AddJobOptions } from './jobs/job-options.ts'
 import { type Jobs, jobAdders } from './jobs/jobs.ts'
+import type { PublishEntry } from './producer/atomic-batches.ts'
 import type { CommandOptions } from './producer/command-lane.ts'
 import type { Producer } from './producer/producer.ts'
-import { type BatchEntry, type SendBatchOptions } from './producer/producer-options.ts'
+import type { SendBatchOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
-import { copyInput, recordInput } from './producer/record-input.ts'
+import { publishEntry } from './producer/record-input.ts'
 import { unsupportedSendOptions } from './producer/unsupported-options.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
@@ -65,7 +65,7 @@ const txAckOptions: KnownOptions = { call: 'tx.ack', names: { result: true } }
  * written until the function returns.
  */
 export class Transaction {
-  readonly #entries: BatchEntry<unknown>[] = []
+  readonly #entries: PublishEntry[] = []
   readonly #offsets = new Map<OffsetSource, Map<string, OffsetCommit>>()
   readonly #acked = new Map<Queue<never, never>, Set<HeldRecord>>()
   readonly #added: JobAction[] = []
@@ -151,19 +151,13 @@ export class Transaction {
     options: { readonly partition?: number } = {},
   ): void {
     this.#attempt.assertOpen()
-    const name = topicName(topic)
     checkOptions(txSendOptions, options)
     // A record that was read from a topic is partitioned by its key, not by its original partition.
     const own = Object(record) as { readonly partition?: number }
     const partition = options.partition ?? ('offset' in own ? undefined : own.partition)
-    // The caller may change the record before the commit.
-    const input = copyInput(recordInput(topic, record, partition))
-    this.#entries.push({
-      ...input,
-      topic: name,
-      ...withoutUndefined({ partition }),
-    })
-    if (input.key) this.#attempt.send(name, input.key)
+    const entry = publishEntry(topic, record, partition)
+    this.#entries.push(entry)
+    if (entry.record.key) this.#attempt.send(entry.topic, entry.record.key)
   }
 
   /**
@@ -221,7 +215,7 @@ export class Transaction {
   }
 
   /** Used by {@link Client.transaction} to send everything in one append. */
-  async complete(producer: Producer, options: TransactionOptions): Promise<readonly Ack[]> {
+  complete(producer: Producer, options: TransactionOptions): Promise<readonly Ack[]> {
     const request = this.#attempt.end()
     // Its commit or ack waits for the pending writes, so it must not be one of them.
     if (this.#offsets.size + this.#acked.size > 0) this.#attempt.pendingWrite?.end()
@@ -234,40 +228,38 @@ export class Transaction {
     )
   }
 
-  async #commit(
+  #commit(
     request: CommitRequest | undefined,
     since: CommandOptions['since'],
     producer: Producer,
     { signal, transactionalId }: TransactionOptions,
   ): Promise<readonly Ack[]> {
     const { committer } = this.#attempt.client
-    const options = { atomic: true, ...(signal && { signal }) }
+    const options = signal === undefined ? {} : { signal }
     const [committed, ...otherConsumers] = this.#offsets
     const [acked, ...otherQueues] = this.#acked
     if (otherConsumers.length > 0 || otherQueues.length > 0)
       throw invalidRequest('a transaction can involve at most one consumer and one queue')
     const isReadOnly = this.#entries.length === 0 && !committed && !acked && !request?.jobs
-    if (request && isReadOnly && request.tables.every(({ writes }) => writes === undefined)) {
-      await this.#attempt.validate(request)
-      return []
-    }
+    if (isReadOnly && request === undefined) return Promise.resolve([])
+    if (isReadOnly && request?.tables.every(({ writes }) => writes === undefined))
+      return this.#attempt.validate(request).then(() => [])
     const publish = (all: SendBatchOptions): Promise<readonly Ack[]> => {
-      if (request === undefined) return producer.sendBatch(this.#entries, all)
+      if (request === undefined) return producer.sendAtomic(this.#entries, all)
       // The producer's own lane keeps the order of transactions, and only that lane is fenced by the transactional ID.
       const isOwnLane = transactionalId !== undefined || !isConditional(request)
       const wrap = (own: Publisher): Publisher =>
         committer.publisherOf(request, isOwnLane ? own : undefined, since)
       return committer.track(producer.sendAtomic(this.#entries, all, wrap))
     }
-    const send = (more: SendBatchOptions): Promise<readonly Ack[]> => {
-      const all = { ...options, ...more }
+    const send = (all: SendBatchOptions): Promise<readonly Ack[]> => {
       if (committed === undefined) return publish(all)
       const [consumer, offsets] = committed
       return consumer.transact([...offsets.values()], commit => publish({ ...all, commit }))
     }
-    if (acked === undefined) return send({})
+    if (acked === undefined) return send(options)
     const [queue, records] = acked
-    return queue.acknowledgeWith([...records], ack => send({ ack }))
+    return queue.acknowledgeWith([...records], ack => send({ ...options, ack }))
   }
 
   #write<V, K>(

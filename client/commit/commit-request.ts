@@ -1,11 +1,10 @@
-// The request of a transaction (protocol.md 14.3, 17.2), its limits and errors, and how requests are merged.
+// The request of a transaction (protocol.md 14.3, 17.2), its limits and its errors.
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
-import { uintAt } from '../connection/validate-response.ts'
 
 /** A row's revision (null if there is no row), or a range's row count and highest revision. */
 export type Check =
@@ -35,17 +34,11 @@ export interface TableCommit {
   readonly writes?: readonly Write[]
 }
 
-/** Its other fields are those of a `publish`. */
-export type CommitRequest = Frame & {
+export type CommitRequest = {
   readonly tables: readonly TableCommit[]
-  readonly leases?: readonly string[]
+  readonly leases?: readonly string[] | undefined
   /** The actions of a `commitJobs` (protocol.md 17.2). */
-  readonly jobs?: readonly Frame[]
-}
-
-/** A commit with job actions has an operation of its own. */
-export function commitOp({ jobs }: Partial<CommitRequest>): string {
-  return jobs === undefined ? 'commit' : 'commitJobs'
+  readonly jobs?: readonly Frame[] | undefined
 }
 
 /** An upper bound on the encoded size of job actions. */
@@ -134,42 +127,6 @@ export function isCauseOf(
     return tables.some(({ table }) => table === details['topic'])
   const isEnded = ({ lease }: Write): boolean => lease !== undefined && lease === details['lease']
   return code === 'LEASE_EXPIRED' && tables.some(({ writes }) => writes?.some(isEnded))
-}
-
-/** Combines unconditional writes into one element per table, keeping their order. */
-export function mergeWrites(all: readonly TableCommit[]): readonly TableCommit[] {
-  const merged = new Map<string, Write[]>()
-  for (const { table, writes = [] } of all) {
-    const earlier = merged.get(table)
-    if (earlier) earlier.push(...writes)
-    else merged.set(table, [...writes])
-  }
-  return Array.from(merged, ([table, writes]) => ({ table, writes }))
-}
-
-/**
- * Returns a function that takes the elements that were passed to {@link mergeWrites}, request by request, and returns
- * each request's share of the response.
- * @throws BAD_FRAME
- */
-export function responseSplitter(
-  merged: readonly TableCommit[],
-  response: Frame,
-): (tables: readonly TableCommit[]) => Frame {
-  const indexes = new Map(merged.map(({ table }, i) => [table, i]))
-  const next = merged.map((_, i) => uintAt(response, 'revisions', i))
-  return tables => {
-    const revisions: number[] = []
-    const topicIds: unknown[] = []
-    for (const { table, writes = [] } of tables) {
-      const i = indexes.get(table) as number
-      const first = next[i] as number
-      next[i] = first + writes.length
-      revisions.push(first)
-      topicIds.push((response['topicIds'] as readonly unknown[] | undefined)?.[i])
-    }
-    return { revisions, topicIds }
-  }
 }
 
 /** A key as it appears in error messages. */

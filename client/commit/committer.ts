@@ -5,18 +5,18 @@
 // and have no order. One send window bounds the memory of both.
 
 import { abortable } from '../../wire/async/abortable.ts'
-import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
+import { type LogloomError, wireLimits } from '../../wire/index.ts'
 import { closedError, notStarted } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
-import { CommandLane, type CommandOptions } from '../producer/command-lane.ts'
+import { CommandLane } from '../producer/command-lane.ts'
+import type { UnitFields, UnitResult } from '../producer/merged-request.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
-import { type Publisher, type PublishFields, PublishMerger } from '../producer/publish-merger.ts'
+import { type Publisher, PublishMerger, type UnitOptions } from '../producer/publish-merger.ts'
 import { SendWindow } from '../producer/send-window.ts'
 import {
   type CommitRequest,
   checkCommitLimits,
-  commitOp,
   explainConflict,
   isConditional,
   jobBytes,
@@ -30,7 +30,7 @@ const windowBytesMax = 32 << 20
 const commitOverheadBytes = 2048
 
 interface PooledLane {
-  readonly lane: CommandLane
+  readonly publisher: Publisher
   load: number
 }
 
@@ -55,7 +55,7 @@ export class Committer {
     const { clock } = connection
     this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
     this.#window.texts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
-    this.#ordered = new PublishMerger(this.#newLane(), connection, jobMergePolicy())
+    this.#ordered = new PublishMerger(this.#newLane(), connection, jobMergePolicy)
   }
 
   /** Aborts once nothing more can be committed. */
@@ -75,13 +75,14 @@ export class Committer {
    * @throws CONFLICT, LEASE_EXPIRED, LIMIT_EXCEEDED, UNKNOWN_TOPIC, NOT_A_TABLE; otherwise like `Producer.send`
    */
   commit(
-    request: CommitRequest,
-    options: Partial<CommandOptions> = {},
+    request: CommitRequest & UnitFields,
+    options: Partial<UnitOptions> = {},
     via: Publisher = isConditional(request) ? this.#pooled : this.#ordered,
-  ): Promise<Frame> {
-    const since = { divergence: this.#connection.divergence }
+  ): Promise<UnitResult> {
+    const { signal, timeoutMs = this.deliveryTimeoutMs } = options
+    const since = options.since ?? { divergence: this.#connection.divergence }
     // Avoids async, because a million calls can wait for the window at once.
-    const committed = new Promise<Frame>((resolve, reject) => {
+    const committed = new Promise<UnitResult>((resolve, reject) => {
       checkCommitLimits(request)
       if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
       let heldBytes = commitOverheadBytes + jobBytes(request.jobs ?? [])
@@ -94,32 +95,31 @@ export class Committer {
       const run = (): void => {
         this.#pending++
         this.#window.reserve(heldBytes)
-        via.run(request, { timeoutMs: this.deliveryTimeoutMs, since, ...options }).then(
-          response => (end(), resolve(response)),
+        via.run(request, { signal, timeoutMs, since }).then(
+          result => (end(), resolve(result)),
           (error: unknown) => (end(), resolve(Promise.reject(explainConflict(request, error)))),
         )
       }
       if (!this.#window.isBusy) run()
       else this.#window.wait({ heldBytes, run, fail: reject })?.catch(reject)
     })
-    return abortable(committed, options.signal)
+    return signal === undefined ? committed : abortable(committed, signal)
   }
 
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
   publisherOf(
     request: CommitRequest,
     via: Publisher | undefined,
-    since?: CommandOptions['since'],
+    since?: UnitOptions['since'],
   ): Publisher {
-    const extend = (fields: PublishFields): CommitRequest => {
-      const { acks: _, batches = [], ...rest } = fields
-      return { ...rest, ...request, ...(batches.length > 0 && { batches }) }
-    }
+    const { tables, leases, jobs } = request
     return {
-      run: (fields, { renew, ...options }) => {
-        const renewal = renew && { renew: (error: LogloomError) => extend(renew(error)) }
-        return this.commit(extend(fields), { ...options, ...renewal, ...(since && { since }) }, via)
-      },
+      run: ({ records, expect, commit, ack }, options) =>
+        this.commit(
+          { tables, leases, jobs, records, expect, commit, ack },
+          since === undefined ? options : { ...options, since },
+          via,
+        ),
     }
   }
 
@@ -164,7 +164,7 @@ export class Committer {
       const pooled = this.#chooseLane()
       pooled.load++
       try {
-        return await pooled.lane.run(commitOp(request), request, options)
+        return await pooled.publisher.run(request, options)
       } finally {
         pooled.load--
       }
@@ -177,7 +177,7 @@ export class Committer {
     if (free) return free
     if (this.#pool.length === poolLanesMax)
       return this.#pool.reduce((best, each) => (each.load < best.load ? each : best))
-    const added = { lane: this.#newLane(), load: 0 }
+    const added = { publisher: new PublishMerger(this.#newLane(), this.#connection), load: 0 }
     this.#pool.push(added)
     return added
   }

@@ -29,7 +29,7 @@ import {
 } from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
-import { TokenRefresh } from './token-refresh.ts'
+import { type DenialHandler, TokenRefresh } from './token-refresh.ts'
 
 export interface ConnectionOptions extends KeepAliveOptions {
   readonly urls: readonly string[]
@@ -57,6 +57,8 @@ export interface CallOptions {
   /** Transient errors that the caller retries itself. */
   readonly failOn?: readonly string[] | undefined
   readonly route?: Route | undefined
+  /** Replaces the refresh of the token after a denial. */
+  readonly onDenial?: DenialHandler | undefined
 }
 
 /** Called with each new link, and with `undefined` when the connection is permanently closed. */

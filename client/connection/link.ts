@@ -16,7 +16,7 @@ import { isVersionBefore } from '../../wire/text/version.ts'
 import type { RequestOptions } from '../../wire/transport/channel.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { badPush } from './credit-window.ts'
-import { isDenial, type TokenRefresh } from './token-refresh.ts'
+import { type DenialHandler, isDenial, type TokenRefresh } from './token-refresh.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'
 
 /** The limits that the broker announced in its `hello` response. */
@@ -146,9 +146,12 @@ export class Link {
   request(
     op: string,
     fields: Frame,
-    o: RequestOptions & { readonly route?: Route | undefined },
+    o: RequestOptions & {
+      readonly route?: Route | undefined
+      readonly onDenial?: DenialHandler | undefined
+    },
   ): Promise<Frame> {
-    const onDenial = this.tokenRefresh?.denialHandler()
+    const onDenial = o.onDenial ?? this.tokenRefresh?.denialHandler()
     const send = (): Promise<Frame> => (o.route?.(this) ?? this.channel).request(op, fields, o)
     const response = send()
     if (onDenial === undefined) return response

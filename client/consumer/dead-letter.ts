@@ -21,6 +21,7 @@ import { classTag } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
+import { publishEntry } from '../producer/record-input.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
 import { originalOf } from './replayed-record.ts'
 
@@ -93,7 +94,7 @@ export class DeadLetters {
         try {
           if (ack === undefined && mode !== 'compressed')
             await producer.send<Uint8Array>(to, letter)
-          else await producer.sendAtomic([{ topic: to, ...letter }], { ...(ack && { ack }) }, wrap)
+          else await producer.sendAtomic([publishEntry(to, letter)], { ...(ack && { ack }) }, wrap)
           return undefined
         } catch (error) {
           if (!isTooLarge(error)) throw error

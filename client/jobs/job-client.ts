@@ -110,7 +110,7 @@ export class JobClient {
   commit(action: JobAction): Promise<boolean> {
     return this.options.committer
       .commit({ tables: [], jobs: [action] })
-      .then(response => (response['jobs'] as readonly unknown[])[0] === true)
+      .then(({ jobs }) => jobs[0] === true)
   }
 
   call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {

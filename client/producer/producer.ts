@@ -7,12 +7,7 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import {
-  type HeadersInput,
-  LogloomError,
-  nextLoopIteration,
-  readBatchHeader,
-} from '../../wire/index.ts'
+import { LogloomError, nextLoopIteration, readBatchHeader } from '../../wire/index.ts'
 import { checkOptions, rejectOptions, signalOnly } from '../base/check-options.ts'
 import { closeOptions } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, notStarted, partialFailure } from '../base/failures.ts'
@@ -29,7 +24,8 @@ import { clampedOption } from '../base/validate-number.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { SendTracing } from '../tracing/tracing.ts'
-import { publishAtomically } from './atomic-publish.ts'
+import type { PublishEntry } from './atomic-batches.ts'
+import { type PublishContext, publishAtomically } from './atomic-publish.ts'
 import { CommandLane } from './command-lane.ts'
 import {
   hasIdempotencyKey,
@@ -52,7 +48,7 @@ import {
 import { ProducerRegistry, type RegisteredProducer } from './producer-registry.ts'
 import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
-import { copyInput, recordInput } from './record-input.ts'
+import { copyInput, publishEntry, recordInput } from './record-input.ts'
 import { SendWindow } from './send-window.ts'
 import { UnobservedFailures } from './unobserved-failures.ts'
 import { WaitingRecord } from './waiting-record.ts'
@@ -90,6 +86,7 @@ export class Producer {
   readonly #publishing = new Set<Promise<unknown>>()
   /** Waits of atomic batches, aborted when the producer closes. */
   readonly #waits = new Set<AbortController>()
+  readonly #publishContext: PublishContext
   #commands: CommandLane | undefined
   #merger: PublishMerger | undefined
   #idempotentSender: IdempotentSender | undefined
@@ -140,6 +137,17 @@ export class Producer {
       onRejected: (error, batch) => this.#onRejected(error, batch),
       onIdle: () => this.#touch(),
     })
+    this.#publishContext = {
+      connection,
+      metadata,
+      window: this.#window,
+      acks: acks === 0 ? 1 : acks,
+      codec: this.#settings.codec,
+      deliveryTimeoutMs: this.#settings.deliveryTimeoutMs,
+      waits: this.#waits,
+      lastWait: Promise.resolve(),
+      route: name => this.#accumulator.routes.use(name),
+    }
     this.#isInternal = defaults.isInternal === true
     this.#endLinger = isAdaptive || lingerMs === 0 ? undefined : () => this.#flushSoon()
     this.#register()
@@ -403,7 +411,8 @@ export class Producer {
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
     const expect = options.expect?.map(each => ({ ...each, topic: topicName(each.topic) }))
-    return this.sendAtomic(list, expect ? { ...options, expect } : options)
+    const records = list.map(entry => publishEntry(entry.topic, recordOf(entry), entry.partition))
+    return this.sendAtomic(records, expect ? { ...options, expect } : options)
   }
 
   /** Calls {@link send} for each record, but usually without a promise per record. */
@@ -440,32 +449,51 @@ export class Producer {
     })
   }
 
-  /** Used by {@link Client.transaction}. `wrap` gets this producer's publisher, and returns the one to use instead. */
-  async sendAtomic(
-    list: readonly BatchEntry<unknown>[],
+  /**
+   * Used by {@link Client.transaction}. `wrap` gets this producer's publisher, and returns the one to use instead.
+   * @throws CONNECTION_CLOSED and INVALID_TOPIC_NAME synchronously
+   */
+  sendAtomic(
+    entries: readonly PublishEntry[],
     options: SendBatchOptions,
-    wrap: (own: Publisher) => Publisher = own => own,
+    wrap?: (own: Publisher) => Publisher,
   ): Promise<readonly Ack[]> {
     this.#throwIfClosing()
-    checkOptions(sendBatchOptions, options)
+    const connection = this.#connection
+    const ids = this.#settings.idempotent ? this.#ids : undefined
+    this.#commands ??= new CommandLane(connection, ids, 'publish', this.#metadata)
+    this.#merger ??= new PublishMerger(this.#commands, connection)
+    // The routes keep the partition counts in the cache, from which the records are partitioned.
+    const routes = entries.map(({ topic }) => this.#accumulator.routes.use(topic))
+    for (const route of routes) route.atomicRecords++
     const span =
-      list.length === 0
+      entries.length === 0
         ? undefined
-        : this.#tracing?.sendAtomic(list.map(entry => topicName(entry.topic)))
-    const published = this.#publish(
-      list,
-      options,
-      wrap,
-      headers => span?.headersOf(headers) ?? headers,
-    )
+        : this.#tracing?.sendAtomic(entries.map(({ topic }) => topic))
+    const traced =
+      span &&
+      entries.map(({ record, ...entry }) => ({
+        ...entry,
+        record: { ...record, headers: span.headersOf(record.headers) },
+      }))
+    const publisher = wrap?.(this.#merger) ?? this.#merger
+    const published = publishAtomically(this.#publishContext, publisher, traced ?? entries, options)
     this.#publishing.add(published)
-    const forget = (): void => {
-      this.#publishing.delete(published)
-      this.#touch()
-    }
-    published.then(forget, forget)
     span?.end(published)
-    return endWith(this.#beginWrite(), published)
+    const write = this.#beginWrite()
+    const end = (error?: unknown): void => {
+      for (const route of routes) route.atomicRecords--
+      this.#publishing.delete(published)
+      if (this.#publishing.size === 0) this.#touch()
+      write?.end(error)
+    }
+    return published.then(
+      acks => (end(), acks),
+      (error: unknown) => {
+        end(error)
+        throw error
+      },
+    )
   }
 
   /** Sends a copy of a batch that was encoded with `encodeBatch`, overwriting its producer fields. */
@@ -541,55 +569,6 @@ export class Producer {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
-  }
-
-  async #publish(
-    list: readonly BatchEntry<unknown>[],
-    o: SendBatchOptions,
-    wrap: (own: Publisher) => Publisher,
-    headersOf: (headers: HeadersInput | undefined) => HeadersInput | undefined,
-  ): Promise<readonly Ack[]> {
-    const { idempotent, acks, codec, deliveryTimeoutMs } = this.#settings
-    const entries = list.map(entry => {
-      const { topic, partition } = entry
-      const input = recordInput(topic as Topic<unknown>, recordOf(entry))
-      const headers = headersOf(input.headers)
-      return {
-        topic: topicName(topic),
-        partition,
-        record: { ...input, ...(headers && { headers }) },
-      }
-    })
-    this.#register()
-    this.#commands ??= new CommandLane(
-      this.#connection,
-      idempotent ? this.#ids : undefined,
-      'publish',
-      this.#metadata,
-    )
-    this.#merger ??= new PublishMerger(this.#commands, this.#connection)
-    // The routes keep the partition counts in the cache, from which a retry partitions the records again.
-    const routes = entries.map(({ topic }) => this.#accumulator.routes.use(topic))
-    for (const route of routes) route.atomicRecords++
-    try {
-      return await publishAtomically(
-        {
-          connection: this.#connection,
-          metadata: this.#metadata,
-          merger: wrap(this.#merger),
-          window: this.#window,
-          acks: acks === 0 ? 1 : acks,
-          codec,
-          deliveryTimeoutMs,
-          waits: this.#waits,
-          route: name => this.#accumulator.routes.use(name),
-        },
-        entries,
-        o,
-      )
-    } finally {
-      for (const route of routes) route.atomicRecords--
-    }
   }
 
   async #drain(): Promise<void> {

@@ -7,8 +7,9 @@ import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import type { HeadersInput, RecordInput } from '../../wire/index.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import type { OutgoingRecord } from '../base/records.ts'
-import { type PlainValue, serializePlain, type Topic } from '../base/topic.ts'
+import { type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
 import { classTag, typeName } from '../base/values.ts'
+import type { PublishEntry } from './atomic-batches.ts'
 import { checkRecord } from './record-fields.ts'
 
 /** @throws INVALID_REQUEST naming the field, or whatever the topic's codec throws */
@@ -32,19 +33,29 @@ export function recordInput<T>(
   }
 }
 
+/** A record for an atomic write, which is encoded only when it is sent. @throws like {@link recordInput} */
+export function publishEntry<T>(
+  topic: string | Topic<unknown, T>,
+  record: OutgoingRecord<T>,
+  partition?: number,
+): PublishEntry {
+  const name = topicName(topic)
+  return { topic: name, partition, record: copyInput(recordInput(topic, record, partition)) }
+}
+
 /** Copies a record that must wait, because the caller may modify its bytes. Batches make their own copy. */
-export function copyInput({ key, value, headers, ...rest }: RecordInput): RecordInput {
-  const pairs = headers && (Array.isArray(headers) ? headers : Object.entries(headers))
-  return {
-    ...rest,
+export function copyInput({ key, value, headers, timestamp }: RecordInput): RecordInput {
+  const copy: { -readonly [K in keyof RecordInput]: RecordInput[K] } = {
     key: copyBytes(key ?? null),
     value: copyBytes(value ?? null),
-    ...(pairs && {
-      headers: (pairs as readonly (readonly [string, string | Uint8Array])[]).map(
-        ([name, bytes]) => [name, copyBytes(bytes)] as const,
-      ),
-    }),
   }
+  if (timestamp !== undefined) copy.timestamp = timestamp
+  if (headers === undefined) return copy
+  const pairs = Array.isArray(headers) ? headers : Object.entries(headers)
+  copy.headers = (pairs as readonly (readonly [string, string | Uint8Array])[]).map(
+    ([name, bytes]) => [name, copyBytes(bytes)] as const,
+  )
+  return copy
 }
 
 function copyBytes<V>(part: V): V {

@@ -134,7 +134,7 @@ function textDecoder(what: string, hint: string): (bytes: Uint8Array) => string 
     warnOnce('binary', what, () => `${message}, so it is returned as bytes: ${hint}`)
     // Copy, because applications retain strings freely, and a view would keep the whole batch in memory.
     const copy = (): Uint8Array =>
-      Object.defineProperty(bytes.slice(), 'toString', { value: throwNotText })
+      Object.defineProperty(new Uint8Array(bytes), 'toString', { value: throwNotText })
     if (bytes.length > internedBytesMax) return copy() as unknown as string
     const id = Reflect.apply(String.fromCharCode, undefined, bytes) as string
     return intern(id, copy) as unknown as string

@@ -43,8 +43,7 @@ export class Attempt {
   /** @throws INVALID_REQUEST if the attempt has ended */
   view(table: string): TableView {
     this.assertOpen()
-    const view =
-      this.#views.get(table) ?? new TableView(table, fields => this.#lookup(table, fields))
+    const view = this.#views.get(table) ?? this.#newView(table)
     this.#views.set(table, view)
     for (const key of this.#sent.get(table) ?? []) view.send(toBytes('key', key))
     this.#sent.delete(table)
@@ -159,15 +158,26 @@ export class Attempt {
     return { tables, ...(leases.length > 0 && { leases: [...new Set(leases)] }) }
   }
 
-  async #lookup(table: string, fields: Frame): Promise<Page> {
+  #newView(table: string): TableView {
+    const { committer, connection, revisions, rows } = this.client
+    const [signal, timeoutMs] = [this.#signal, committer.stepTimeoutMs]
+    const readPage = async (fields: Frame): Promise<Page> => {
+      const page = await lookup(connection, { table, ...fields }, { signal, timeoutMs })
+      for (const { revision } of page.rows) revisions.add(table, revision)
+      return page
+    }
+    return new TableView(table, {
+      row: key => this.#read(() => rows.read({ table, key, signal, timeoutMs })),
+      page: fields => this.#read(() => readPage(fields)),
+    })
+  }
+
+  async #read<T>(read: () => Promise<T>): Promise<T> {
     this.assertOpen()
     this.#pendingReads++
     this.pendingWrite?.setInFunction(false)
     try {
-      const { committer, connection } = this.client
-      const page = await lookup(connection, fields, this.#signal, committer.stepTimeoutMs)
-      for (const { revision } of page.rows) this.client.revisions.add(table, revision)
-      return page
+      return await read()
     } finally {
       if (--this.#pendingReads === 0) this.pendingWrite?.setInFunction(!this.#hasEnded)
     }

@@ -6,12 +6,14 @@ import type { Connection } from '../connection/connection.ts'
 import type { Leases } from './lease.ts'
 import type { RevisionTracker } from './revision-tracker.ts'
 import type { RowCodec } from './row.ts'
+import type { RowReader } from './row-reader.ts'
 import type { UpdateQueue } from './update-queue.ts'
 
 /** Shared by all tables of a client. */
 export interface TableClient {
   readonly connection: Connection
   readonly committer: Committer
+  readonly rows: RowReader
   readonly updates: UpdateQueue
   /** The calls that wait for a lock. */
   readonly waiters: UpdateQueue

@@ -47,12 +47,21 @@ interface Grant {
   readonly sentAt: Instant
 }
 
+/** A lease that has no rows, and waits for the client's next lock. */
+interface IdleLease {
+  readonly lease: Lease
+  readonly cancelTimer: () => void
+}
+
 const renewalsPerTtl = 3
+const idleLeasesMax = 100
 
 /** A client's leases. */
 export class Leases {
   readonly #connection: Connection
   readonly #open = new Set<Lease>()
+  /** The newest is last. */
+  readonly #idle: IdleLease[] = []
   readonly #timeoutMs: number
   #isClosed = false
 
@@ -60,6 +69,8 @@ export class Leases {
   constructor(connection: Connection, timeoutMs: number) {
     this.#connection = connection
     this.#timeoutMs = timeoutMs
+    // The timers must not keep the process alive after a fatal error.
+    connection.onLink(link => link ?? this.#dropIdle())
   }
 
   /** @throws CONNECTION_CLOSED once the client is closing */
@@ -68,11 +79,35 @@ export class Leases {
   }
 
   async grant(requestedMs: number | undefined, signal: AbortSignal | undefined): Promise<Lease> {
-    const { leaseTtlMsMin, leaseTtlMsMax } = tableLimits
-    const ttlMs = numberOption('ttlMs', requestedMs, 10_000, leaseTtlMsMin, leaseTtlMsMax)
+    const ttlMs = ttlOf(requestedMs)
     const granting = new AbortController()
     limitPause(this.#connection, ttlMs, granting.signal)
     return this.#request(ttlMs, signal).finally(() => granting.abort())
+  }
+
+  /** A live lease with this TTL from {@link keepIdle}, if there is one. */
+  takeIdle(requestedMs: number | undefined): Lease | undefined {
+    const ttlMs = ttlOf(requestedMs)
+    const at = this.#idle.findLastIndex(
+      ({ lease }) => lease.ttlMs === ttlMs && !lease.signal.aborted,
+    )
+    const [idle] = at < 0 ? [] : this.#idle.splice(at, 1)
+    idle?.cancelTimer()
+    return idle?.lease
+  }
+
+  /**
+   * Keeps a lease that has no rows for the next lock, which saves a grant and an end. It is ended after one renewal
+   * interval, so an unused one costs at most one more write.
+   */
+  keepIdle(lease: Lease): void {
+    if (this.#isClosed || this.#idle.length === idleLeasesMax) return void abandon(lease)
+    const cancelTimer = this.#connection.clock.schedule(lease.ttlMs / renewalsPerTtl, () => {
+      this.#idle.splice(this.#idle.indexOf(idle), 1)
+      void abandon(lease)
+    })
+    const idle = { lease, cancelTimer }
+    this.#idle.push(idle)
   }
 
   async #request(ttlMs: number, signal: AbortSignal | undefined): Promise<Lease> {
@@ -115,6 +150,7 @@ export class Leases {
   /** Starts no more locks, and aborts those that are held. @returns a promise for each lease whose functions run */
   drain(): readonly Promise<void>[] {
     this.#isClosed = true
+    this.#dropIdle()
     return [...this.#open].filter(Lease.isHeld).map(Lease.drain)
   }
 
@@ -122,6 +158,10 @@ export class Leases {
   async close(): Promise<void> {
     const ended = Promise.allSettled([...this.#open].map(Lease.close))
     if (this.#connection.link || this.#connection.moving) await ended
+  }
+
+  #dropIdle(): void {
+    for (const { cancelTimer } of this.#idle.splice(0)) cancelTimer()
   }
 }
 
@@ -284,6 +324,18 @@ export class Lease {
     const options = { timeoutMs, route: controlRoute }
     await this.#connection.call('endLease', { lease }, options).finally(this.#onEnded)
   }
+}
+
+/** Ends the lease once its locks' functions have returned. If that fails, it is no longer renewed, so it expires. */
+export function abandon(lease: Lease): Promise<void> {
+  return Lease.drain(lease)
+    .then(() => lease.end())
+    .catch(() => {})
+}
+
+function ttlOf(requestedMs: number | undefined): number {
+  const { leaseTtlMsMin, leaseTtlMsMax } = tableLimits
+  return numberOption('ttlMs', requestedMs, 10_000, leaseTtlMsMin, leaseTtlMsMax)
 }
 
 function instantOf({ clock }: Connection): Instant {

@@ -15,9 +15,9 @@ import { asLogloomError, closedError, isMissingTopic, isTransient } from '../bas
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { quoteKey } from '../commit/commit-request.ts'
-import { uintAt } from '../connection/validate-response.ts'
+import type { UnitResult } from '../producer/merged-request.ts'
 import { type Requirement, requirements, type TableContext } from './context.ts'
-import { Lease } from './lease.ts'
+import { abandon, Lease } from './lease.ts'
 import { lookup } from './lookup.ts'
 import { encodeKey, RowCodec } from './row.ts'
 import { watchRows } from './watch.ts'
@@ -71,6 +71,8 @@ interface Acquisition {
   readonly lease: Lease
 }
 
+/** A holder starts to watch its row only after this time, because most locks are released sooner. */
+const watchDelayMs = 20
 const defaultValue = new TextEncoder().encode('null')
 /** For each lease, the puts of the locks that are being acquired or held with it. */
 const putsByLease = new WeakMap<Lease, Set<Promise<LockRow>>>()
@@ -83,6 +85,8 @@ export class LockRequest<V, K, R> {
   readonly #work: (lock: Lock) => R | PromiseLike<R>
   readonly #options: LockOptions<unknown>
   #lastPut: Promise<LockRow> | undefined
+  /** The attempt's lease once it is known to have no row, so that it can serve another lock. */
+  #emptyLease: Lease | undefined
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
   constructor(
@@ -184,11 +188,12 @@ export class LockRequest<V, K, R> {
     }
   }
 
-  /** Each attempt gets a new lease, so a client that waits has none to renew. */
   async #attempt(signal: AbortSignal | undefined): Promise<Acquisition | undefined> {
     const { ttlMs, lease: given } = this.#options
     signal?.throwIfAborted()
-    const lease = given ?? (await this.#context.leases.grant(ttlMs, signal))
+    const { leases } = this.#context
+    const lease = given ?? leases.takeIdle(ttlMs) ?? (await leases.grant(ttlMs, signal))
+    this.#emptyLease = undefined
     let row: LockRow | undefined
     try {
       row = await this.#put(lease, signal)
@@ -208,7 +213,10 @@ export class LockRequest<V, K, R> {
 
   async #endAttempt(lease: Lease, signal: AbortSignal | undefined): Promise<void> {
     if (this.#lastPut !== undefined) putsByLease.get(lease)?.delete(this.#lastPut)
-    const ended = lease === this.#options.lease ? undefined : abandon(lease)
+    if (lease === this.#options.lease) return
+    if (lease === this.#emptyLease && !lease.signal.aborted)
+      return this.#context.leases.keepIdle(lease)
+    const ended = abandon(lease)
     // After an abort, the log may be too slow to wait for.
     if (signal?.aborted !== true) await ended
   }
@@ -222,13 +230,10 @@ export class LockRequest<V, K, R> {
     const writes = [{ key, value: this.#value, lease: lease.id }]
     const put = committer
       .commit({ tables: [{ table, checks: [{ key, revision: null }], writes }] })
-      .then(response => ({
-        table,
-        topicId: uintAt(response, 'topicIds', 0),
-        key,
-        revision: uintAt(response, 'revisions', 0),
-        lease: lease.id,
-      }))
+      .then(({ tables }) => {
+        const { topicId, revision } = tables[0] as UnitResult['tables'][number]
+        return { table, topicId, key, revision, lease: lease.id }
+      })
     this.#lastPut = put
     putsByLease.set(lease, (putsByLease.get(lease) ?? new Set()).add(put))
     try {
@@ -243,8 +248,9 @@ export class LockRequest<V, K, R> {
         row => this.#release(row, lease),
         (cause: unknown) => isInDoubt(asLogloomError(cause)) && abandon(lease),
       )
-      if (hasCode(error, ['CONFLICT']) && error !== signal?.reason) return undefined
-      throw error
+      if (!hasCode(error, ['CONFLICT']) || error === signal?.reason) throw error
+      this.#emptyLease = lease
+      return undefined
     }
   }
 
@@ -260,7 +266,9 @@ export class LockRequest<V, K, R> {
     requirements.set(lock, row)
     const end = (reason: unknown): void => void (lock.signal.aborted || ended.abort(reason))
     const unsubscribe = onFirstAbort([lease.signal], end)
-    this.#untilChange(row.revision, ended.signal).then(() => end(this.#lostError()), end)
+    const cancelWatch = this.#context.connection.clock.schedule(watchDelayMs, () => {
+      this.#untilChange(row.revision, ended.signal).then(() => end(this.#lostError()), end)
+    })
     let result: R
     let lost: unknown
     const onReturned = Lease.hold(lease)
@@ -270,6 +278,7 @@ export class LockRequest<V, K, R> {
       result = await callLockFunction(() => this.#work(lock))
       lock.signal.throwIfAborted()
     } finally {
+      cancelWatch()
       onReturned()
       unsubscribe()
       end(new LogloomError('LEASE_EXPIRED', `${this.#name} was released`))
@@ -286,6 +295,7 @@ export class LockRequest<V, K, R> {
     const tables = [{ table, topicId, checks: [{ key, revision }], writes: [{ key }] }]
     try {
       await abortable(this.#context.committer.commit({ tables, leases: [lease.id] }), lease.signal)
+      this.#emptyLease = lease
     } catch (error) {
       if (hasCode(error, ['CONFLICT']) && lease === this.#options.lease)
         await this.#releaseRewritten(row, lease).catch(() => void abandon(lease))
@@ -308,8 +318,7 @@ export class LockRequest<V, K, R> {
       const { topicId, rows, hasLease } = await lookup(
         connection,
         { table, key, lease: lease.id },
-        lease.signal,
-        committer.stepTimeoutMs,
+        { signal: lease.signal, timeoutMs: committer.stepTimeoutMs },
       )
       const [found] = rows
       if (
@@ -361,13 +370,6 @@ export class LockRequest<V, K, R> {
     const details = { table: this.#context.name }
     return new LogloomError('CONFLICT', message, details, { hint: 'acquire the lock again' })
   }
-}
-
-/** Ends the lease once its locks' functions have returned. If that fails, it is no longer renewed, so it expires. */
-function abandon(lease: Lease): Promise<void> {
-  return Lease.drain(lease)
-    .then(() => lease.end())
-    .catch(() => {})
 }
 
 function isInDoubt(error: LogloomError): boolean {

@@ -1,6 +1,7 @@
 // Reads rows from the broker (protocol.md 14). Each page is linearizable, and is retried across reconnects.
 
 import type { Frame } from '../../wire/index.ts'
+import { unpackRows } from '../../wire/table-rows.ts'
 import {
   compareKeys,
   intersectRanges,
@@ -11,7 +12,7 @@ import {
 } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
-import type { Connection } from '../connection/connection.ts'
+import type { CallOptions, Connection } from '../connection/connection.ts'
 import { binOf, rowsOf, uintOf } from '../connection/validate-response.ts'
 import { encodeBound, type RawRow } from './row.ts'
 
@@ -49,27 +50,34 @@ export interface Page {
   readonly more: boolean
   /** Whether the first row has the request's `lease`. */
   readonly hasLease: boolean
+  /** False for a broker of 0.24.0, which ignores `packed` and `keys`. */
+  readonly isPacked: boolean
 }
 
-/** Sends one `lookup`. @throws UNKNOWN_TOPIC, NOT_A_TABLE, TIMEOUT */
+/** Sends one `lookup`, and takes ownership of `request`. @throws UNKNOWN_TOPIC, NOT_A_TABLE, TIMEOUT */
 export async function lookup(
   connection: Connection,
   request: Frame,
-  signal: AbortSignal | undefined,
-  timeoutMs?: number,
+  options: CallOptions,
 ): Promise<Page> {
-  const response = await connection.call('lookup', request, { signal, timeoutMs })
-  const rows = rowsOf(response, 'rows')
-  for (const row of rows) {
-    binOf(row, 'key')
-    binOf(row, 'value')
-    uintOf(row, 'revision')
-  }
+  request['packed'] = true
+  const response = await connection.call('lookup', request, options)
+  const isPacked = response['packed'] !== undefined
   return {
-    hasLease: response['hasLease'] === true,
     topicId: uintOf(response, 'topicId'),
-    rows: rows as readonly unknown[] as readonly RawRow[],
+    rows: isPacked ? unpackRows(binOf(response, 'packed')) : rowsOf(response, 'rows').map(checkRow),
     more: response['more'] === true,
+    hasLease: response['hasLease'] === true,
+    isPacked,
+  }
+}
+
+function checkRow(row: Frame): RawRow {
+  return {
+    ...row,
+    key: binOf(row, 'key'),
+    value: binOf(row, 'value'),
+    revision: uintOf(row, 'revision'),
   }
 }
 

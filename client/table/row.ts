@@ -4,6 +4,7 @@
 // in a record, `null` is not a tombstone. Bytes are copied in both directions.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { encodeUtf8 } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { parseJson } from '../../wire/text/parse-json.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
@@ -34,7 +35,6 @@ export type RawRow = Row<Uint8Array, Uint8Array>
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
-const loneSurrogate = /\p{Surrogate}/u
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
 export function encodeKey(key: unknown): Uint8Array {
@@ -46,7 +46,7 @@ export function encodeKey(key: unknown): Uint8Array {
 /** Like {@link encodeKey}, for a prefix or a bound of a range, which may be empty. */
 export function encodeBound(field: string, key: unknown): Uint8Array {
   // UTF-8 would replace it with U+FFFD, and so map different keys to one row.
-  if (typeof key === 'string' && loneSurrogate.test(key))
+  if (typeof key === 'string' && !key.isWellFormed())
     throw invalidRequest(`${field} contains a lone surrogate, which UTF-8 cannot represent`, {
       field,
       hint: 'do not cut a string inside a surrogate pair, or pass the key as bytes',
@@ -64,11 +64,17 @@ export class RowCodec<V, K> {
   readonly #decoder: Decoder
   readonly #serialize: (value: V) => unknown
   readonly #hasSchema: boolean
+  /** Whether decoding leaves no reference to the bytes. Otherwise it gets a copy, so that a row pins no page. */
+  readonly #parsesKey: boolean
+  readonly #parsesValue: boolean
 
   constructor(table: string | Topic<V>, options: DecodeOptions) {
     this.#table = topicName(table)
     this.#decoder = rowDecoderOf(table, options)
     this.#hasSchema = options.as === undefined && typeof table !== 'string' && hasSchema(table)
+    this.#parsesKey = (options.keyAs ?? options.as) !== 'bytes'
+    this.#parsesValue =
+      options.as === undefined ? typeof table === 'string' : options.as !== 'bytes'
     if (options.as === 'json') this.#serialize = stringifyStrict
     else if (options.as === undefined && typeof table !== 'string')
       this.#serialize = value => table.serialize(value)
@@ -78,7 +84,7 @@ export class RowCodec<V, K> {
   /** Any other value would be stored as JSON, and read back as text or bytes. */
   #plain(value: unknown): unknown {
     const isText = typeof value === 'string'
-    if (value === null || bytesOf(value) || (isText && !loneSurrogate.test(value))) return value
+    if (value === null || bytesOf(value) || (isText && value.isWellFormed())) return value
     const what = isText ? 'a string with a lone surrogate' : `this ${typeName(value)}`
     throw invalidRequest(`${what} would not read back from ${this.#table} as it was written`, {
       field: 'value',
@@ -153,7 +159,7 @@ export class RowCodec<V, K> {
   }
 
   decodeKey(key: Uint8Array): K {
-    return this.#decoder.key(new Uint8Array(key)) as K
+    return this.#decoder.key(this.#parsesKey ? key : new Uint8Array(key)) as K
   }
 
   /** Replaces the row's key and value, and keeps its other fields. @throws INVALID_REQUEST naming the key */
@@ -162,7 +168,10 @@ export class RowCodec<V, K> {
   ): Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V } {
     const key = this.decodeKey(row.key)
     try {
-      return { ...row, key, value: this.#decoder.value(new Uint8Array(row.value)) as V }
+      const value = this.#decoder.value(
+        this.#parsesValue ? row.value : new Uint8Array(row.value),
+      ) as V
+      return { ...row, key, value }
     } catch (cause) {
       const shown = quoteKey(row.key)
       const hint = "overwrite or delete the row, or read it with as: 'bytes'"
@@ -173,7 +182,7 @@ export class RowCodec<V, K> {
 
 /** Copies bytes. @throws INVALID_REQUEST for another type */
 export function toBytes(field: string, given: unknown): Uint8Array {
-  if (typeof given === 'string') return encoder.encode(given)
+  if (typeof given === 'string') return encodeUtf8(given)
   const bytes = bytesOf(given)
   if (bytes !== undefined) return new Uint8Array(bytes)
   const message = `${field}: expected a string or bytes, got ${typeName(given)}`

@@ -12,6 +12,7 @@ import { checkLimit, leavesExpiry, quoteKey } from '../commit/commit-request.ts'
 import type { Requirement } from './context.ts'
 import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
 import type { RawRow, Row } from './row.ts'
+import type { FoundRow } from './row-reader.ts'
 
 /** A row in a transaction. One that the transaction has written has no revision yet. */
 export interface TransactionRow<V, K = string> extends Omit<Row<V, K>, 'revision'> {
@@ -27,11 +28,16 @@ interface RangeRead {
   newest: number | null
 }
 
+interface RowSource {
+  row(key: Uint8Array): Promise<FoundRow>
+  page(fields: Frame): Promise<Page>
+}
+
 export class TableView {
   /** They precede the checks of reads in the commit. */
   readonly requirements: Requirement[] = []
   readonly #table: string
-  readonly #lookup: (fields: Frame) => Promise<Page>
+  readonly #source: RowSource
   readonly #seen = new Map<string, RawRow>()
   /** The keys that `get` has looked up, whether or not they have a row. */
   readonly #keyReads = new Map<string, Uint8Array>()
@@ -41,9 +47,9 @@ export class TableView {
   readonly #sent = new Map<string, Uint8Array>()
   #topicId: number | undefined
 
-  constructor(table: string, lookup: (fields: Frame) => Promise<Page>) {
+  constructor(table: string, source: RowSource) {
     this.#table = table
-    this.#lookup = lookup
+    this.#source = source
   }
 
   get topicId(): number | undefined {
@@ -60,10 +66,11 @@ export class TableView {
     const write = this.#writes.get(id)
     if (write) return rowOfWrite(write)
     if (this.#isKnown(id, key)) return this.#seen.get(id)
-    const { rows } = await this.#read({ key })
+    const { topicId, row } = await this.#source.row(key)
+    this.#dependOn(topicId)
     // A concurrent read may have returned first.
     if (!this.#isKnown(id, key)) {
-      this.#see(id, rows[0])
+      this.#see(id, row)
       this.#keyReads.set(id, key)
     }
     return this.#seen.get(id)
@@ -172,7 +179,7 @@ export class TableView {
   }
 
   async #read(fields: Frame): Promise<Page> {
-    const page = await this.#lookup({ table: this.#table, ...fields })
+    const page = await this.#source.page(fields)
     this.#dependOn(page.topicId)
     return page
   }

@@ -5,7 +5,7 @@ import type { Frame } from '../../wire/index.ts'
 import { checkOptions, type DryRunOption } from '../base/check-options.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
-import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
+import type { Ack } from '../base/records.ts'
 import { typeName } from '../base/values.ts'
 import {
   type CommitRequest,
@@ -14,9 +14,9 @@ import {
   type TableCommit,
   type Write,
 } from '../commit/commit-request.ts'
-import { uintAt } from '../connection/validate-response.ts'
+import type { UnitResult } from '../producer/merged-request.ts'
 import { retryOnConflict } from './attempt.ts'
-import { type TableContext, tableContexts } from './context.ts'
+import { type Requirement, type TableContext, tableContexts } from './context.ts'
 import {
   type Lock,
   type LockOptions,
@@ -72,8 +72,10 @@ export class Table<V = string, K = string, in Input = V> {
   /** Returns the key's row, or undefined if there is none. */
   async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
     checkOptions(getOptions, options)
-    const { rows } = await this.#lookup({ key: encodeKey(key) }, options.signal)
-    return rows[0] && this.#context.codec.decode(rows[0])
+    const { name: table, rows, codec } = this.#context
+    const { topicId, row } = await rows.read({ table, key: encodeKey(key), signal: options.signal })
+    this.#context.topicId = topicId
+    return row && codec.decode(row)
   }
 
   /**
@@ -230,7 +232,7 @@ export class Table<V = string, K = string, in Input = V> {
   }
 
   async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {
-    const page = await lookup(this.#context.connection, { table: this.name, ...fields }, signal)
+    const page = await lookup(this.#context.connection, { table: this.name, ...fields }, { signal })
     this.#context.topicId = page.topicId
     for (const { revision } of page.rows) this.#context.revisions.add(this.name, revision)
     return page
@@ -241,30 +243,35 @@ export class Table<V = string, K = string, in Input = V> {
     committer.assertOpen()
     const required = requirementOf(this.#context, write.key, options)
     if (required?.outdatedError) throw required.outdatedError
-    const keepsExpiry = typeof required?.revision === 'number' && leavesExpiry(write)
-    const table: TableCommit = {
-      table: this.name,
-      ...(required?.topicId !== undefined && { topicId: required.topicId }),
-      ...(required && { checks: [{ key: write.key, revision: required.revision }] }),
-      writes: [keepsExpiry ? { ...write, keepsExpiry } : write],
-    }
+    const table: TableCommit =
+      required === undefined ? { table: this.name, writes: [write] } : conditional(write, required)
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
     span?.end(sent.then(ackOf))
-    return endWith(connection.writes?.begin(), sent).then(response => ({
-      revision: this.#revisionOf(response),
+    return endWith(connection.writes?.begin(), sent).then(result => ({
+      revision: this.#revisionOf(result),
     }))
   }
 
-  #revisionOf(response: Frame): number {
-    this.#context.topicId = (response['topicIds'] as readonly number[] | undefined)?.[0]
-    const revision = uintAt(response, 'revisions', 0)
+  #revisionOf({ tables }: UnitResult): number {
+    const { topicId, revision } = tables[0] as UnitResult['tables'][number]
+    this.#context.topicId = topicId
     this.#context.revisions.add(this.name, revision)
     return revision
   }
 }
 
-function ackOf(response: Frame): Pick<Ack, 'partition' | 'offset' | 'sealedAndRetried'> {
-  const offset = uintAt(response, 'revisions', 0) as Offset
-  return { partition: 0, offset, ...sealedAndRetriedOf(response) }
+function conditional(write: Write, { table, topicId, key, revision }: Requirement): TableCommit {
+  const keepsExpiry = revision !== null && leavesExpiry(write)
+  const writes = [keepsExpiry ? { ...write, keepsExpiry } : write]
+  const checks = [{ key, revision }]
+  return topicId === undefined ? { table, checks, writes } : { table, topicId, checks, writes }
+}
+
+function ackOf({
+  tables,
+  sealedAndRetried,
+}: UnitResult): Pick<Ack, 'partition' | 'offset' | 'sealedAndRetried'> {
+  const offset = tables[0]?.revision as Offset
+  return { partition: 0, offset, ...(sealedAndRetried && { sealedAndRetried }) }
 }

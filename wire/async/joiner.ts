@@ -1,12 +1,10 @@
 // Joins concurrent calls, so that they share the cost of one request.
 //
-// A call never waits for a response or a timer. While its owner is idle, the calls leave in a microtask, so a lone one
-// loses no time. While the owner is busy, they leave at the end of the event loop iteration, which also joins those
-// from different sockets and timers. The owner gives each call its own result.
+// A call never waits for a response or a timer. While its owner is idle, the calls leave when the microtasks
+// have run, so a lone one loses no time. While the owner is busy, they leave at the end of the event loop iteration,
+// which also joins those from different sockets and timers. The owner gives each call its own result.
 
-import { nextRealLoopIteration } from '#platform'
-
-const resolved = Promise.resolve()
+import { afterMicrotasks, nextRealLoopIteration } from '#platform'
 
 export class Joiner<Call> {
   readonly #send: (calls: Call[]) => void
@@ -32,7 +30,8 @@ export class Joiner<Call> {
     this.#calls.push(call)
     if (this.#isScheduled) return
     this.#isScheduled = true
-    void (this.#isBusy() ? nextRealLoopIteration() : resolved).then(this.#onDue)
+    if (this.#isBusy()) void nextRealLoopIteration().then(this.#onDue)
+    else afterMicrotasks(this.#onDue)
   }
 
   /** Sends the waiting calls now. */

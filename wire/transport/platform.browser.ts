@@ -169,6 +169,9 @@ export function nextLoopIteration(): Promise<void> {
 /** Fake timers do not replace message channels. */
 export const nextRealLoopIteration = nextLoopIteration
 
+/** A browser has no callback for the end of the microtasks, so this waits only for those that are queued now. */
+export const afterMicrotasks = (work: () => void): void => void Promise.resolve().then(work)
+
 function checkCodec(codec: string): string {
   if (codec === 'gzip') return codec
   throw new LogloomError('UNSUPPORTED_CODEC', `this runtime does not support ${codec}`)

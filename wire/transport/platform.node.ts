@@ -217,4 +217,13 @@ export function nextRealLoopIteration(): Promise<void> {
   return new Promise(resolve => realSetImmediate(resolve))
 }
 
+const { nextTick } = process
+const resolved = Promise.resolve()
+
+/** Runs `work` once the queued microtasks, and those that they queue, have run. Fake timers do not affect it. */
+export function afterMicrotasks(work: () => void): void {
+  // Ticks precede microtasks, unless a microtask has queued them.
+  void resolved.then(() => nextTick(work))
+}
+
 export { hasProcessExited, processTag } from './process-tag.ts'

@@ -1,28 +1,27 @@
-// `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
+// `lookup`: a linearizable read of some keys, or of one page of a range (protocol.md 14.2).
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
+import { packRows, type WireRow } from '../../../wire/table-rows.ts'
+import { tableLimits } from '../../../wire/tables.ts'
 import { withinQuota } from '../../core/load/read-quota.ts'
 import type { PartitionState } from '../../core/state/topics/topics.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
 import type { Call, Caller } from '../../service/caller.ts'
 import { checkListLimit } from '../../service/validation.ts'
+import type { Mutable } from '../../service/write/append.ts'
 import { tableNamed } from './find-table.ts'
-import { checkKey, checkRange } from './limits.ts'
+import { checkKey, checkRange, requireLimit } from './limits.ts'
 import { mayLookup } from './permissions.ts'
 import { allKeys, type LookupRequest, parseLookup } from './requests.ts'
 import { type Page, type Row, tableState } from './state/table-machine.ts'
 import { UnexpiredRows } from './unexpired-rows.ts'
 
-/** A row as clients see it. The id of its lease would let them end that lease. */
-export type ClientRow = Omit<Row, 'lease'> & { readonly leased?: true }
-
 export type LookupResponse = {
   readonly topicId: number
   /** The topic's next offset when the rows were read. */
   readonly end: number
-  readonly rows: readonly ClientRow[]
+  readonly rows: readonly WireRow[]
   readonly more?: true
   /** Whether the first row has the request's lease. */
   readonly hasLease?: true
@@ -35,7 +34,12 @@ export const lookupOperation: ApplicationOperation<LookupRequest> = {
   parse: parseLookup,
   hasByteStrings: () => true,
   rule: mayLookup,
-  handle: lookup,
+  handle: async (context, request, caller, call) => {
+    const response = await lookup(context, request, caller, call)
+    if (request.packed !== true) return response
+    const { rows, ...fields } = response
+    return Object.assign(fields, { packed: packRows(rows) })
+  },
 }
 
 /** Reserves output for the response in `call`. The caller has checked {@link mayLookup}. */
@@ -46,59 +50,61 @@ export async function lookup(
   call: Call,
 ): Promise<LookupResponse> {
   const { broker } = context
-  const { key, range = allKeys, reverse = false, limit = pageRowsMax } = request
+  const { table, reverse = false, limit = pageRowsMax } = request
+  let { keys, range = allKeys } = request
   checkListLimit(limit, pageRowsMax, 'pageRowsMax')
-  if (key === undefined) checkRange(range)
-  else checkKey(key)
+  if (keys === undefined) checkRange(range)
+  else {
+    requireLimit(keys.length, 'keys in a lookup', 'pageRowsMax')
+    keys.forEach(checkKey)
+  }
   if (broker.clockGuard.status.kind === 'jumped') await broker.clockGuard.check()
   await broker.fresh()
   // All waiting lookups resume together, and a page takes milliseconds.
-  if (key === undefined) await yieldIfNeeded()
+  if (keys?.length !== 1) await yieldIfNeeded()
   const machine = broker.machineOf(tableState)
-  // A small row must not wait for the memory of the largest.
-  const row = key && machine.get(tableNamed(context, request.table, request.topicId).id, key)
-  const bytes = key === undefined ? pageBytesMax : key.length + (row?.value.length ?? 0)
-  const reservation = caller.output.reserve(call, bytes)
+  const topic = tableNamed(context, table, request.topicId)
+  let bytesMax = withinQuota(call.quota, pageBytesMax)
+  const read = (): Page =>
+    keys === undefined
+      ? machine.range(topic.id, range, { reverse, limit, bytesMax })
+      : machine.rowsOf(topic.id, keys, bytesMax)
+  // After a wait, the table may have been deleted, or the permission revoked.
+  const checkAgain = (): void => {
+    tableNamed(context, table, topic.id)
+    if (caller.access !== undefined) mayLookup(caller.access, request)
+  }
+  // Small rows must not wait for the memory of a whole page.
+  let stored = keys && read()
+  if (stored !== undefined) bytesMax = stored.bytes
+  const reservation = caller.output.reserve(call, bytesMax)
   if (reservation !== undefined) {
+    stored = undefined
     await reservation
-    if (caller.access !== undefined) mayLookup(caller.access, request)
+    checkAgain()
   }
-  const topic = tableNamed(context, request.table, request.topicId)
   const unexpired = new UnexpiredRows(broker)
-  const read = (keys: KeyRange): Page | undefined =>
-    unexpired.filter(
-      topic.id,
-      key === undefined
-        ? machine.range(topic.id, keys, {
-            reverse,
-            limit,
-            bytesMax: withinQuota(call.quota, pageBytesMax),
-          })
-        : pageOf(machine.get(topic.id, key)),
-    )
-  const isCurrent = key !== undefined && reservation === undefined
-  let found = isCurrent ? unexpired.filter(topic.id, pageOf(row)) : read(range)
-  for (let rest = range; found === undefined; found = read(rest)) {
-    rest = await unexpired.advance(topic.id, key === undefined ? rest : rangeOfKey(key), reverse)
-    // The table may have been deleted, or the permission revoked.
-    tableNamed(context, request.table, topic.id)
-    if (caller.access !== undefined) mayLookup(caller.access, request)
+  stored ??= read()
+  let found = unexpired.filter(topic.id, stored)
+  while (found === undefined) {
+    if (keys === undefined) range = await unexpired.advance(topic.id, range, reverse)
+    else keys = await unexpired.advanceKeys(topic.id, keys, stored)
+    checkAgain()
+    stored = read()
+    found = unexpired.filter(topic.id, stored)
   }
-  const { rows, more } = found
-  for (const row of rows) call.readBytes += row.key.length + row.value.length
+  const { rows, bytes, more } = found
+  call.readBytes += bytes
   caller.output.release(call, call.readBytes)
-  context.stats.fetched(topic.name, rows.length, call.readBytes)
+  context.stats.fetched(topic.name, rows.length, bytes)
   const end = (topic.partitions[0] as PartitionState).next
-  const page = { topicId: topic.id, end, rows: rows.map(toClientRow) }
-  const hasLease = request.lease !== undefined && rows[0]?.lease === request.lease
-  return { ...page, ...(more && { more }), ...(hasLease && { hasLease }) }
+  const response: Mutable<LookupResponse> = { topicId: topic.id, end, rows: rows.map(toClientRow) }
+  if (more) response.more = true
+  if (request.lease !== undefined && rows[0]?.lease === request.lease) response.hasLease = true
+  return response
 }
 
-function pageOf(row: Row | undefined): Page {
-  return { rows: row === undefined ? [] : [row], more: false }
-}
-
-function toClientRow(row: Row): ClientRow {
+function toClientRow(row: Row): WireRow {
   if (row.lease === undefined) return row
   const { lease: _, ...visible } = row
   return { ...visible, leased: true }

@@ -8,8 +8,10 @@ import { grantedKeys } from '../../core/security/record-key.ts'
 import type { Rule } from '../../service/permissions.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
-export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>
-  requireRows(access, table, key ?? range, 'read')
+export const mayLookup: Rule<LookupRequest> = (access, { table, keys, range = allKeys }) => {
+  if (access.may('topic', table, 'read')) return
+  for (const each of keys ?? [range]) requireRows(access, table, each, 'read')
+}
 
 /** The outcome of a check reveals the rows that it covers, so it needs `read`. */
 export const mayCommitRows: Rule<TableCommitRequest> = (access, request) => {

@@ -2,7 +2,15 @@
 // calls them without these parsers.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import {
+  optArray,
+  optBool,
+  optMap,
+  optStr,
+  optUint,
+  str,
+  uint,
+} from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { intersectRanges, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
 import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
@@ -21,13 +29,15 @@ export interface TableRef {
 }
 
 export interface LookupRequest extends TableRef {
-  readonly key?: Uint8Array | undefined
-  /** Applies if there is no `key`. Default: all keys. */
+  readonly keys?: readonly Uint8Array[] | undefined
+  /** Applies if there are no `keys`. Default: all keys. */
   readonly range?: KeyRange | undefined
   readonly reverse?: boolean | undefined
   readonly limit?: number | undefined
   /** Asks whether the first row has this lease. */
   readonly lease?: string | undefined
+  /** Responds with the rows as one byte string. */
+  readonly packed?: boolean | undefined
 }
 
 export interface Write {
@@ -68,17 +78,23 @@ export function parseCreateTable(frame: Frame): CreateTableRequest {
 
 export function parseLookup(frame: Frame): LookupRequest {
   const key = optBytes(frame, 'key')
+  const keys = optArray(frame, 'keys')?.map(each => asBytes(each, 'keys')) ?? (key && [key])
   const range = parseRange(frame)
-  if (key !== undefined && range !== undefined)
-    throw invalid(frame, 'field key cannot be combined with prefix, from or to', 'key')
+  if (keys !== undefined && range !== undefined) {
+    const field = key === undefined ? 'keys' : 'key'
+    throw invalid(frame, `field ${field} cannot be combined with prefix, from or to`, field)
+  }
+  // It would reveal that the table exists without needing any permission.
+  if (keys?.length === 0) throw invalid(frame, 'field keys is empty', 'keys')
   return {
     table: str(frame, 'table'),
     topicId: optUint(frame, 'topicId'),
-    key,
+    keys,
     range,
     reverse: optBool(frame, 'reverse'),
     limit: optUint(frame, 'limit'),
     lease: optStr(frame, 'lease'),
+    packed: optBool(frame, 'packed'),
   }
 }
 
@@ -137,8 +153,9 @@ export function optBytes(frame: Frame, field: string): Uint8Array | undefined {
   return frame[field] === undefined || frame[field] === null ? undefined : bytes(frame, field)
 }
 
-function bytes(frame: Frame, field: string): Uint8Array {
-  const value = frame[field]
+const bytes = (frame: Frame, field: string): Uint8Array => asBytes(frame[field], field)
+
+function asBytes(value: unknown, field: string): Uint8Array {
   if (value instanceof Uint8Array) return value
   if (typeof value === 'string') return Buffer.from(value)
   throw new LogloomError('INVALID_REQUEST', `field ${field} must be text or binary`, { field })

@@ -48,7 +48,8 @@ export class UnexpiredRows {
     if (!page.rows.some(this.isOverdue)) return page
     if (this.deletable(topicId, page.rows).length > 0) return undefined
     const rows = page.rows.filter(row => !this.isOverdue(row))
-    return rows.length === 0 && page.more ? undefined : { rows, more: page.more }
+    const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+    return rows.length === 0 && page.more ? undefined : { rows, bytes, more: page.more }
   }
 
   /** Gets past the overdue rows at the start of a scan. @returns the range to read again @throws THROTTLED */
@@ -63,6 +64,21 @@ export class UnexpiredRows {
     const live = rows.findIndex(row => !this.isOverdue(row))
     const { key } = rows.at(live < 0 ? -1 : live - 1) as RowHead
     return reverse ? { from: range.from, to: key } : { from: keyAfter(key), to: range.to }
+  }
+
+  /** Like {@link advance}, for the page that `keys` have selected. @returns the keys to read again */
+  async advanceKeys(
+    topicId: number,
+    keys: readonly Uint8Array[],
+    { rows }: Page,
+  ): Promise<readonly Uint8Array[]> {
+    const deletable = this.deletable(topicId, rows)
+    if (deletable.length === 0) return keys.slice(keys.indexOf((rows.at(-1) as Row).key) + 1)
+    await this.delete(
+      topicId,
+      deletable.map(({ key }) => this.machine.head(topicId, key) as RowHead),
+    )
+    return keys
   }
 
   /** Returns the equivalent conditions for apply, which sees the held rows. @throws THROTTLED */

@@ -154,7 +154,6 @@ describe('an idempotency key', () => {
       () => producer.sendBatch([entry], key as never),
       () => producer.sendBatch([{ ...entry, ...key }]),
       () => producer.sendBatch([{ ...entry, ...key }], { atomic: true }),
-      () => producer.sendAtomic([entry], key as never),
       () => producer.sendEncoded('t', 0, encodeBatch([record], { now: 0 }), key as never),
       () => client.transaction(tx => tx.send('t', record, key as never)),
       () => client.jobs('j').add('v', key as never),

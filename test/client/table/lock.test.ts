@@ -10,6 +10,7 @@ import type { Lock, LockOptions, Table } from '../../../client/index.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
 import {
   connectForTest,
+  countRequests,
   errorWith,
   numbers,
   range,
@@ -42,7 +43,8 @@ function hold(
 
 describe('a lock', () => {
   it('admits one holder at a time, with rising tokens, and leaves nothing behind', async () => {
-    const tables = await Promise.all(range(4).map(async () => numbers(await client())))
+    const clients = await Promise.all(range(4).map(() => client()))
+    const tables = await Promise.all(clients.map(each => numbers(each)))
     const tokens: number[] = []
     const increment = (table: Table<number>): Promise<number> =>
       table.lock(
@@ -58,7 +60,42 @@ describe('a lock', () => {
     const results = await Promise.all([...tables, ...tables].map(increment))
     expect(results.toSorted((a, b) => a - b)).toEqual(range(9).slice(1))
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
-    expect([await tables[0]?.get('k'), leaseCount()]).toEqual([undefined, 0])
+    expect(await tables[0]?.get('k')).toBeUndefined()
+    await Promise.all(clients.map(each => each.close()))
+    expect(leaseCount()).toBe(0)
+  })
+
+  it('takes two requests if it is free, and ends its lease once that has been idle', async () => {
+    const clock = new JumpingClock()
+    // Real time must not start the watch of a holder.
+    const schedule = clock.schedule.bind(clock)
+    clock.schedule = (delayMs, run) => schedule(Math.max(delayMs, 60_000), run)
+    const table = await numbers(await connectForTest(broker().url, { clock }))
+    await table.lock('k', () => {}, { ttlMs })
+    const requests = countRequests()
+    for (const key of ['k', 'k', 'other']) await table.lock(key, () => {}, { ttlMs })
+    expect([requests(), leaseCount()]).toEqual([{ commit: 6 }, 1])
+    clock.advance(ttlMs / 3)
+    await until(() => leaseCount() === 0)
+  })
+
+  it('shares no lease with a lock that is held, or that has another TTL', async () => {
+    const table = await numbers(await client())
+    await table.lock('a', () => {}, { ttlMs })
+    await table.lock('a', () => table.lock('b', () => expect(leaseCount()).toBe(2), { ttlMs }), {
+      ttlMs,
+    })
+    await table.lock('a', () => expect(leaseCount()).toBe(3), { ttlMs: ttlMs / 2 })
+  })
+
+  it('cannot fence a transaction after its release, although its lease is still live', async () => {
+    const one = await client()
+    const table = await numbers(one)
+    const released = await table.lock('k', lock => lock, { ttlMs })
+    const fenced = (): Promise<unknown> =>
+      one.transaction(tx => (tx.require(released), tx.put(table, 'n', 1)))
+    await expect(fenced()).rejects.toMatchObject({ code: 'CONFLICT' })
+    await expect(table.lock('k', fenced, { ttlMs })).rejects.toMatchObject({ code: 'CONFLICT' })
   })
 
   it('is released if the function throws, and keeps a lease that it was given', async () => {

@@ -1,15 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { nextLoopIteration } from '#platform'
+import { afterMicrotasks, nextLoopIteration } from '#platform'
 import { Joiner } from '../../../wire/async/joiner.ts'
 
 describe('Joiner', () => {
-  it('sends the calls of an idle owner together, without leaving the microtask queue', async () => {
+  it('sends the calls of an idle owner together, before the next event loop iteration', async () => {
     const sent: number[][] = []
     const joiner = new Joiner<number>(calls => sent.push(calls))
+    const next = nextLoopIteration()
     joiner.add(1)
+    for (let depth = 0; depth < 5; depth++) await Promise.resolve()
     joiner.add(2)
-    expect(sent).toEqual([])
-    await Promise.resolve()
+    await next
     expect(sent).toEqual([[1, 2]])
   })
 
@@ -21,7 +22,7 @@ describe('Joiner', () => {
     )
     for (const call of [1, 2, 3]) {
       joiner.add(call)
-      await Promise.resolve()
+      await new Promise<void>(afterMicrotasks)
     }
     expect(sent).toEqual([])
     await nextLoopIteration()

@@ -1,6 +1,7 @@
 // GET /tables/T/rows: one page of rows, all from the same moment.
 
 import { type DecodedFields, schemaMembers } from '../../../../wire/schemas.ts'
+import type { WireRow } from '../../../../wire/table-rows.ts'
 import { keyAfter } from '../../../../wire/tables.ts'
 import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
 import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
@@ -11,7 +12,7 @@ import {
   parseUintParam,
   percentDecode,
 } from '../../../gateway/query.ts'
-import { type ClientRow, type LookupResponse, lookupOperation } from '../lookup.ts'
+import { type LookupResponse, lookupOperation } from '../lookup.ts'
 
 const keyNames = ['key', 'prefix', 'from', 'to'] as const
 export type KeyParameters = Partial<Record<(typeof keyNames)[number], Uint8Array>>
@@ -44,7 +45,7 @@ export async function listRows(http: HttpRequest, table: string): Promise<void> 
 async function rowTexts(
   { context: { schemas } }: HttpRequest,
   table: string,
-  rows: readonly ClientRow[],
+  rows: readonly WireRow[],
   asJson: boolean,
 ): Promise<readonly string[]> {
   if (!asJson || schemas === undefined) return rows.map(row => rowText(row, asJson))
@@ -69,7 +70,7 @@ export function keyParameters(query: string): KeyParameters {
 
 /** The JSON text of a row, on one line. A null value stands for a delete. */
 export function rowText(
-  row: Omit<ClientRow, 'value'> & { readonly value: Uint8Array | null },
+  row: Omit<WireRow, 'value'> & { readonly value: Uint8Array | null },
   asJson: boolean,
   decoded: DecodedFields = {},
 ): string {

@@ -39,7 +39,7 @@ export async function getRow(http: HttpRequest, table: string, key: Uint8Array):
   const preconditions = parsePreconditions(http.message.headers)
   const { topicId, rows } = (await http.send('lookup', lookupOperation, {
     table,
-    key,
+    keys: [key],
   })) as LookupResponse
   const [row] = rows
   if (row === undefined)
@@ -79,7 +79,7 @@ export async function deleteRow(http: HttpRequest, table: string, key: Uint8Arra
     return http.json(200, JSON.stringify(await commitRow(http, table, { key }, preconditions)))
   const { topicId, rows } = (await http.send('lookup', lookupOperation, {
     table,
-    key,
+    keys: [key],
   })) as LookupResponse
   const etag = rows[0] && entityTag(topicId, rows[0].revision)
   const failed = preconditions && failedPrecondition(preconditions, etag)
@@ -112,7 +112,7 @@ function commitIf(
   const { key } = write
   return async (context, _, caller, call): Promise<Frame> => {
     for (let attempt = 0; attempt < attemptsMax && !caller.isClosing; attempt++) {
-      const { topicId, rows } = await lookup(context, { table, key }, caller, call)
+      const { topicId, rows } = await lookup(context, { table, keys: [key] }, caller, call)
       caller.output.release(call)
       const revision = rows[0]?.revision ?? null
       const current = revision === null ? undefined : entityTag(topicId, revision)

@@ -66,7 +66,9 @@ export interface Row {
 
 export interface Page {
   readonly rows: readonly Row[]
-  /** True if the range has more rows. */
+  /** The size of their keys and values. */
+  readonly bytes: number
+  /** True if the page has ended at a limit. */
   readonly more: boolean
 }
 
@@ -169,15 +171,13 @@ export class TableMachine implements ApplicationMachine {
     range: KeyRange,
     { reverse = false, limit, bytesMax = unlimited }: PageOptions,
   ): Page {
-    const heads = this.heads(topicId, range, limit + 1, reverse)
-    const rows: Row[] = []
-    let bytes = 0
-    for (const head of heads) {
-      bytes += head.key.length + head.valueBytes
-      if (rows.length === limit || (bytes > bytesMax && rows.length > 0)) break
-      rows.push(this.withValue(topicId, head))
-    }
-    return { rows, more: rows.length < heads.length }
+    return this.pageOf(topicId, this.heads(topicId, range, limit + 1, reverse), limit, bytesMax)
+  }
+
+  /** The rows of those keys that have one, in the order of the keys. `bytesMax` is as for {@link range}. */
+  rowsOf(topicId: number, keys: readonly Uint8Array[], bytesMax: number): Page {
+    const heads = keys.map(key => this.head(topicId, key)).filter(head => head !== undefined)
+    return this.pageOf(topicId, heads, unlimited, bytesMax)
   }
 
   /** Like {@link get}, but does not read a large value. */
@@ -272,6 +272,23 @@ export class TableMachine implements ApplicationMachine {
     return this.rows
       .range({ from, to, limit })
       .map(([key]) => this.head(topicId, key.subarray(to.length)) as RowHead)
+  }
+
+  private pageOf(
+    topicId: number,
+    heads: readonly RowHead[],
+    limit: number,
+    bytesMax: number,
+  ): Page {
+    const rows: Row[] = []
+    let bytes = 0
+    for (const head of heads) {
+      const size = head.key.length + head.valueBytes
+      if (rows.length === limit || (bytes + size > bytesMax && rows.length > 0)) break
+      bytes += size
+      rows.push(this.withValue(topicId, head))
+    }
+    return { rows, bytes, more: rows.length < heads.length }
   }
 
   private withValue(topicId: number, head: RowHead): Row {

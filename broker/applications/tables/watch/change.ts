@@ -1,10 +1,10 @@
 // A change of a row, shared by all watchers that receive it.
 
-import type { ClientRow } from '../lookup.ts'
+import type { WireRow } from '../../../../wire/table-rows.ts'
 import type { TableRecord } from '../state/table-batch.ts'
 
 /** A null value is a delete. */
-export type ChangedRow = Omit<ClientRow, 'value'> & { readonly value: Uint8Array | null }
+export type ChangedRow = Omit<WireRow, 'value'> & { readonly value: Uint8Array | null }
 
 export interface Change {
   readonly row: ChangedRow

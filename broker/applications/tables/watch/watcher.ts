@@ -8,6 +8,7 @@
 // position. A watcher that cannot push drops its queue, and starts over if the log no longer has all changes.
 
 import { LogloomError } from '../../../../wire/errors.ts'
+import type { WireRow } from '../../../../wire/table-rows.ts'
 import { type KeyRange, keyAfter, rangeOfPrefix } from '../../../../wire/tables.ts'
 import { deferRequest } from '../../../core/load/request-scheduler.ts'
 import { deletionWaitMs } from '../../../core/state/time/clock-wait.ts'
@@ -17,7 +18,7 @@ import type { PushScheduler, PushSource } from '../../../gateway/push-scheduler.
 import type { Call, Caller } from '../../../service/caller.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
 import { hasMissedJump, isHeld } from '../held-rows.ts'
-import { type ClientRow, lookup } from '../lookup.ts'
+import { lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
 import { tableState } from '../state/table-machine.ts'
 import { type Change, sizeOf } from './change.ts'
@@ -265,7 +266,7 @@ export class Watcher implements PushSource, ChangeListener {
 
   private async sendPage(unsent: Uint8Array | KeyRange): Promise<void> {
     const { topic, caller } = this.options
-    const keys = unsent instanceof Uint8Array ? { key: unsent } : { range: unsent }
+    const keys = unsent instanceof Uint8Array ? { keys: [unsent] } : { range: unsent }
     const request = { table: topic.name, topicId: topic.id, ...keys }
     const call: Call = {
       parkedMs: 0,
@@ -292,7 +293,7 @@ export class Watcher implements PushSource, ChangeListener {
   }
 
   /** If a row will expire without being deleted, the watch then gets a new snapshot without it. */
-  private reloadAtExpiry(page: readonly ClientRow[], isFirstPage: boolean): void {
+  private reloadAtExpiry(page: readonly WireRow[], isFirstPage: boolean): void {
     const { broker, timers } = this.watchers.context
     if (isFirstPage) this.snapshot = { expiresAt: Infinity, rows: 0 }
     const { snapshot } = this

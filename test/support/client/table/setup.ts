@@ -1,13 +1,25 @@
 // Helpers for tests of the SDK's tables.
 
-import { onTestFinished } from 'vitest'
+import { onTestFinished, vi } from 'vitest'
 import { type Client, type ClientOptions, connect, type Table } from '../../../../client/index.ts'
+import { RequestChannel } from '../../../../wire/transport/channel.ts'
 
 /** Connects a client that is closed after the test. */
 export async function connectForTest(url: string, options: ClientOptions = {}): Promise<Client> {
   const client = await connect(url, options)
   onTestFinished(() => client.close({ timeoutMs: 0 }))
   return client
+}
+
+/** Returns a function that counts the requests of this process since this call, by operation. */
+export function countRequests(): () => Record<string, number> {
+  const spy = vi.spyOn(RequestChannel.prototype, 'request')
+  onTestFinished(() => spy.mockRestore())
+  return () => {
+    const counts: Record<string, number> = {}
+    for (const [op] of spy.mock.calls) counts[op] = (counts[op] ?? 0) + 1
+    return counts
+  }
 }
 
 /** Creates a table of JSON numbers, if it does not exist yet. */
