@@ -3,7 +3,7 @@
 //
 //   key length u32 │ value length u32 │ revision u64 │ flags u8 │ [expiresAt u64] │ key │ value
 
-import { allocate } from '#platform'
+import { allocatePooled } from '#platform'
 import { getU32, putU32, putU64, readU64 } from './bytes/u64.ts'
 import { LogloomError } from './errors.ts'
 
@@ -25,7 +25,7 @@ export function packRows(rows: readonly WireRow[]): Uint8Array {
   let length = 0
   for (const { key, value, expiresAt } of rows)
     length += headBytes + (expiresAt === undefined ? 0 : expiryBytes) + key.length + value.length
-  const bytes = allocate(length)
+  const bytes = allocatePooled(length)
   let at = 0
   for (const { key, value, revision, expiresAt, leased } of rows) {
     putU32(bytes, at, key.length)

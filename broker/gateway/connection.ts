@@ -11,7 +11,7 @@
 
 import { count } from '../../wire/count.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
-import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
+import { type Frame, packFrame, packMessage, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
 import { lastFrameElements } from '../../wire/frames/guard.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
@@ -478,7 +478,7 @@ export class Connection
 
   private send(frame: Frame): void {
     if (!this.beginFrame()) return
-    const bytes = packFrame(this.history?.stamp(frame) ?? frame)
+    const bytes = packMessage(this.history?.stamp(frame) ?? frame)
     if (this.heartbeats !== undefined && this.output.isFull) this.heartbeats.onExcess(bytes.length)
     this.write(bytes)
   }

@@ -3,6 +3,7 @@
 // This happens when the request is sent, so that all writes in it share their batches, and use the latest partition
 // counts and size limits.
 
+import { allocatePooled } from '#platform'
 import { BatchBuilder, LogloomError, type RecordInput } from '../../wire/index.ts'
 import { isTooLarge } from '../base/failures.ts'
 import type { TopicPartition } from '../base/positions.ts'
@@ -168,7 +169,7 @@ function builderFor(
   bytesMax: number,
   brokerBytesMax: number,
 ): BatchBuilder {
-  const builder = new BatchBuilder({ bytesMax, now })
+  const builder = new BatchBuilder({ bytesMax, now, memory: allocatePooled(4096) })
   try {
     builder.tryAppend(record)
     return builder

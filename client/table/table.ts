@@ -89,13 +89,19 @@ export class Table<V = string, K = string, in Input = V> {
     let left = scan.limit
     let sameTable = {}
     const read = (fields: Frame): Promise<Page> => this.#lookup({ ...sameTable, ...fields }, signal)
-    for await (const [{ topicId, rows }] of pagesOf(read, scan, () => left)) {
+    const pages = pagesOf(read, scan, () => left)
+    for (let page = await pages.next(), isFirst = true; !page.done; isFirst = false) {
+      const [{ topicId, rows }] = page.value
       sameTable = { topicId }
       left -= rows.length
+      // A loop that has finished a page is likely to need the next one. If it ends instead, an error is irrelevant.
+      const readAhead = isFirst ? undefined : pages.next()
+      readAhead?.catch(() => {})
       for (const row of rows) {
         signal?.throwIfAborted()
         yield this.#context.codec.decode(row)
       }
+      page = await (readAhead ?? pages.next())
     }
   }
 

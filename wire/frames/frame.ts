@@ -6,7 +6,7 @@
 // msgpackr is used: its native scanner reads past the requested value, and the guard makes it unnecessary.
 
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack'
-import { allocate } from '#platform'
+import { allocate, allocatePooled } from '#platform'
 import { joinBytes } from '../bytes/join-bytes.ts'
 import { LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
@@ -41,18 +41,29 @@ let sizeBound = 0
  * Encodes a frame; the caller owns the result. `undefined` becomes nil.
  * @throws INVALID_REQUEST for values that the protocol does not support (dates, sets, functions, nesting deeper than 8)
  */
-export function packFrame(frame: Frame): Uint8Array {
+export const packFrame = (frame: Frame): Uint8Array => pack(frame, allocate)
+
+/** Like {@link packFrame}, for a frame that is dropped once it has been sent. */
+export const packMessage = (frame: Frame): Uint8Array => pack(frame, allocatePooled)
+
+function pack(frame: Frame, allocateCopy: typeof allocate): Uint8Array {
   sizeBound = 0
   const wire = toWire(frame, 1)
   // All users of msgpackr in this process share the packer's buffer, so copy the result and never keep the buffer.
   if (sizeBound < packerHeadroomBytes - 64)
-    return Uint8Array.prototype.slice.call(packr.pack(wire, RESET_BUFFER_MODE))
+    return copyOf(packr.pack(wire, RESET_BUFFER_MODE), allocateCopy)
   // Use a dedicated buffer, with spare capacity for the small frames that follow.
   packr.useBuffer(allocate(sizeBound + 2 * packerHeadroomBytes))
   const packed = packr.pack(wire)
   // The estimate assumes three bytes per character. If it was far too high, copy the frame so that it does not pin an
   // oversized buffer while it is queued.
-  return packed.length * 2 < sizeBound ? Uint8Array.prototype.slice.call(packed) : packed
+  return packed.length * 2 < sizeBound ? copyOf(packed, allocateCopy) : packed
+}
+
+function copyOf(bytes: Uint8Array, allocateCopy: typeof allocate): Uint8Array {
+  const copy = allocateCopy(bytes.length)
+  copy.set(bytes)
+  return copy
 }
 
 /**

@@ -8,7 +8,7 @@ import { InFlightMap } from '../async/in-flight-map.ts'
 import { onAbort } from '../async/on-abort.ts'
 import { joinBytes } from '../bytes/join-bytes.ts'
 import { LogloomError, type WireError } from '../errors.ts'
-import { type Frame, packFrame, packFrameZeroCopy, unpackFrame } from '../frames/frame.ts'
+import { type Frame, packMessage, packFrameZeroCopy, unpackFrame } from '../frames/frame.ts'
 import { checkFrame } from '../frames/guard.ts'
 import { largeFrameOps, wireLimits } from '../limits.ts'
 import type { FrameSocket } from './socket.ts'
@@ -145,7 +145,7 @@ export class RequestChannel {
       // Pack first, because this throws if a frame cannot carry the fields.
       const frame = Object.assign({}, fields, { op, id })
       const chunks: Chunks =
-        packChunks && this.#socket.sendChunks ? packChunks(frame) : [packFrame(frame)]
+        packChunks && this.#socket.sendChunks ? packChunks(frame) : [packMessage(frame)]
       const bytesMax =
         (largeFrameOps.has(op) ? this.writeFrameBytesMax : undefined) ?? this.frameBytesMax
       if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)
@@ -162,7 +162,7 @@ export class RequestChannel {
 
   /** Sends a one-way frame. */
   send(frame: Frame): void {
-    if (this.#closeError === undefined) this.#socket.send(packFrame(frame))
+    if (this.#closeError === undefined) this.#socket.send(packMessage(frame))
   }
 
   /** Starts closing. Once the socket has closed, `closed` resolves and pending requests are rejected. */
@@ -303,7 +303,7 @@ export function zeroCopyField(field: string): (frame: Frame) => Chunks {
     const bytes = frame[field]
     return bytes instanceof Uint8Array && bytes.length >= zeroCopyBytesMin
       ? packFrameZeroCopy(frame, field, bytes)
-      : [packFrame(frame)]
+      : [packMessage(frame)]
   }
 }
 

@@ -41,6 +41,8 @@ export function allocate(bytes: number): Uint8Array {
   return platform.Buffer?.alloc(bytes) ?? new Uint8Array(bytes)
 }
 
+export const allocatePooled = (bytes: number): Uint8Array<ArrayBuffer> => new Uint8Array(bytes)
+
 export function crc32(bytes: Uint8Array, seed = 0): number {
   let c = ~seed
   let at = 0

@@ -23,6 +23,11 @@ export function allocate(bytes: number): Uint8Array {
   return Buffer.allocUnsafeSlow(bytes)
 }
 
+/** Like {@link allocate}, and much cheaper for small sizes. Use it for short-lived bytes, which pin a shared buffer. */
+export function allocatePooled(bytes: number): Uint8Array<ArrayBuffer> {
+  return Buffer.allocUnsafe(bytes)
+}
+
 export function crc32(bytes: Uint8Array, seed = 0): number {
   // For an empty input, zlib may return 0 instead of the seed, depending on the backing buffer.
   if (bytes.length === 0) return seed
