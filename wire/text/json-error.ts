@@ -1,6 +1,7 @@
 // Locates a JSON syntax error and suggests a fix. `JSON.parse` messages can be unclear and vary between Node versions.
 
-import { findJsonError } from './json-check.ts'
+import { runUnsliced } from '../async/time-slice.ts'
+import { findJsonError } from './json-scanner.ts'
 
 export interface JsonSyntaxError {
   /** 1-based. */
@@ -41,10 +42,7 @@ const mistakes = [
 ] as const
 
 function errorPosition(text: string): number {
-  const steps = findJsonError(text)
-  let step = steps.next()
-  while (step.done !== true) step = steps.next()
-  let at = step.value ?? text.length
+  let at = runUnsliced(findJsonError(new TextEncoder().encode(text))) ?? text.length
   // Point at the start of a malformed number or literal, such as `5m`.
   if (/[\w.]/.test(text[at] ?? '')) while (/[\w.+-]/.test(text[at - 1] ?? '')) at--
   return at

@@ -16,6 +16,7 @@ export interface ByteOrderMark {
   readonly length: number
 }
 
+const lenientUtf8 = /* @__PURE__ */ new TextDecoder()
 /** Bytes needed to recognize any BOM. */
 const bomBytesMax = 4
 /** Order matters: the UTF-32LE BOM begins with the UTF-16LE BOM. */
@@ -64,6 +65,26 @@ export function decodeText(bytes: Uint8Array, source: string): string {
 export function decodeLeniently(bytes: Uint8Array, source: string): string {
   const bom = byteOrderMark(bytes, source)
   return new TextDecoder(bom?.encoding).decode(bytes.subarray(bom?.length ?? 0))
+}
+
+/**
+ * Like `trimStart`, for the UTF-8 text in `[from, to)`. It also skips byte order marks, which concatenated files have.
+ * @returns the position of the first other character, or else `to`
+ */
+export function skipBlanks(bytes: Uint8Array, from: number, to: number): number {
+  let at = from
+  while (at < to) {
+    const byte = bytes[at] as number
+    // No blank has more than three bytes.
+    const length = byte < 0x80 ? 1 : byte < 0xe0 ? 2 : 3
+    const isBlank =
+      length === 1
+        ? byte === 0x20 || (byte >= 0x09 && byte <= 0x0d)
+        : lenientUtf8.decode(bytes.subarray(at, at + length)).trim() === ''
+    if (!isBlank) break
+    at += length
+  }
+  return at
 }
 
 /** The error for bytes that are not UTF-8; `firstLine` is the number of their first line. */

@@ -5,7 +5,7 @@ import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
-import { findJsonError } from '../../../wire/text/json-check.ts'
+import { findJsonError } from '../../../wire/text/json-scanner.ts'
 import type { PartitionBatch } from '../../core/state/commands.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../../service/application-context.ts'
@@ -61,7 +61,7 @@ export async function decodeJson(bytes: Uint8Array, label: string): Promise<stri
   } catch (cause) {
     throw fail('it is not UTF-8', cause)
   }
-  const at = await runSliced(findJsonError(text))
+  const at = await runSliced(findJsonError(bytes))
   if (at === undefined) return text
   throw fail(at === text.length ? 'it ends too early' : `character ${at + 1} is unexpected`)
 }

@@ -5,10 +5,11 @@
 // a string, encoded bytes or null is stored verbatim, with its digits and whitespace.
 
 import { isUtf8 } from 'node:buffer'
+import { runUnsliced } from '../../../wire/async/time-slice.ts'
 import { expiresHeader } from '../../../wire/tables.ts'
-import { notUtf8 } from '../../../wire/text/text-input.ts'
-import { parseJsonRecord } from '../../core/batches/json-record.ts'
-import { type LineParser, type LineRecord, parseObject, stripBom } from './line-parser.ts'
+import { notUtf8, skipBlanks } from '../../../wire/text/text-input.ts'
+import { JsonRecordScan } from '../../core/batches/json-record.ts'
+import { type LineParser, type LineRecord, notAnObject } from './line-parser.ts'
 
 /** With `keepPartition`, each record goes to the partition in its `partition` field. */
 export function jsonRecords(keepPartition: boolean): LineParser {
@@ -18,21 +19,29 @@ export function jsonRecords(keepPartition: boolean): LineParser {
   }
 }
 
-function recordOf(raw: Buffer, number: number, keepPartition: boolean): LineRecord | undefined {
-  const line = stripBom(raw)
+function recordOf(line: Buffer, number: number, keepPartition: boolean): LineRecord | undefined {
   if (!isUtf8(line)) throw notUtf8(line, 'stdin', number)
-  const text = line.toString().trim()
-  if (text === '') return undefined
-  const { expiresAt } = parseObject(text, number, '--input json')
-  const unknownFieldHint = 'to store whole lines, omit --input json'
-  // A leased row is rejected: without its lease, it would never be deleted.
-  const ignoredFields = typeof expiresAt === 'number' ? ['revision', 'expiresAt'] : ['revision']
-  const steps = parseJsonRecord(text, { label: `line ${number}`, unknownFieldHint, ignoredFields })
-  let step = steps.next()
-  while (step.done !== true) step = steps.next()
-  let record = step.value
-  if (typeof expiresAt === 'number')
-    record = { ...record, headers: [...(record.headers ?? []), [expiresHeader, String(expiresAt)]] }
+  const from = skipBlanks(line, 0, line.length)
+  if (from === line.length) return undefined
+  let expiresAt: string | undefined
+  const scan = new JsonRecordScan(line, from, line.length, {
+    unknownFieldHint: 'to store whole lines, omit --input json',
+    // A leased row is rejected: without its lease, it would never be deleted.
+    acceptsField: (name, source) => {
+      if (name !== 'expiresAt' || !/^[-\d]/.test(source)) return name === 'revision'
+      expiresAt = String(Number(source))
+      return true
+    },
+  })
+  const { scanner } = scan
+  scanner.step(line.length + 1)
+  const isJson = scanner.isValid && skipBlanks(line, scanner.at, line.length) === line.length
+  if (!isJson || line[from] !== 0x7b)
+    throw notAnObject(line.toString().trim(), number, '--input json', isJson)
+  let record = runUnsliced(scan.record(`line ${number}`))
+  if (expiresAt !== undefined)
+    record = { ...record, headers: [...(record.headers ?? []), [expiresHeader, expiresAt]] }
+  if (keepPartition) return record
   const { partition: _, ...unpartitioned } = record
-  return keepPartition ? record : unpartitioned
+  return unpartitioned
 }

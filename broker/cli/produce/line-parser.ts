@@ -130,24 +130,21 @@ class KeyFieldParser implements LineParser {
 /** Normalizes a name by dropping case, spaces and punctuation. */
 const normalize = (name: string): string => name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '')
 
-/** Parses a line as an object; `option` names the option that requires it. @throws INVALID_REQUEST */
-export function parseObject(
-  text: string,
-  number: number,
-  option = '--key-field',
-): Readonly<Record<string, unknown>> {
+/** @throws INVALID_REQUEST */
+function parseObject(text: string, number: number): Readonly<Record<string, unknown>> {
   let value: unknown
   try {
     value = JSON.parse(text)
-  } catch (cause) {
-    throw notAnObject(text, number, option, cause)
+  } catch {
+    throw notAnObject(text, number, '--key-field', false)
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw notAnObject(text, number, option, undefined)
+    throw notAnObject(text, number, '--key-field', true)
   return value as Readonly<Record<string, unknown>>
 }
 
-function notAnObject(text: string, number: number, option: string, cause: unknown): LogloomError {
+/** The error for a line that is not the JSON object that `option` requires. `isJson`: it is another JSON value. */
+export function notAnObject(text: string, number: number, option: string, isJson: boolean): LogloomError {
   const isCsv =
     number === 1 && option === '--key-field' && /^\s*[^\s{[][^\r]*[,;\t]/.test(text.slice(0, 1000))
   const hint = text.includes('\0')
@@ -158,8 +155,8 @@ function notAnObject(text: string, number: number, option: string, cause: unknow
         ? 'if it is CSV, add --input csv'
         : text.startsWith('[')
           ? `${option} expects one JSON object per line; split an array with jq -c '.[]' FILE`
-          : `${cause === undefined ? '' : describeSyntaxError(text)}${option} expects one JSON object per line`
-  return invalidRequest(`line ${number} is not a JSON object`, { cause, hint })
+          : `${isJson ? '' : describeSyntaxError(text)}${option} expects one JSON object per line`
+  return invalidRequest(`line ${number} is not a JSON object`, { hint })
 }
 
 function describeSyntaxError(text: string): string {

@@ -12,7 +12,8 @@ import { earlyTimestampHint, noTimestamp } from '../../../wire/batches/early-tim
 import { LogloomError } from '../../../wire/errors.ts'
 import { optUint } from '../../../wire/frames/fields.ts'
 import { parseIsoTime, parseTimestamp } from '../../../wire/text/iso-time.ts'
-import { elementsOf, entriesOf } from '../../../wire/text/json-text.ts'
+import { hasAsciiAt, type JsonMember, JsonScanner, skipWhitespace } from '../../../wire/text/json-scanner.ts'
+import { minifyJson } from '../../../wire/text/json-text.ts'
 
 export type JsonBytes = string | { readonly base64: string } | null
 
@@ -51,121 +52,186 @@ export interface JsonRecord {
 }
 
 export interface ParseOptions {
-  /** Names the record in errors, such as "line 3". */
-  readonly label: string
   readonly unknownFieldHint: string
-  /** Additional fields that are not an error. */
-  readonly ignoredFields?: readonly string[]
-  /** Transforms the source of a key or value that is stored as JSON. Default: keep it verbatim. */
-  readonly format?: (source: string) => string
+  /** Gets each field that a record does not have, with the source of its value. @returns whether it is allowed */
+  readonly acceptsField?: (name: string, source: string) => boolean
+  /** Whether a key or value that is stored as JSON loses the whitespace between its tokens. */
+  readonly minifies?: boolean
 }
 
-const fields = 'topic partition offset timestamp key value headers headerList'.split(' ')
+const fields = 'value key headers partition timestamp headerList topic offset'.split(' ')
+const listedFields = 'topic, partition, offset, timestamp, key, value, headers, headerList'
 const example = '{"key": "user-7", "value": "text", "headers": {"name": "text"}}'
 const quotedLengthMax = 60
 /** A longer source cannot be a number or a time, and is not parsed. */
 const scalarLengthMax = 100
+const ascii = { quote: 0x22, backslash: 0x5c, n: 0x6e, brace: 0x7b, bracket: 0x5b } as const
 
-/**
- * Parses `source`, which MUST be a valid JSON object without surrounding whitespace. Yields after each header, so that
- * the caller can use time slices.
- * @throws INVALID_REQUEST, NUMBER_OUT_OF_RANGE
- */
-export function* parseJsonRecord(
-  source: string,
-  { label, unknownFieldHint, ignoredFields, format }: ParseOptions,
-): Generator<void, JsonRecord, void> {
-  const sources = new Map<string, string>()
-  for (const [name, member] of entriesOf(source)) {
-    if (!fields.includes(name) && ignoredFields?.includes(name) !== true)
-      throw invalid(
-        label,
-        `unknown field ${quote(name)}`,
-        `valid fields: ${fields.join(', ')}; ${unknownFieldHint}`,
-      )
-    // A null field counts as absent, except for a tombstone.
-    if (member === 'null' && name !== 'value') sources.delete(name)
-    else sources.set(name, member)
+/** The scan of one record, which finds its fields while it validates the JSON. */
+export class JsonRecordScan {
+  /** The caller runs it until it is done. */
+  readonly scanner: JsonScanner
+  private readonly bytes: Buffer
+  private readonly options: ParseOptions
+  /** In the order of `fields`. */
+  private readonly members: (JsonMember | undefined)[] = fields.map(() => undefined)
+  private unknownField: string | undefined
+
+  /** The record starts at `from`. The bytes MUST be UTF-8. */
+  constructor(bytes: Buffer, from: number, to: number, options: ParseOptions) {
+    this.bytes = bytes
+    this.options = options
+    const visit = bytes[from] === ascii.brace ? (member: JsonMember) => this.add(member) : undefined
+    this.scanner = new JsonScanner(bytes, from, to, visit)
   }
-  if (!sources.has('value'))
-    throw invalid(
-      label,
-      'missing field "value"',
-      `expected ${example}; a null value is a tombstone`,
+
+  /**
+   * Call it once the scanner has found a valid object. Keys and values may be views of the bytes. It yields within
+   * large headers, so that the caller can use time slices. `label` names the record in errors, such as "line 3".
+   * @throws INVALID_REQUEST, NUMBER_OUT_OF_RANGE
+   */
+  *record(label: string): Generator<void, JsonRecord, void> {
+    const { bytes, members, unknownField } = this
+    const [value, key, headerMap, partitionField, time, headerList] = members
+    if (unknownField !== undefined) {
+      const hint = `valid fields: ${listedFields}; ${this.options.unknownFieldHint}`
+      throw invalid(label, `unknown field ${quote(unknownField)}`, hint)
+    }
+    if (value === undefined) {
+      const hint = `expected ${example}; a null value is a tombstone`
+      throw invalid(label, 'missing field "value"', hint)
+    }
+    const list = headerList ?? headerMap
+    const headers = list && (yield* parseHeaders(bytes, list, list === headerList, label))
+    const partition =
+      partitionField &&
+      optUint({ op: label, partition: scalarOf(sourceOf(bytes, partitionField)) }, 'partition')
+    const timestamp = time && parseTime(sourceOf(bytes, time), label)
+    const record: { -readonly [Name in keyof JsonRecord]: JsonRecord[Name] } = {
+      key: this.contentOf(key, label, 'key'),
+      value: this.contentOf(value, label, 'value'),
+    }
+    if (headers !== undefined && headers.length > 0) record.headers = headers
+    if (timestamp !== undefined) record.timestamp = timestamp
+    if (partition !== undefined) record.partition = partition
+    return record
+  }
+
+  private add(member: JsonMember): void {
+    const { bytes } = this
+    const { nameFrom, nameTo } = member
+    let index = fields.findIndex(
+      name => name.length === nameTo - nameFrom - 2 && hasAsciiAt(bytes, nameFrom + 1, name),
     )
-  const bytesOf = (name: string): string | Uint8Array | null => {
-    const member = sources.get(name) ?? 'null'
-    if (member === 'null') return null
-    return stringOrBytes(member, label, name) ?? format?.(member) ?? member
+    if (index < 0) {
+      const name = stringAt(bytes, nameFrom, nameTo)
+      index = fields.indexOf(name)
+      if (index < 0 && this.options.acceptsField?.(name, sourceOf(bytes, member)) !== true)
+        this.unknownField ??= name
+    }
+    // A null field counts as absent, except for a tombstone.
+    if (index >= 0)
+      this.members[index] = index > 0 && bytes[member.from] === ascii.n ? undefined : member
   }
-  const headers = yield* parseHeaders(sources, label)
-  const partition = optUint(
-    { op: label, partition: scalarOf(sources.get('partition')) },
-    'partition',
-  )
-  const time = sources.get('timestamp')
-  const timestamp = time === undefined ? undefined : parseTime(time, label)
-  return {
-    key: bytesOf('key'),
-    value: bytesOf('value'),
-    ...(headers.length === 0 ? {} : { headers }),
-    ...(timestamp === undefined ? {} : { timestamp }),
-    ...(partition === undefined ? {} : { partition }),
+
+  private contentOf(member: JsonMember | undefined, label: string, field: string): JsonRecord['key'] {
+    const { bytes } = this
+    if (member === undefined || bytes[member.from] === ascii.n) return null
+    const content = stringOrBytes(bytes, member, label, field)
+    if (content !== undefined) return content
+    const minifies = member.hasWhitespace && this.options.minifies === true
+    return minifies ? minifyJson(sourceOf(bytes, member)) : slice(bytes, member.from, member.to)
   }
 }
 
+/** `mustBeList`: the field is `headerList`. */
 function* parseHeaders(
-  sources: ReadonlyMap<string, string>,
+  bytes: Buffer,
+  { from, to }: JsonMember,
+  mustBeList: boolean,
   label: string,
 ): Generator<void, readonly Header[], void> {
-  const source = sources.get('headerList') ?? sources.get('headers') ?? '{}'
-  const isList = sources.has('headerList') || source.startsWith('[')
-  if (!isList && !source.startsWith('{')) throw invalid(label, 'headers must be an object')
+  const isList = bytes[from] === ascii.bracket
+  if (!isList && mustBeList) throw notPairs(label)
+  if (!isList && bytes[from] !== ascii.brace) throw invalid(label, 'headers must be an object')
   // In an object, the last of several equal names wins.
   const headers = new Map<string | number, Header>()
-  for (const [name, member] of isList ? pairsOf(source, label) : entriesOf(source)) {
-    const value = stringOrBytes(member, label, `header ${name.slice(0, quotedLengthMax)}`)
+  const scanner = new JsonScanner(bytes, from, to, member => {
+    const [name, content] = isList
+      ? pairOf(bytes, member, label)
+      : [stringAt(bytes, member.nameFrom, member.nameTo), member]
+    const value = stringOrBytes(bytes, content, label, `header ${name.slice(0, quotedLengthMax)}`)
     if (value === undefined)
       throw invalid(label, 'header values must be strings or {"base64": "…"}')
     headers.set(isList ? headers.size : name, [name, value])
-    yield
-  }
+  })
+  while (!scanner.step()) yield
   return [...headers.values()]
 }
 
-/** The names and value sources in a list of `[name, value]`. */
-function* pairsOf(list: string, label: string): Generator<readonly [name: string, source: string]> {
-  const malformed = (): Error =>
-    invalid(label, 'headerList must be a list of pairs', 'expected [["name", "text"]]')
-  if (!list.startsWith('[')) throw malformed()
-  for (const pair of elementsOf(list)) {
-    const [name = '', value, extra] = pair.trimStart().startsWith('[') ? elementsOf(pair) : []
-    if (!name.trimStart().startsWith('"') || value === undefined || extra !== undefined)
-      throw malformed()
-    yield [JSON.parse(name) as string, value.trim()]
-  }
+/** The name and the value of a `[name, value]`. */
+function pairOf(bytes: Buffer, pair: JsonMember, label: string): [string, JsonMember] {
+  const [name, value, extra] = bytes[pair.from] === ascii.bracket ? firstMembers(bytes, pair, 3) : []
+  if (name === undefined || bytes[name.from] !== ascii.quote || value === undefined || extra)
+    throw notPairs(label)
+  return [stringAt(bytes, name.from, name.to), value]
 }
 
-/** A string, or the bytes of `{"base64": "…"}`; undefined for other values. */
+const notPairs = (label: string): LogloomError =>
+  invalid(label, 'headerList must be a list of pairs', 'expected [["name", "text"]]')
+
+/** The content of a string or of `{"base64": "…"}`; undefined for other values. */
 function stringOrBytes(
-  source: string,
+  bytes: Buffer,
+  member: JsonMember,
   label: string,
   field: string,
 ): string | Uint8Array | undefined {
-  if (source.startsWith('"')) return JSON.parse(source) as string
-  if (!source.startsWith('{')) return undefined
-  const entries = entriesOf(source)
-  const [name, text] = entries.next().value ?? []
-  if (name !== 'base64' || text?.startsWith('"') !== true || entries.next().done !== true)
-    return undefined
-  const bytes = decodeBase64(JSON.parse(text) as string)
-  if (bytes !== undefined) return bytes
+  const { from, to, hasEscape } = member
+  if (bytes[from] === ascii.quote)
+    return hasEscape ? stringAt(bytes, from, to) : slice(bytes, from + 1, to - 1)
+  if (!mayBeBase64(bytes, from)) return undefined
+  const [only, extra] = firstMembers(bytes, member, 2)
+  if (only === undefined || extra !== undefined || bytes[only.from] !== ascii.quote) return undefined
+  if (stringAt(bytes, only.nameFrom, only.nameTo) !== 'base64') return undefined
+  const decoded = decodeBase64(stringAt(bytes, only.from, only.to))
+  if (decoded !== undefined) return decoded
   throw invalid(
     label,
     `${field} is not base64`,
     'use an alphabet of RFC 4648, section 4 or 5; to store this JSON itself, put it in a string',
   )
 }
+
+/** False if the first bytes of the valid JSON value at `from` show that it is not `{"base64": "…"}`. */
+export function mayBeBase64(bytes: Uint8Array, from: number): boolean {
+  if (bytes[from] !== ascii.brace) return false
+  const name = '"base64"'
+  const at = skipWhitespace(bytes, from + 1, bytes.length)
+  for (let i = 0; i < name.length; i++)
+    if (bytes[at + i] !== name.charCodeAt(i)) return bytes[at + i] === ascii.backslash
+  return true
+}
+
+function firstMembers(bytes: Buffer, { from, to }: JsonMember, count: number): JsonMember[] {
+  const members: JsonMember[] = []
+  const scanner = new JsonScanner(bytes, from, to, member => void members.push(member))
+  while (members.length < count && !scanner.step(1)) continue
+  return members
+}
+
+/** Decodes the valid JSON string in `[from, to)`. */
+function stringAt(bytes: Buffer, from: number, to: number): string {
+  const text = bytes.toString('utf8', from + 1, to - 1)
+  return text.includes('\\') ? (JSON.parse(`"${text}"`) as string) : text
+}
+
+const sourceOf = (bytes: Buffer, { from, to }: JsonMember): string =>
+  bytes.toString('utf8', from, to)
+
+/** Faster than `subarray`, which has to look up the array's species. */
+const slice = (bytes: Buffer, from: number, to: number): Uint8Array =>
+  new Uint8Array(bytes.buffer, bytes.byteOffset + from, to - from)
 
 /** Accepts both alphabets of RFC 4648, with or without padding and line breaks; undefined for anything else. */
 function decodeBase64(text: string): Uint8Array | undefined {
@@ -189,8 +255,7 @@ function parseTime(source: string, label: string): number | undefined {
   throw invalid(label, `timestamp ${quote(text)} is not a valid time`, hint)
 }
 
-function scalarOf(source: string | undefined): unknown {
-  if (source === undefined) return undefined
+function scalarOf(source: string): unknown {
   return source.length <= scalarLengthMax ? JSON.parse(source) : source.slice(0, scalarLengthMax)
 }
 

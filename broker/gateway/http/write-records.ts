@@ -2,10 +2,11 @@
 // With `atomic=false` it is streamed in parts; each part is atomic and acknowledged on its own response line.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
+import { runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { afterPartialWrite } from '../../../wire/partial-write.ts'
-import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
+import { skipBlanks, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import { grantedKeys } from '../../core/security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
@@ -13,7 +14,7 @@ import { publishOnce } from '../../service/write/idempotent-publisher.ts'
 import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
-import { parseRecord, parseRecords } from './json-body.ts'
+import { parseLine, parseRecords, toUtf8 } from './json-body.ts'
 import type { HttpRequest } from './request.ts'
 import type { BodyLimit } from './request-body.ts'
 
@@ -40,7 +41,7 @@ export async function writeRecords(http: HttpRequest, topic: string): Promise<vo
   }
   const body = await http.body(await bodyLimitOf(http, topic))
   const { recordsPerPublishMax } = http.context.settings
-  const records = await parseRecords(decodeText(body, 'the body'), topic, recordsPerPublishMax)
+  const records = await runSliced(parseRecords(body, topic, recordsPerPublishMax))
   if (key === undefined) {
     const reply = await http.call('publish', { records }, { bytes: body.length })
     http.json(200, JSON.stringify(toResponseBody(reply)))
@@ -211,18 +212,19 @@ class PartWriter {
     if (line.length > this.http.context.settings.frameBytesMax) await this.flush()
   }
 
-  private async addLine(line: Uint8Array): Promise<void> {
+  private async addLine(line: Buffer): Promise<void> {
     const label = `line ${this.lines + 1}`
-    const text = decodeText(line, label).trim()
-    if (text.startsWith('['))
+    const text = toUtf8(line, label)
+    const from = skipBlanks(text, 0, text.length)
+    if (text[from] === 0x5b)
       throw invalid(
         `${label} begins an array, but atomic=false takes one record per line`,
         oneLineHint,
       )
-    if (text !== '') {
+    if (from < text.length) {
       if (this.part.length >= partRecordsMax || this.bytes + line.length > partBytesMax)
         await this.flush()
-      this.part.push(await parseRecord(text, this.topic, label, oneLineHint))
+      this.part.push(await runSliced(parseLine(text, from, this.topic, label, oneLineHint)))
       this.bytes += line.length
       this.lingerDeadline = Math.min(this.lingerDeadline, this.clock.now() + partLingerMs)
     }

@@ -4,8 +4,10 @@
 // to the length.
 
 import { isDeepStrictEqual } from 'node:util'
+import { base64In } from '../../../../broker/core/batches/json-record.ts'
 import { parseRecords } from '../../../../broker/gateway/http/json-body.ts'
 import type { PublishedRecord } from '../../../../broker/service/requests.ts'
+import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { decodeText } from '../../../../wire/text/text-input.ts'
 import type { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { must, rejectedWith, type Target } from '../target.ts'
@@ -30,7 +32,7 @@ export const httpRecords: Target = {
     let records: readonly PublishedRecord[]
     try {
       text = decodeText(input, 'the body')
-      records = await parseRecords(text, 't', 10_000)
+      records = await runSliced(parseRecords(Buffer.from(input), 't', 10_000))
     } catch (error) {
       return rejectedWith(error, new Set(['INVALID_REQUEST']))
     }
@@ -40,8 +42,13 @@ export const httpRecords: Target = {
     must(given.length === records.length, 'the record count differs')
     for (const [i, { value }] of records.entries()) {
       const wanted = given[i]?.value
-      if (typeof value !== 'string' || typeof wanted === 'string') continue
-      must(isDeepStrictEqual(parsed(value)?.value, wanted), 'a value differs')
+      if (wanted === null || base64In(wanted) !== undefined) continue
+      const stored = Buffer.from(value as Uint8Array).toString()
+      const isSame =
+        typeof wanted === 'string'
+          ? stored === wanted.toWellFormed()
+          : isDeepStrictEqual(parsed(stored)?.value, wanted)
+      must(isSame, 'a value differs')
     }
     return true
   },
