@@ -189,7 +189,8 @@ export function hasAsciiAt(bytes: Uint8Array, at: number, text: string): boolean
 
 const shortEscapes = /* @__PURE__ */ Array.from('"\\/bfnrt', each => each.charCodeAt(0))
 const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39
-const isHexDigit = (byte = 0): boolean => isDigit(byte) || ((byte | 32) > 0x60 && (byte | 32) < 0x67)
+const isHexDigit = (byte = 0): boolean =>
+  isDigit(byte) || ((byte | 32) > 0x60 && (byte | 32) < 0x67)
 
 /** The position after the longest number or literal at `from`, or `none`. */
 function skipScalar(bytes: Uint8Array, from: number, end: number): number {

@@ -144,7 +144,12 @@ function parseObject(text: string, number: number): Readonly<Record<string, unkn
 }
 
 /** The error for a line that is not the JSON object that `option` requires. `isJson`: it is another JSON value. */
-export function notAnObject(text: string, number: number, option: string, isJson: boolean): LogloomError {
+export function notAnObject(
+  text: string,
+  number: number,
+  option: string,
+  isJson: boolean,
+): LogloomError {
   const isCsv =
     number === 1 && option === '--key-field' && /^\s*[^\s{[][^\r]*[,;\t]/.test(text.slice(0, 1000))
   const hint = text.includes('\0')

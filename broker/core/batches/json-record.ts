@@ -12,7 +12,12 @@ import { earlyTimestampHint, noTimestamp } from '../../../wire/batches/early-tim
 import { LogloomError } from '../../../wire/errors.ts'
 import { optUint } from '../../../wire/frames/fields.ts'
 import { parseIsoTime, parseTimestamp } from '../../../wire/text/iso-time.ts'
-import { hasAsciiAt, type JsonMember, JsonScanner, skipWhitespace } from '../../../wire/text/json-scanner.ts'
+import {
+  hasAsciiAt,
+  type JsonMember,
+  JsonScanner,
+  skipWhitespace,
+} from '../../../wire/text/json-scanner.ts'
 import { minifyJson } from '../../../wire/text/json-text.ts'
 
 export type JsonBytes = string | { readonly base64: string } | null
@@ -134,7 +139,11 @@ export class JsonRecordScan {
       this.members[index] = index > 0 && bytes[member.from] === ascii.n ? undefined : member
   }
 
-  private contentOf(member: JsonMember | undefined, label: string, field: string): JsonRecord['key'] {
+  private contentOf(
+    member: JsonMember | undefined,
+    label: string,
+    field: string,
+  ): JsonRecord['key'] {
     const { bytes } = this
     if (member === undefined || bytes[member.from] === ascii.n) return null
     const content = stringOrBytes(bytes, member, label, field)
@@ -171,7 +180,8 @@ function* parseHeaders(
 
 /** The name and the value of a `[name, value]`. */
 function pairOf(bytes: Buffer, pair: JsonMember, label: string): [string, JsonMember] {
-  const [name, value, extra] = bytes[pair.from] === ascii.bracket ? firstMembers(bytes, pair, 3) : []
+  const [name, value, extra] =
+    bytes[pair.from] === ascii.bracket ? firstMembers(bytes, pair, 3) : []
   if (name === undefined || bytes[name.from] !== ascii.quote || value === undefined || extra)
     throw notPairs(label)
   return [stringAt(bytes, name.from, name.to), value]
@@ -192,7 +202,8 @@ function stringOrBytes(
     return hasEscape ? stringAt(bytes, from, to) : slice(bytes, from + 1, to - 1)
   if (!mayBeBase64(bytes, from)) return undefined
   const [only, extra] = firstMembers(bytes, member, 2)
-  if (only === undefined || extra !== undefined || bytes[only.from] !== ascii.quote) return undefined
+  if (only === undefined || extra !== undefined || bytes[only.from] !== ascii.quote)
+    return undefined
   if (stringAt(bytes, only.nameFrom, only.nameTo) !== 'base64') return undefined
   const decoded = decodeBase64(stringAt(bytes, only.from, only.to))
   if (decoded !== undefined) return decoded

@@ -5,7 +5,11 @@ import { isUtf8 } from 'node:buffer'
 import { LogloomError } from '../../../wire/errors.ts'
 import { jsonStepBytes, skipWhitespace } from '../../../wire/text/json-scanner.ts'
 import { decodeText, skipBlanks } from '../../../wire/text/text-input.ts'
-import { JsonRecordScan, type ParseOptions } from '../../core/batches/json-record.ts'
+import {
+  type JsonRecord,
+  JsonRecordScan,
+  type ParseOptions,
+} from '../../core/batches/json-record.ts'
 import type { PublishedRecord } from '../../service/requests.ts'
 import { invalid } from './http-error.ts'
 
@@ -149,7 +153,10 @@ class RecordReader {
         `${label} is not an object`,
         'write {"value": …}, with key, headers, partition and timestamp if needed',
       )
-    records.push({ topic: this.topic, ...(yield* scan.record(label)) })
+    // A spread would take as long as the scan of a small record.
+    const record = (yield* scan.record(label)) as JsonRecord & { topic: string }
+    record.topic = this.topic
+    records.push(record)
     return end
   }
 }

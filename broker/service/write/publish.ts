@@ -1,11 +1,8 @@
 // `publish`: writes records or batches atomically (protocol.md 3). Records are grouped into one batch per partition,
 // and all batches go into a single command.
 
-import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { readBatchHeader } from '../../../wire/batches/batch.ts'
-import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
-import { partitionForKey } from '../../../wire/batches/partitioner.ts'
-import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { invalidRequest } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { ProposalResult } from '../../core/engine/proposal.ts'
@@ -16,43 +13,23 @@ import type {
   PartitionMap,
   PartitionOffset,
 } from '../../core/state/commands.ts'
-import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { EventNote } from '../../core/state/undo/commands.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { commitOf } from '../groups/groups.ts'
 import { rejectionError } from '../propose.ts'
-import type { ProduceRequest, PublishedRecord, PublishRequest } from '../requests.ts'
+import type { ProduceRequest, PublishRequest } from '../requests.ts'
 import { classifyDeadLetters } from '../share/dead-letters.ts'
 import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
-import type { Creator } from '../topic-directory.ts'
-import { prepareOwned } from '../topic-hooks.ts'
+import { hooksOf, prepareOwned } from '../topic-hooks.ts'
 import { appendRecords, type WriteAction } from './append.ts'
 import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
 import { checkPartitions, sealedAndRetried } from './produce.ts'
 import { checkProducerOwner } from './producer-owner.ts'
+import { type PreparedPublish, prepareRecords, type Target } from './record-batches.ts'
 import { WritePolicy } from './write-policy.ts'
-
-interface Target {
-  readonly topic: TopicState
-  readonly partition: number
-}
-
-/** The records for one batch. */
-interface PendingBatch extends Target {
-  readonly builder: BatchBuilder
-}
-
-interface PreparedPublish {
-  readonly batches: readonly PartitionBatch[]
-  /** The partition counts used for key-based partitioning, by the broker or by the client. */
-  readonly maps: readonly PartitionMap[]
-  readonly targets: readonly Target[]
-  /** For each offset in the response: its batch and its index in that batch. */
-  readonly results: readonly { readonly batch: number; readonly index: number }[]
-}
 
 /** What an application adds to a publish: batches that it has built and validated itself, and conditions. */
 export interface PublishAddition {
@@ -76,9 +53,6 @@ export interface Published {
 type Add = () => PublishAddition | Promise<PublishAddition>
 
 const noAddition: PublishAddition = { batches: [] }
-const utf8 = new TextEncoder()
-/** Keyless records of one request and topic go to the same partition, which rotates with every request. */
-const rotations = new WeakMap<ServiceContext, number>()
 
 export async function publish(
   context: ServiceContext,
@@ -92,7 +66,7 @@ export async function publish(
 }
 
 /** Calls `add` once the request has its slot in the lane, so that waiting in `add` does not reorder the lane. */
-export async function publishWith(
+export function publishWith(
   context: ServiceContext,
   request: PublishRequest,
   caller: Caller,
@@ -100,9 +74,19 @@ export async function publishWith(
 ): Promise<Published> {
   const { producer } = request
   if (producer === undefined) return publishInSlot(context, request, caller, noLane, add)
-  const slot = caller.enterLane(producer.id)
+  return publishInLane(context, request, caller, producer.id, add)
+}
+
+async function publishInLane(
+  context: ServiceContext,
+  request: PublishRequest,
+  caller: Caller,
+  producerId: number,
+  add: Add,
+): Promise<Published> {
+  const slot = caller.enterLane(producerId)
   try {
-    const ownerCheck = checkProducerOwner(context.broker, caller, producer.id)
+    const ownerCheck = checkProducerOwner(context.broker, caller, producerId)
     if (ownerCheck !== undefined) await ownerCheck
     return await publishInSlot(context, request, caller, slot, add)
   } finally {
@@ -122,14 +106,15 @@ async function publishInSlot(
   let prepared = await (isRecords
     ? prepareRecords(context, request, caller)
     : prepareBatches(context, batches, caller))
-  const expect = await expectations(context, request.expect)
+  const expect = request.expect === undefined ? [] : await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
   const { batches: added, conditions, onlyDeletes, action, event } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   // Last, so that decompressed batches are not held while the request waits.
-  prepared = await withOwnedPrepared(context, prepared)
+  if (prepared.targets.some(({ topic }) => hooksOf(context, topic) !== undefined))
+    prepared = await withOwnedPrepared(context, prepared)
   if (acknowledged !== undefined) {
     const [first] = applyDelayLimit(context, acknowledged).tooMany
     if (first !== undefined) throw tooManyDelays(context, first)
@@ -184,14 +169,22 @@ async function publishInSlot(
   const response = {
     lsn: decision.lsn,
     timestamp: decision.timestamp,
-    offsets: prepared.results.map(({ batch, index }) => {
-      const { topic } = prepared.targets[batch] as Target
-      const { partition, offset } = offsets[batch] as PartitionOffset
-      return { topic: topic.name, partition, offset: offset + index }
-    }),
+    offsets: responseOffsets(prepared, offsets),
     ...sealedAndRetried(decision),
   }
   return { response, added: offsets.slice(prepared.batches.length), result: decision.result }
+}
+
+function responseOffsets(
+  { batchOf, targets }: PreparedPublish,
+  bases: readonly PartitionOffset[],
+): ServiceResponse<'publish'>['offsets'] {
+  const counts = targets.map(() => 0)
+  return batchOf.map(batch => {
+    const { partition, offset } = bases[batch] as PartitionOffset
+    const index = (counts[batch] as number)++
+    return { topic: (targets[batch] as Target).topic.name, partition, offset: offset + index }
+  })
 }
 
 async function withOwnedPrepared(
@@ -200,86 +193,6 @@ async function withOwnedPrepared(
 ): Promise<PreparedPublish> {
   const batches = await prepareOwned(context, prepared.batches)
   return batches === prepared.batches ? prepared : { ...prepared, batches }
-}
-
-/** With `appliedAt`, records are partitioned as they were for the attempt that took effect at that position. */
-async function prepareRecords(
-  context: ServiceContext,
-  { records = [], markerTopic, producer }: PublishRequest,
-  creator: Creator,
-  appliedAt = Number.POSITIVE_INFINITY,
-): Promise<PreparedPublish> {
-  const limit = context.settings.recordsPerPublishMax
-  if (records.length === 0)
-    throw invalidRequest('publish: field records is empty', { field: 'records' })
-  if (records.length > limit)
-    throw new LogloomError(
-      'LIMIT_EXCEEDED',
-      `publish: ${records.length} records, the limit is ${limit} (recordsPerPublishMax)`,
-      { limit, actual: records.length },
-    )
-  const policies = new Map<string, WritePolicy>()
-  for (const { topic: name, partition } of records) {
-    await yieldIfNeeded()
-    let policy = policies.get(name)
-    if (policy === undefined) {
-      const topic = await context.topics.find(name, creator)
-      policy = new WritePolicy(context, topic, name === markerTopic ? undefined : creator.access)
-      policies.set(name, policy)
-    }
-    if (partition !== undefined) await context.topics.findPartition(policy.topic, partition)
-  }
-  // A retry must form the same batches on any broker, because its cached response has one offset per batch.
-  const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
-  const now = Math.floor(context.broker.clockGuard.clientTime)
-  const pending: PendingBatch[] = []
-  const pendingIndex = new Map<string, number>()
-  const maps = new Map<number, number>()
-  // Synchronous, so that all partitions are chosen from the same partition counts.
-  const chosen = records.map((record, i) => {
-    const policy = policies.get(record.topic) as WritePolicy
-    policy.checkRecord(record, i)
-    const { topic } = policy
-    const hasKey = (record.key ?? null) !== null
-    const epoch = topic.epochs.findLast(({ lsn }) => lsn < appliedAt)
-    const partition = choosePartition(epoch?.partitions ?? topic.partitions.length, record, round)
-    context.topics.partition(topic, partition)
-    if (hasKey && record.partition === undefined) maps.set(topic.id, topic.partitions.length)
-    const { appendTime: timestamp } = policy
-    return {
-      record: timestamp === undefined ? record : { ...record, timestamp },
-      policy,
-      topic,
-      partition,
-    }
-  })
-  const results = await mapSliced(chosen, ({ record, policy, topic, partition }) => {
-    const name = `${topic.id}/${partition}`
-    let at = pendingIndex.get(name)
-    if (at === undefined || !(pending[at] as PendingBatch).builder.tryAppend(record)) {
-      // A record whose timestamp is too old for its batch starts a new one.
-      at = pending.length
-      const builder = new BatchBuilder({
-        bytesMax: policy.bytesMax,
-        now,
-        ...(policy.appendTime !== undefined && { baseTimestamp: policy.appendTime }),
-      })
-      try {
-        builder.tryAppend(record)
-      } catch (error) {
-        if (!(error instanceof LogloomError && error.code === 'MESSAGE_TOO_LARGE')) throw error
-        throw policy.tooLarge(Number(error.details['actual']))
-      }
-      pending.push({ topic, partition, builder })
-      pendingIndex.set(name, at)
-    }
-    return { batch: at, index: (pending[at] as PendingBatch).builder.count - 1 }
-  })
-  const batches = await mapSliced(pending, ({ topic, partition, builder }) => {
-    const batch = builder.build()
-    return { topicId: topic.id, partition, batch, header: readBatchHeader(batch) }
-  })
-  return { batches, maps: [...maps], targets: pending, results }
 }
 
 async function prepareBatches(
@@ -317,13 +230,13 @@ async function prepareBatches(
     batches,
     maps: [...maps.values()],
     targets,
-    results: batches.map((_, batch) => ({ batch, index: 0 })),
+    batchOf: batches.map((_, index) => index),
   }
 }
 
 async function expectations(
   context: ServiceContext,
-  expected: PublishRequest['expect'] = [],
+  expected: NonNullable<PublishRequest['expect']>,
 ): Promise<Expectation[]> {
   const expect: Expectation[] = []
   for (const { topic: name, partition: number, offset } of expected) {
@@ -332,20 +245,4 @@ async function expectations(
     expect.push({ topicId: topic.id, partition, offset })
   }
   return expect
-}
-
-function nextRound(context: ServiceContext): number {
-  const round = rotations.get(context) ?? 0
-  rotations.set(context, round + 1)
-  return round
-}
-
-function choosePartition(
-  partitions: number,
-  { partition, key = null }: PublishedRecord,
-  round: number,
-): number {
-  if (partition !== undefined) return partition
-  if (key === null) return round % partitions
-  return partitionForKey(typeof key === 'string' ? utf8.encode(key) : key, partitions)
 }
