@@ -22,7 +22,7 @@ import { SchemaDecoder } from '../core/schemas/schema-decoder.ts'
 import { Authorizer } from '../core/security/authorizer.ts'
 import type { Certificate } from '../core/security/certificate.ts'
 import { DenialLog } from '../core/security/denial-log.ts'
-import { type HostRules, ignoredWildcards } from '../core/security/origin.ts'
+import { ignoredWildcards } from '../core/security/origin.ts'
 import { chosenProtocol, offeredToken } from '../core/security/subprotocol.ts'
 import { SnapshotImageCache } from '../core/snapshot/image-cache.ts'
 import type { RenderMetrics } from '../core/stats/metric-registry.ts'
@@ -69,9 +69,9 @@ import { createProtocolServer, listenOn } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
 import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
 import {
-  checkRequest,
   checkUpgrade,
   type Rejection,
+  RequestChecks,
   rejectMalformed,
   toOriginForm,
 } from './request-checks.ts'
@@ -114,7 +114,7 @@ export class Gateway {
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly options: GatewayOptions
   private readonly load: LoadControl
-  private readonly rules: HostRules
+  private readonly checks: RequestChecks
   private readonly http: Server
   private readonly sockets: SocketServer
   private readonly clock: Clock
@@ -151,8 +151,9 @@ export class Gateway {
     this.clock = broker.clock
     this.handover = new Handover(this.connections, this.requests, this.clock)
     this.timers = new Timers(tickMs, this.clock)
-    this.rules = { ...settings, requiresToken: options.authenticator.required }
-    for (const name of ignoredWildcards(this.rules))
+    const rules = { ...settings, requiresToken: options.authenticator.required }
+    this.checks = new RequestChecks(rules)
+    for (const name of ignoredWildcards(rules))
       logger.warn(
         { setting: name },
         `${name}=* has no effect without authentication, since any web page would have full access: ` +
@@ -257,7 +258,7 @@ export class Gateway {
     this.stopServingFailures = serveFailures(this.context)
     this.services = startApplications(options.applications ?? [], this.context)
     this.operations = new Map(Object.entries(this.services.operations))
-    this.httpConnections = new HttpConnections(this.context)
+    this.httpConnections = new HttpConnections(this.context, this.requests)
     this.httpApi = new HttpApi(
       this.context,
       this.services,
@@ -275,7 +276,6 @@ export class Gateway {
             this.context.onInternalError(error, 'http')
             response.destroy()
           })
-        this.requests.add(response)
         if (!this.httpConnections.enter(request, response, start))
           count(options.stats.rejected, 'LIMIT_EXCEEDED')
       },
@@ -439,9 +439,7 @@ export class Gateway {
     this.load.connectionLimiter.onRequest(request.socket)
     toOriginForm(request)
     const rejection =
-      checkRequest(request, this.rules) ??
-      this.checkCapacity() ??
-      checkUpgrade(request, this.context)
+      this.checks.check(request) ?? this.checkCapacity() ?? checkUpgrade(request, this.context)
     if (rejection !== undefined) {
       const { status, reason = rejection.code } = rejection
       count(this.options.stats.rejected, reason)
@@ -525,12 +523,12 @@ export class Gateway {
   }
 
   private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    response.once('finish', () => {
+    response.on('finish', () => {
       if (!request.complete) request.destroy()
     })
     this.load.connectionLimiter.onRequest(request.socket)
     toOriginForm(request)
-    const rejection = checkRequest(request, this.rules)
+    const rejection = this.checks.check(request)
     if (rejection === undefined) {
       if (!this.httpApi.tryHandle(request, response)) await this.status.handle(request, response)
       return

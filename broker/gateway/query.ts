@@ -11,6 +11,7 @@ export function parseQuery(
   query: string,
   known: readonly string[],
 ): Readonly<Record<string, string | undefined>> {
+  if (query === '') return {}
   const parameters = new URLSearchParams(query)
   const remedy = known.length === 0 ? 'this route takes none' : `use ${known.join(', ')}, once each`
   for (const name of parameters.keys())

@@ -1,6 +1,6 @@
 // Checks of an HTTP request or WebSocket upgrade that run before authentication.
 
-import { type IncomingMessage, maxHeaderSize } from 'node:http'
+import { type IncomingHttpHeaders, type IncomingMessage, maxHeaderSize } from 'node:http'
 import type { Socket } from 'node:net'
 import type { LogloomError } from '../../wire/errors.ts'
 import { peerSubprotocol } from '../../wire/transport/peer-socket.ts'
@@ -20,14 +20,43 @@ export interface Rejection {
 
 /** Replaces an absolute request target with its path. Its authority replaces the Host header (RFC 9112, 3.2.2). */
 export function toOriginForm(request: IncomingMessage): void {
+  if (request.url?.startsWith('/') === true) return
   const [, host, rest] = /^(?:http|ws)s?:\/\/([^/?#]*)\/?(.*)/i.exec(request.url ?? '') ?? []
   if (host === undefined) return
   request.headers.host = host
   request.url = `/${rest}`
 }
 
-export function checkRequest(request: IncomingMessage, rules: HostRules): Rejection | undefined {
-  const { host, origin } = request.headers
+export class RequestChecks {
+  private readonly rules: HostRules
+  /** The last headers that were allowed. Most requests repeat them, and checking them takes several URL parses. */
+  private allowed: Pick<IncomingHttpHeaders, 'host' | 'origin'> | undefined
+
+  constructor(rules: HostRules) {
+    this.rules = rules
+  }
+
+  check({ headers: { host, origin }, url = '' }: IncomingMessage): Rejection | undefined {
+    const { allowed } = this
+    if (allowed === undefined || host !== allowed.host || origin !== allowed.origin) {
+      const rejection = checkHeaders(host, origin, this.rules)
+      if (rejection !== undefined) return rejection
+      this.allowed = { host, origin }
+    }
+    if (!hasSecret(url)) return undefined
+    return {
+      status: 400,
+      code: 'TOKEN_IN_URL',
+      message: 'tokens in URLs end up in logs: revoke this token and create a new one',
+    }
+  }
+}
+
+function checkHeaders(
+  host: string | undefined,
+  origin: string | undefined,
+  rules: HostRules,
+): Rejection | undefined {
   if (!hostAllowed(host, rules))
     return {
       status: 421,
@@ -39,12 +68,6 @@ export function checkRequest(request: IncomingMessage, rules: HostRules): Reject
       status: 403,
       code: 'FORBIDDEN_ORIGIN',
       message: `origin ${origin ?? ''} is not allowed: add it to allowedOrigins`,
-    }
-  if (hasSecret(request.url ?? ''))
-    return {
-      status: 400,
-      code: 'TOKEN_IN_URL',
-      message: 'tokens in URLs end up in logs: revoke this token and create a new one',
     }
   return undefined
 }

@@ -7,6 +7,7 @@ const values = /(^|[/=])(ll[akt]_|eyJ[A-Za-z0-9_-]+\.eyJ)/
 
 /** Whether the path and query of a request seem to carry a credential. */
 export function hasSecret(url: string): boolean {
+  if (!url.includes('?')) return values.test(url)
   const [path = '', ...rest] = url.split('?')
   const query = rest.join('?')
   if (values.test(path) || values.test(query)) return true

@@ -45,12 +45,19 @@ const withPattern = (route: Route): { readonly route: Route; readonly pattern: R
   ),
 })
 
+/** The path up to its second slash. No route has a parameter there. */
+function firstSegmentOf(path: string): string {
+  const end = path.indexOf('/', 1)
+  return end < 0 ? path : path.slice(0, end)
+}
+
 export class HttpApi {
   private readonly context: ServiceContext
   private readonly requests: InFlightRequests
   private readonly connections: HttpConnections
   private readonly routeContext: RouteContext
-  private readonly patterns: readonly ReturnType<typeof withPattern>[]
+  /** By the first segment of their path. */
+  private readonly patterns: ReadonlyMap<string, readonly ReturnType<typeof withPattern>[]>
   private readonly openApi: (prefix: string) => string
 
   constructor(
@@ -62,7 +69,7 @@ export class HttpApi {
   ) {
     this.connections = connections
     const all = [...routes, ...services.routes]
-    this.patterns = all.map(withPattern)
+    this.patterns = Map.groupBy(all.map(withPattern), ({ route }) => firstSegmentOf(route.path))
     this.openApi = prefix => openApi(context.version, all, services.schemas, prefix)
     this.context = context
     this.requests = requests
@@ -71,9 +78,11 @@ export class HttpApi {
 
   /** Handles the request if its path belongs to the API; otherwise returns false. */
   tryHandle(message: IncomingMessage, response: ServerResponse): boolean {
-    const path = (message.url ?? '/').split('?')[0] ?? '/'
+    const { url = '/' } = message
+    const path = url.includes('?') ? url.slice(0, url.indexOf('?')) : url
     const isOpenApi = path === '/openapi.json'
-    const found = this.patterns.filter(({ pattern }) => pattern.test(path))
+    const found =
+      this.patterns.get(firstSegmentOf(path))?.filter(({ pattern }) => pattern.test(path)) ?? []
     if (found.length === 0 && !isOpenApi) return false
     const [first] = found
     for (const name in first?.route.responseHeaders)
@@ -91,6 +100,16 @@ export class HttpApi {
       if (isListedOrigin(origin, this.context.settings.allowedOrigins))
         response.setHeader('access-control-allow-credentials', 'true')
     }
+    const method = message.method === 'HEAD' ? 'GET' : message.method
+    const match = found.find(({ route }) => route.method === method)
+    if (match !== undefined) {
+      const names = match.pattern.exec(path) as RegExpExecArray
+      this.dispatch(message, response, match.route, names).catch(error => {
+        this.context.onInternalError(error, 'http')
+        response.destroy()
+      })
+      return true
+    }
     const methods = isOpenApi ? ['GET'] : found.map(({ route }) => route.method)
     const allow = [...methods, ...(methods.includes('GET') ? ['HEAD'] : []), 'OPTIONS'].join(', ')
     if (message.method === 'OPTIONS') {
@@ -103,25 +122,13 @@ export class HttpApi {
         'access-control-max-age': '600',
       })
       response.end()
-      return true
-    }
-    const method = message.method === 'HEAD' ? 'GET' : message.method
-    const match = found.find(({ route }) => route.method === method)
-    if (match === undefined && !(isOpenApi && method === 'GET')) {
-      response.writeHead(405, { allow, 'content-type': 'application/json' })
-      response.end(errorBody(invalid(`${path.slice(0, 100)} supports only ${allow}`)))
-      return true
-    }
-    if (match === undefined) {
+    } else if (isOpenApi && method === 'GET') {
       response.writeHead(200, { 'content-type': 'application/json' })
       response.end(this.openApi(forwardedPrefixOf(message)))
-      return true
+    } else {
+      response.writeHead(405, { allow, 'content-type': 'application/json' })
+      response.end(errorBody(invalid(`${path.slice(0, 100)} supports only ${allow}`)))
     }
-    const names = match.pattern.exec(path) as RegExpExecArray
-    this.dispatch(message, response, match.route, names).catch(error => {
-      this.context.onInternalError(error, 'http')
-      response.destroy()
-    })
     return true
   }
 
@@ -138,10 +145,9 @@ export class HttpApi {
     try {
       const { drainReason } = this.requests
       if (drainReason !== undefined) throw new LogloomError('SHUTTING_DOWN', drainReason)
-      const token = bearerOf(message) ?? sessionTokenOf(message)
       const address = message.socket.remoteAddress ?? ''
       const principal = authenticator.required
-        ? await authenticator.authenticate(token, address)
+        ? await authenticator.authenticate(bearerOf(message) ?? sessionTokenOf(message), address)
         : anonymous
       account = accounts.connect(principal)
       stopWatching = this.disconnectIfRevoked(principal, message)
@@ -194,7 +200,7 @@ function namesOf(match: RegExpExecArray): readonly string[] {
 
 function decodeName(text: string): string {
   try {
-    return decodeURIComponent(text)
+    return text.includes('%') ? decodeURIComponent(text) : text
   } catch {
     throw invalid(`${text.slice(0, 60)} is not a valid name: use percent-encoding`)
   }

@@ -18,7 +18,6 @@ const textFactor = 4
 export class HttpCaller implements Caller {
   readonly principal: Principal
   readonly access: Access | undefined
-  readonly name: string
   readonly address: string
   readonly output: ResponseBudget
   private readonly context: HandlerContext
@@ -28,19 +27,23 @@ export class HttpCaller implements Caller {
   constructor(
     context: HandlerContext,
     principal: Principal,
-    { headers, socket }: IncomingMessage,
+    { socket }: IncomingMessage,
     response: ServerResponse,
     requests: InFlightRequests,
     memory: ResponseBudget,
   ) {
     this.context = context
     this.principal = principal
-    this.name = `http ${headers['user-agent'] ?? ''}`.trim().slice(0, clientNameLengthMax)
     this.address = socket.remoteAddress ?? ''
     this.access = context.authorizer.accessOf(principal, this.address)
     this.output = forText(memory)
     this.response = response
     this.requests = requests
+  }
+
+  get name(): string {
+    const agent = this.response.req.headers['user-agent'] ?? ''
+    return `http ${agent}`.trim().slice(0, clientNameLengthMax)
   }
 
   /** On shutdown, reads are canceled immediately, while in-flight writes may finish. */

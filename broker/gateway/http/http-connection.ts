@@ -10,6 +10,7 @@ import type { InputMemory } from '../../core/load/input-memory.ts'
 import type { HandlerContext } from '../../service/context.ts'
 import { Output } from '../output.ts'
 import { StreamOutput } from '../stream-output.ts'
+import type { InFlightRequests } from './in-flight-requests.ts'
 
 /** In-flight requests per connection. A connection that exceeds this is closed. */
 export const pipelinedRequestsMax = 16
@@ -20,29 +21,29 @@ export class HttpConnections {
   /** Those with an authenticated request in flight. */
   readonly active = new Set<HttpConnection>()
   private readonly context: HandlerContext
-  private readonly inFlight = new WeakMap<Socket, number>()
+  private readonly requests: InFlightRequests
   private readonly connections = new WeakMap<Socket, HttpConnection>()
 
-  constructor(context: HandlerContext) {
+  constructor(context: HandlerContext, requests: InFlightRequests) {
     this.context = context
+    this.requests = requests
   }
 
   /** Calls `start` when the request may run. Beyond the limit, closes the connection and returns false. */
   enter({ method, socket }: IncomingMessage, response: ServerResponse, start: () => void): boolean {
-    const count = (this.inFlight.get(socket) ?? 0) + 1
-    if (count > pipelinedRequestsMax) {
+    if (this.requests.countOn(socket) >= pipelinedRequestsMax) {
       socket.destroy()
       return false
     }
-    this.inFlight.set(socket, count)
-    response.once('close', () => this.leave(socket))
+    this.requests.add(response)
+    response.on('close', () => this.leave(socket, response))
     if (method === 'GET' && response.socket === null) response.once('socket', start)
     else start()
     return true
   }
 
   isIdle(socket: Socket): boolean {
-    return (this.inFlight.get(socket) ?? 0) === 0
+    return this.requests.countOn(socket) === 0
   }
 
   /** Call once a request is authenticated. Its connection is then closed to admit a new one only while idle. */
@@ -67,12 +68,11 @@ export class HttpConnections {
     return connection
   }
 
-  private leave(socket: Socket): void {
-    const left = (this.inFlight.get(socket) ?? 1) - 1
-    this.inFlight.set(socket, left)
+  private leave(socket: Socket, response: ServerResponse): void {
+    this.requests.delete(response)
     const connection = this.connections.get(socket)
     connection?.output.drained()
-    if (left > 0 || !socket.writable) return
+    if (!this.isIdle(socket) || !socket.writable) return
     if (connection !== undefined) this.active.delete(connection)
     this.context.load.connectionLimiter.onIdle(socket)
   }
@@ -82,7 +82,7 @@ export class HttpConnection {
   /** Only for its accounting: Node writes the responses. */
   readonly output: Output
   /** The request bodies that are being received. */
-  readonly bodies = new Set<{ readonly memory: InputMemory; end(): void }>()
+  bodies: readonly { readonly memory: InputMemory; end(): void }[] = []
   /** The streaming responses that wait for the client to read. */
   blockedWriters = 0
   /** True once the client has completed a large upload. */

@@ -3,13 +3,16 @@
 // Once draining starts, long polls and event streams are woken, and every response carries `Connection: close`.
 
 import type { ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 
 export class InFlightRequests {
   /** Why new requests are rejected; undefined while they are accepted. */
   drainReason: string | undefined
-  private readonly responses = new Set<ServerResponse>()
+  /** One set of all responses would be rehashed all the time, and its old tables would keep them from a minor GC. */
+  private readonly bySocket = new Map<Socket, ServerResponse[]>()
+  private size = 0
   private readonly listeners = new Set<() => void>()
   private onEmpty = (): void => {}
 
@@ -17,19 +20,27 @@ export class InFlightRequests {
     return this.drainReason !== undefined
   }
 
-  /** Counts a request until its response is sent or its connection is closed. */
+  countOn(socket: Socket): number {
+    return this.bySocket.get(socket)?.length ?? 0
+  }
+
+  /** Counts a request until {@link delete}, or until its connection is closed. */
   add(response: ServerResponse): void {
     if (this.isDraining) response.setHeader('connection', 'close')
-    this.responses.add(response)
-    // Node emits no 'close' for a pipelined response that is still queued when its socket closes.
     const { socket } = response.req
-    const remove = (): void => {
-      socket.off('close', remove)
-      this.responses.delete(response)
-      if (this.responses.size === 0) this.onEmpty()
-    }
-    response.once('close', remove)
-    socket.setMaxListeners(0).once('close', remove)
+    if (socket.destroyed) return
+    const responses = this.bySocket.get(socket) ?? this.track(socket)
+    responses.push(response)
+    this.size++
+  }
+
+  /** Call when the response has been sent. */
+  delete(response: ServerResponse): void {
+    const responses = this.bySocket.get(response.req.socket) ?? []
+    const at = responses.indexOf(response)
+    if (at < 0) return
+    responses.copyWithin(at, at + 1).pop()
+    this.subtract(1)
   }
 
   /** Calls `listener` when the drain begins. @returns a function that removes it */
@@ -41,11 +52,11 @@ export class InFlightRequests {
   /** Resolves when all requests have completed, or after `ms`, when it disconnects those that have not. */
   async drain(clock: Clock, ms: number, reason = 'the broker is shutting down'): Promise<void> {
     this.drainReason = reason
-    const started = [...this.responses]
+    const started = [...this.bySocket.values()].flat()
     for (const response of started)
       if (!response.headersSent) response.setHeader('connection', 'close')
     for (const listener of this.listeners) listener()
-    if (this.responses.size === 0) return
+    if (this.size === 0) return
     await new Promise<void>(resolve => {
       const cancel = runAfter(clock, ms, resolve)
       this.onEmpty = () => {
@@ -53,10 +64,27 @@ export class InFlightRequests {
         resolve()
       }
     })
-    for (const response of started) if (this.responses.has(response)) response.destroy()
+    for (const response of started)
+      if (this.bySocket.get(response.req.socket)?.includes(response)) response.destroy()
   }
 
   resume(): void {
     this.drainReason = undefined
+  }
+
+  private track(socket: Socket): ServerResponse[] {
+    const responses: ServerResponse[] = []
+    this.bySocket.set(socket, responses)
+    // Node emits no 'close' for a pipelined response that is still queued when its socket closes.
+    socket.setMaxListeners(0).once('close', () => {
+      this.bySocket.delete(socket)
+      this.subtract(responses.length)
+    })
+    return responses
+  }
+
+  private subtract(count: number): void {
+    this.size -= count
+    if (this.size === 0) this.onEmpty()
   }
 }

@@ -44,7 +44,7 @@ export class RequestBody implements Input {
     this.caller = caller
     this.connection = connection
     this.memory = new InputMemory(context, this, connection.isProven)
-    connection.bodies.add(this)
+    connection.bodies = [...connection.bodies, this]
   }
 
   /**
@@ -53,13 +53,7 @@ export class RequestBody implements Input {
    */
   async readChunk(waitMs: number): Promise<Buffer | undefined> {
     const { message } = this
-    const encoding = message.headers['content-encoding'] ?? 'identity'
-    if (!/^(identity)?$/i.test(encoding)) {
-      const contentEncoding = encoding.slice(0, 40)
-      const hint = 'send the body uncompressed'
-      const problem = `content-encoding ${contentEncoding} is not supported`
-      throw new LogloomError('INVALID_REQUEST', problem, { contentEncoding }, { hint })
-    }
+    checkEncoding(message)
     if (message.readableLength === 0 && !message.complete && !message.destroyed)
       await new Promise<void>(resolve => {
         const wake = (): void => {
@@ -74,7 +68,7 @@ export class RequestBody implements Input {
       })
     const chunk = message.read() as Buffer | null
     if (chunk !== null || message.complete) return chunk ?? undefined
-    if (message.destroyed) throw new LogloomError('CONNECTION_CLOSED', 'the body is incomplete')
+    if (message.destroyed) throw incomplete()
     return Buffer.alloc(0)
   }
 
@@ -91,57 +85,93 @@ export class RequestBody implements Input {
    * beyond `frameBytesMax` are no progress, because other requests wait for their memory.
    * @throws MESSAGE_TOO_LARGE, and the errors of {@link readChunk}
    */
-  async readAll({ name, bytesMax, hint }: BodyLimit): Promise<Buffer> {
+  readAll({ name, bytesMax, hint }: BodyLimit): Promise<Buffer> {
     const { context, message } = this
     const { frameBytesMax, messageTimeoutMs } = context.settings
-    this.expectedBytes = Math.min(bytesMax, Number(message.headers['content-length'] ?? bytesMax))
-    const chunks: Uint8Array[] = []
-    const startTimer = (): (() => void) =>
-      context.timers.after(messageTimeoutMs, () => message.destroy())
-    let cancel = startTimer()
-    let sizeAtTimer = 0
-    let joined = 0
-    try {
-      for (;;) {
-        const chunk = await this.readChunk(messageTimeoutMs)
-        if (chunk === undefined) return this.complete(chunks)
+    const declaredBytes = Number(message.headers['content-length'] ?? Infinity)
+    this.expectedBytes = Math.min(bytesMax, declaredBytes)
+    return new Promise((resolve, reject) => {
+      checkEncoding(message)
+      if (message.destroyed) throw incomplete()
+      const chunks: Buffer[] = []
+      let joined = 0
+      let sizeAtTimer = 0
+      let cancelTimer = (): void => {}
+      const awaitProgress = (): void => {
+        this.isDelayed = false
+        sizeAtTimer = this.partialBytes
+        cancelTimer = context.timers.after(messageTimeoutMs, () => message.destroy())
+      }
+      const stopTimer = (): void => {
+        this.isDelayed = true
+        cancelTimer()
+      }
+      const fail = (error: LogloomError): void => {
+        stopTimer()
+        message.off('data', onData).off('end', onEnd)
+        chunks.length = 0
+        this.onMemory = () => {}
+        // The rest of the body may take a while to discard.
+        this.end()
+        reject(error)
+      }
+      const onData = (chunk: Buffer): void => {
         const size = this.partialBytes + chunk.length
         if (size > bytesMax) {
           const problem = `the body has more than ${bytesMax} bytes (${name})`
-          throw new LogloomError('MESSAGE_TOO_LARGE', problem, { limit: bytesMax }, { hint })
+          return fail(new LogloomError('MESSAGE_TOO_LARGE', problem, { limit: bytesMax }, { hint }))
         }
         if (chunks.push(chunk) - joined === chunksPerJoin && size < chunks.length * progressBytes)
           joined = chunks.push(Buffer.concat(chunks.splice(joined)))
         this.partialBytes = size
-        const mustWait = !this.memory.update() && !message.complete
-        if (!mustWait && Math.min(size, frameBytesMax) < sizeAtTimer + progressBytes) continue
-        cancel()
-        if (mustWait) await this.waitForMemory()
-        cancel = startTimer()
-        sizeAtTimer = size
+        if (!this.memory.update() && !message.complete && size < declaredBytes) {
+          stopTimer()
+          message.pause()
+        } else if (Math.min(size, frameBytesMax) >= sizeAtTimer + progressBytes) {
+          cancelTimer()
+          awaitProgress()
+        }
       }
-    } catch (error) {
-      // The rest of the body may take a while to discard.
-      this.end()
-      throw error
-    } finally {
-      cancel()
-    }
+      const onEnd = (): void => {
+        stopTimer()
+        this.onMemory = () => {}
+        resolve(this.complete(chunks.splice(0)))
+      }
+      this.onMemory = () => {
+        if (!message.isPaused() || message.destroyed || !this.memory.update()) return
+        awaitProgress()
+        message.resume()
+      }
+      awaitProgress()
+      message.on('data', onData).on('end', onEnd)
+      message.on('close', () => message.readableEnded || fail(incomplete()))
+    })
   }
 
   /** Idempotent. */
   end(): void {
     this.connection.isProven ||= this.memory.isProven
-    this.connection.bodies.delete(this)
+    this.connection.bodies = this.connection.bodies.filter(body => body !== this)
     this.memory.end()
     this.onMemory()
   }
 
-  private complete(chunks: readonly Uint8Array[]): Buffer {
+  private complete(chunks: readonly Buffer[]): Buffer {
     this.pendingBytes = this.partialBytes
     this.partialBytes = 0
     this.memory.onRequest(this.pendingBytes)
     this.memory.update()
-    return Buffer.concat(chunks)
+    return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
   }
+}
+
+const incomplete = (): LogloomError =>
+  new LogloomError('CONNECTION_CLOSED', 'the body is incomplete')
+
+function checkEncoding({ headers: { 'content-encoding': encoding } }: IncomingMessage): void {
+  if (encoding === undefined || /^(identity)?$/i.test(encoding)) return
+  const contentEncoding = encoding.slice(0, 40)
+  const hint = 'send the body uncompressed'
+  const problem = `content-encoding ${contentEncoding} is not supported`
+  throw new LogloomError('INVALID_REQUEST', problem, { contentEncoding }, { hint })
 }

@@ -208,8 +208,11 @@ export function respond(
   body: string | Uint8Array,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  writeHead(response, status, contentType, headers)
-  response.end(toChunk(body))
+  const chunk = toChunk(body)
+  // Without a length, Node would use the chunked encoding, which takes several writes.
+  const length = String(Buffer.byteLength(chunk))
+  writeHead(response, status, contentType, { 'content-length': length, ...headers })
+  response.end(chunk)
 }
 
 function toChunk(content: string | Uint8Array): string | Uint8Array {

@@ -31,16 +31,21 @@ const oneLineHint =
 export async function writeRecords(http: HttpRequest, topic: string): Promise<void> {
   const { atomic } = parseQuery(http.query, ['atomic'])
   const key = http.message.headers['idempotency-key']
+  const { context, message } = http
+  // Another broker may have just created or altered the topic.
+  if (Number(message.headers['content-length']) > context.settings.frameBytesMax)
+    await context.broker.fresh()
+  const limit = bodyLimitOf(http, topic)
   if (parseBoolParam('atomic', atomic) === false) {
     if (key !== undefined)
       throw invalid(
         'an Idempotency-Key applies to one atomic request',
         'leave out atomic=false, or send smaller requests, each with its own key',
       )
-    return new PartWriter(http, topic, await bodyLimitOf(http, topic)).run()
+    return new PartWriter(http, topic, limit).run()
   }
-  const body = await http.body(await bodyLimitOf(http, topic))
-  const { recordsPerPublishMax } = http.context.settings
+  const body = await http.body(limit)
+  const { recordsPerPublishMax } = context.settings
   const records = await runSliced(parseRecords(body, topic, recordsPerPublishMax))
   if (key === undefined) {
     const reply = await http.call('publish', { records }, { bytes: body.length })
@@ -49,9 +54,8 @@ export async function writeRecords(http: HttpRequest, topic: string): Promise<vo
   }
   let isReplayed = false
   const handle = async (_: unknown, request: PublishRequest): Promise<Frame> => {
-    const { context, caller } = http
     const write = { key: String(key), topic, records: request.records ?? [], body }
-    const [result] = await publishOnce(context, [write], caller)
+    const [result] = await publishOnce(context, [write], http.caller)
     isReplayed = result?.replayed === true
     return result?.reply ?? {}
   }
@@ -61,13 +65,8 @@ export async function writeRecords(http: HttpRequest, topic: string): Promise<vo
 }
 
 /** The size limit of a body or a line. JSON escapes and base64 make a record larger than it is in a batch. */
-async function bodyLimitOf(
-  { caller, context, message }: HttpRequest,
-  name: string,
-): Promise<BodyLimit> {
+function bodyLimitOf({ caller, context }: HttpRequest, name: string): BodyLimit {
   const { batchBytesMax, frameBytesMax } = context.settings
-  // Another broker may have just created or altered the topic.
-  if (Number(message.headers['content-length']) > frameBytesMax) await context.broker.fresh()
   const topic = context.broker.topicByName(name)
   const { access } = caller
   const mayWrite =
