@@ -197,7 +197,9 @@ function append(
     if (!(error instanceof LogloomError && error.code === 'MESSAGE_TOO_LARGE')) throw error
     throw policy.tooLarge(Number(error.details['actual']))
   }
-  write.batch = pending.push({ topic, partition, builder }) - 1
+  // Starting with `topic, partition`, it would share V8's hidden classes with the response's offsets, and their change
+  // of representation left its readers in a deoptimization loop.
+  write.batch = pending.push({ builder, topic, partition }) - 1
   return write.batch
 }
 
