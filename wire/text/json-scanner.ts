@@ -37,6 +37,8 @@ export class JsonScanner {
   /** When the scan is done: the position after the value, or that of the first invalid token. */
   at: number
   isValid = false
+  /** False if a string so far has other characters. Only then can the bytes be invalid UTF-8. */
+  isAscii = true
   private isDone = false
   private readonly bytes: Uint8Array
   private readonly end: number
@@ -144,10 +146,15 @@ export class JsonScanner {
   /** The position after the string whose opening quote is at `from`, or `none`. */
   private skipString(from: number): number {
     const { bytes, end } = this
+    let bits = 0
     for (let at = from + 1; at < end; at++) {
       const byte = bytes[at] as number
+      bits |= byte
       if (byte > quote && byte !== backslash) continue
-      if (byte === quote) return at + 1
+      if (byte === quote) {
+        if (bits >= 0x80) this.isAscii = false
+        return at + 1
+      }
       if (byte < 0x20) return none
       if (byte !== backslash) continue
       this.escapeAt = at++

@@ -8,6 +8,7 @@
 // that applications see.
 
 import type { StateView } from '../../core/api.ts'
+import type { Timeline } from '../../core/state/history/history.ts'
 import { formatTimelineToken, parseTimelineToken } from '../../core/state/history/timeline-token.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 
@@ -25,8 +26,16 @@ type Broker = Pick<StateView, 'findResumePoint' | 'history'>
 const tokenDepth = 4
 
 export class StreamPosition {
-  /** By partition. */
-  readonly offsets: Map<number, number>
+  /** The id of an event at this position. */
+  id = ''
+  private readonly byPartition: Map<number, number>
+  /** The partition that was set last, and the parts of the id around its offset. */
+  private partition = -1
+  private before = ''
+  private after = ''
+  /** The last field of a checkpoint, and the timeline for which it was formatted. */
+  private token = ''
+  private timeline: Timeline | undefined
   private readonly broker: Broker
   private readonly topic: TopicState
   private readonly isWholeTopic: boolean
@@ -40,27 +49,39 @@ export class StreamPosition {
   ) {
     this.broker = broker
     this.topic = topic
-    this.offsets = offsets
+    this.byPartition = offsets
     this.isWholeTopic = isWholeTopic
+    this.formatId()
   }
 
-  get id(): string {
-    return [...this.offsets].map(([partition, next]) => `${partition}:${next}`).join()
+  /** By partition. */
+  get offsets(): ReadonlyMap<number, number> {
+    return this.byPartition
   }
 
-  /** Formats the ids in which only this partition's offset differs from the current ones. */
-  idsOf(partition: number): (next: number) => string {
-    const pairs = [...this.offsets].map(([each, next]) => `${each}:${next}`)
-    const at = [...this.offsets.keys()].indexOf(partition)
-    const before = [...pairs.slice(0, at), `${partition}:`].join()
-    const after = ['', ...pairs.slice(at + 1)].join()
-    return next => `${before}${next}${after}`
+  /** Moves within one of the partitions. It edits the id, so the other partitions cost no more than their text. */
+  set(partition: number, next: number): void {
+    if (partition !== this.partition) {
+      const { id } = this
+      const name = `${partition}:`
+      const from = id.startsWith(name) ? name.length : id.indexOf(`,${name}`) + name.length + 1
+      const to = id.indexOf(',', from)
+      this.partition = partition
+      this.before = id.slice(0, from)
+      this.after = to < 0 ? '' : id.slice(to)
+    }
+    this.byPartition.set(partition, next)
+    this.id = `${this.before}${next}${this.after}`
   }
 
   /** An id-only message: it dispatches no event, but a browser that reconnects resumes from it. */
   get checkpoint(): string {
-    const token = formatTimelineToken(this.broker.history, tokenDepth)
-    return `id: ${this.id},created:${this.topic.createdAt}${token ? `,timeline:${token}` : ''}\n\n`
+    const { history } = this.broker
+    if (this.timeline !== history.timelines.at(-1)) {
+      this.timeline = history.timelines.at(-1)
+      this.token = `,timeline:${formatTimelineToken(history, tokenDepth)}`
+    }
+    return `id: ${this.id},created:${this.topic.createdAt}${this.token}\n\n`
   }
 
   /**
@@ -87,7 +108,8 @@ export class StreamPosition {
     for (const [partition, next] of resumed)
       isRecreated ||= next > (this.topic.partitions[partition]?.next ?? 0)
     for (const partition of this.offsets.keys())
-      this.offsets.set(partition, isRecreated ? 0 : (resumed.get(partition) ?? 0))
+      this.byPartition.set(partition, isRecreated ? 0 : (resumed.get(partition) ?? 0))
+    this.formatId()
     if (!isRecreated) return gaps
     return [...resumed].map(([partition, offset]) => ({
       partition,
@@ -99,9 +121,10 @@ export class StreamPosition {
 
   /** Includes partitions that were added to the topic, from their beginning. */
   addPartitions(): void {
-    if (!this.isWholeTopic) return
+    if (!this.isWholeTopic || this.offsets.size >= this.topic.partitions.length) return
     for (let added = this.offsets.size; added < this.topic.partitions.length; added++)
-      this.offsets.set(added, 0)
+      this.byPartition.set(added, 0)
+    this.formatId()
   }
 
   /**
@@ -112,5 +135,10 @@ export class StreamPosition {
     return this.topic.epochs.find(
       ({ ends }) => this.isWholeTopic && ends.some((end, i) => (this.offsets.get(i) ?? 0) < end),
     )?.ends
+  }
+
+  private formatId(): void {
+    this.id = Array.from(this.offsets, ([partition, next]) => `${partition}:${next}`).join()
+    this.partition = -1
   }
 }

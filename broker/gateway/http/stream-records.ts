@@ -28,7 +28,8 @@ import { parseStart, parseUintParam } from '../query.ts'
 import { EventOutput } from './event-output.ts'
 import { findLastMatches, parseFilterQuery } from './filter-query.ts'
 import { invalid } from './http-error.ts'
-import { decodeItems, pageElementsMax, recordItem, wantsJson } from './read-records.ts'
+import { wantsJson } from './read-records.ts'
+import { pageElementsMax, RecordPage } from './record-page.ts'
 import type { HttpRequest } from './request.ts'
 import { StreamPosition } from './stream-position.ts'
 
@@ -104,18 +105,19 @@ class EventStream implements StreamSink {
 
   onRead(stream: PartitionStream, read: PackedRead): void {
     const { next, slot: partition } = stream
-    const idAt = this.position.idsOf(partition)
+    const { position } = this
     let text = this.text ?? ''
     for (const item of (read as EventsRead).events) {
       // A filtered read may pass the limit.
       if (item.offset >= next) break
       const after = Math.min(item.next ?? item.offset + 1, next)
-      if (item.text !== undefined) text += `id: ${idAt(after)}\ndata: ${item.text}\n\n`
+      position.set(partition, after)
+      if (item.text !== undefined) text += `id: ${position.id}\ndata: ${item.text}\n\n`
       else if (item['gap'] !== 'filtered')
-        text += gapEvent(idAt(after), partition, { ...item, next: after })
+        text += gapEvent(position.id, partition, { ...item, next: after })
     }
     this.text = text
-    this.position.offsets.set(partition, next)
+    position.set(partition, next)
     stream.credit = readBytesMax
     this.output.pushes.charge(read.bytes)
     if (next >= stream.limit) this.updateLimits()
@@ -134,7 +136,7 @@ class EventStream implements StreamSink {
       const state = topic.partitions[partition] as PartitionState
       const next = offset === 0 ? firstOffset(state) : offset
       // The limits compare it with the partition's earlier ends, which are not below its start.
-      position.offsets.set(partition, next)
+      position.set(partition, next)
       const pack = eventPacker(loop.context, topic.name, partition, asJson)
       const start = { topic, partition, next, format, pack, target: filter && { state, filter } }
       const stream = new PartitionStream(loop, start, this, partition)
@@ -179,25 +181,20 @@ function eventPacker(
   asJson: boolean,
 ): Pack {
   return async (result, from, format): Promise<EventsRead> => {
-    const budget = new RecordBudget({
-      elementsMax: pageElementsMax,
-      largeRecords: context.load.largeRecords,
-      convert: record => recordItem(context, record, partition, asJson),
-    })
+    const records = new RecordPage(context, { topic, partition, asJson })
     let page: FormattedItems
     try {
-      page = await decodeItems(
-        context,
-        topic,
-        partition,
-        await formatItems(result, from, format, budget),
-      )
+      page = await records.decode(await formatItems(result, from, format, records.budget))
     } catch (error) {
       if (!(error instanceof LogloomError) || error.code !== 'MESSAGE_TOO_LARGE') throw error
       const offset = Number(error.details['offset'])
       page = { items: [{ gap: 'too-large', offset, next: offset + 1 }], next: offset + 1 }
     }
-    return { ...describeRead(result, page, []), events: page.items as StreamItem[] }
+    const events = page.items.map(item => {
+      const text = records.textOf(item)
+      return text === undefined ? item : { offset: item['offset'], text }
+    })
+    return { ...describeRead(result, page, []), events: events as StreamItem[] }
   }
 }
 

@@ -4,7 +4,9 @@ import { type DecodedFields, schemaMembers } from '../../../../wire/schemas.ts'
 import type { WireRow } from '../../../../wire/table-rows.ts'
 import { keyAfter } from '../../../../wire/tables.ts'
 import { invalid as badRequest } from '../../../gateway/http/http-error.ts'
-import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
+import { valueText } from '../../../gateway/http/json-writer.ts'
+import { wantsJson } from '../../../gateway/http/read-records.ts'
+import { decodedPageLength } from '../../../gateway/http/record-page.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import {
   parseBoolParam,
