@@ -206,15 +206,16 @@ export class DeliveryLoop implements Pump, BacklogOwner {
     try {
       const read = await reading
       this.deliver(stream, read)
-      this.release(stream)
-      if (read.items === 0) stream.queue?.delete(stream)
+      if (stream.phase === 'busy') stream.phase = 'idle'
+      // Changes in the meantime did not wake it.
+      if (stream.phase === 'idle' && read.items > 0 && this.check(stream)) this.wake(stream)
     } catch (error) {
       this.fail(stream, error)
     } finally {
       this.readsInFlight--
       this.credit.reservedBytes -= reservedBytes
       this.flush()
-      this.pumpSoon()
+      if (this.ready.size + this.deferred.size + (this.backlog?.size ?? 0) > 0) this.pumpSoon()
     }
   }
 }
