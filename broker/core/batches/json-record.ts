@@ -33,10 +33,14 @@ export function jsonBytes(bytes: Uint8Array | null): JsonBytes {
 export function jsonHeaders(entries: readonly (readonly [string, Uint8Array])[]): object {
   const headerList = entries.map(([name, bytes]) => [name, jsonBytes(bytes)] as const)
   const headers = Object.fromEntries(headerList)
-  // JavaScript objects move integer-like keys to the front.
-  const names = headerList.length < 2 ? undefined : Object.keys(headers)
-  const isLossless = names === undefined || headerList.every(([name], i) => name === names[i])
-  return isLossless ? { headers } : { headers, headerList }
+  return fitsObject(entries) ? { headers } : { headers, headerList }
+}
+
+/** Whether an object keeps all these headers, and their order. It moves integer-like keys to the front. */
+export function fitsObject(entries: readonly (readonly [string, unknown])[]): boolean {
+  if (entries.length < 2) return true
+  const names = Object.keys(Object.fromEntries(entries))
+  return entries.every(([name], i) => name === names[i])
 }
 
 /** The string inside `{"base64": "…"}`, or undefined for any other value. */

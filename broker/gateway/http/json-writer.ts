@@ -5,6 +5,8 @@ import { JsonScanner, skipWhitespace } from '../../../wire/text/json-scanner.ts'
 import { base64In, jsonBytes, mayBeBase64 } from '../../core/batches/json-record.ts'
 
 const initialBytes = 1024
+/** The runtime encodes a longer string faster than a loop, despite its copies. */
+const loopBytesMax = 512
 const nullJson = Buffer.from('null')
 const quote = 0x22
 const backslash = 0x5c
@@ -56,7 +58,7 @@ export class JsonWriter {
   /** Appends a string if the bytes are UTF-8, or else `{"base64": "…"}`. */
   bytes(bytes: Uint8Array | null): void {
     if (bytes === null) this.raw(nullJson)
-    else if (!this.tryString(bytes)) this.text(JSON.stringify(jsonBytes(bytes)))
+    else if (bytes.length > loopBytesMax || !this.tryString(bytes)) this.text(JSON.stringify(jsonBytes(bytes)))
   }
 
   /** Like {@link bytes}, but a JSON value is embedded on one line, unless it looks like encoded bytes. */

@@ -3,7 +3,7 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
 import { hasAsciiAt, skipWhitespace } from '../../../wire/text/json-scanner.ts'
-import { jsonHeaders } from '../../core/batches/json-record.ts'
+import { fitsObject, jsonHeaders } from '../../core/batches/json-record.ts'
 import type { ReadContext } from '../../service/context.ts'
 import { type DecodedRecord, type FormattedItems, RecordBudget } from '../../service/read/items.ts'
 import { JsonWriter } from './json-writer.ts'
@@ -15,7 +15,8 @@ export const pageElementsMax = 80_000
 
 const beforeTimestamp = Buffer.from(',"timestamp":')
 const beforeKey = Buffer.from(',"key":')
-const beforeValue = Buffer.from(',"headers":{},"value":')
+const beforeHeaders = Buffer.from(',"headers":{')
+const afterHeaders = Buffer.from('},"value":')
 
 /** The item of a record whose JSON is in `[from, to)` of the writer. The separator follows it. */
 type WrittenItem = Frame & { readonly offset: number; readonly from: number; readonly to: number }
@@ -118,8 +119,7 @@ export class RecordPage {
     writer.raw(beforeKey)
     if (decoded?.key?.json === undefined) writer.bytes(key)
     else writer.text(decoded.key.json)
-    if (headers.length === 0) writer.raw(beforeValue)
-    else writer.text(`,${JSON.stringify(jsonHeaders(headers)).slice(1, -1)},"value":`)
+    this.writeHeaders(headers)
     const json = decoded?.value?.json
     // A stored `null` stays a string, or it would look like a tombstone.
     if (json !== undefined) writer.text(json.trim() === 'null' ? JSON.stringify(json) : json)
@@ -128,6 +128,20 @@ export class RecordPage {
     if (decoded !== undefined) writer.text(schemaMembers(decoded))
     writer.raw(this.end)
     return { offset, from, to: writer.length - 1 }
+  }
+
+  /** Writes all that is between the key and the value. */
+  private writeHeaders(headers: DecodedRecord['headers']): void {
+    const { writer } = this
+    if (!fitsObject(headers))
+      return writer.text(`,${JSON.stringify(jsonHeaders(headers)).slice(1, -1)},"value":`)
+    writer.raw(beforeHeaders)
+    for (let i = 0; i < headers.length; i++) {
+      const [name, value] = headers[i] as (typeof headers)[number]
+      writer.text(`${i === 0 ? '' : ','}${JSON.stringify(name)}:`)
+      writer.bytes(value)
+    }
+    writer.raw(afterHeaders)
   }
 }
 
