@@ -58,7 +58,8 @@ export class JsonWriter {
   /** Appends a string if the bytes are UTF-8, or else `{"base64": "…"}`. */
   bytes(bytes: Uint8Array | null): void {
     if (bytes === null) this.raw(nullJson)
-    else if (bytes.length > loopBytesMax || !this.tryString(bytes)) this.text(JSON.stringify(jsonBytes(bytes)))
+    else if (bytes.length > loopBytesMax || !this.tryString(bytes))
+      this.text(JSON.stringify(jsonBytes(bytes)))
   }
 
   /** Like {@link bytes}, but a JSON value is embedded on one line, unless it looks like encoded bytes. */
