@@ -8,7 +8,7 @@ import type { ReadContext } from '../../service/context.ts'
 import { type DecodedRecord, type FormattedItems, RecordBudget } from '../../service/read/items.ts'
 import { JsonWriter } from './json-writer.ts'
 
-/** A page ends early once decoded records have expanded to this many bytes. */
+/** A page ends early once decoded records have expanded to this length. */
 export const decodedPageLength = 4 << 20
 /** Element limit of a page: each record counts as six elements, each header as one. */
 export const pageElementsMax = 80_000

@@ -100,10 +100,33 @@ it('writes and reads repeated headers', async () => {
 
 it.each([
   ['[{"value":1},]', '', 'extra comma after record 0'],
+  ['[{"value":1}, {"value":"é😀" x}]', '', 'record 1 is not JSON: character 16 is \\"x\\"'],
+  ['[{"value":1},{"value":1 ]', '', 'record 1 is not JSON: it ends too early'],
+  ['{"value":1}\n\n{"value":1,"é":2}', '', 'line 3: unknown field \\"é\\"'],
   ['[\n  {"value":1}\n]', '?atomic=false', 'line 1 begins an array'],
   ['{\n  "value":1\n}', '?atomic=false', 'write each record on one line'],
 ])('explains the error in %j%s', async (body, query, message) => {
   expect(await post(body, query)).toContain(message)
+})
+
+it.each(['', '?atomic=false'])(
+  'accepts concatenated files with byte order marks%s',
+  async query => {
+    await post(
+      '\uFEFF{"v\\u0061lue": {"id": 12345678901234567890}}\r\n\uFEFF{"value":"\\u00e9"}\n',
+      query,
+    )
+    expect(await stored()).toMatchObject([{ value: '{"id":12345678901234567890}' }, { value: 'é' }])
+  },
+)
+
+it('checks the host and the origin of each request, also after an allowed one', async () => {
+  const statusOf = async (headers: object): Promise<number | undefined> =>
+    (await responseOf(begin(broker(), records, { headers }).end('{"value":1}'))).statusCode
+  const [host, origin] = [{ host: 'other.example' }, { origin: 'https://other.example' }]
+  const statuses = []
+  for (const headers of [{}, origin, origin, {}, host, host]) statuses.push(await statusOf(headers))
+  expect(statuses).toEqual([200, 403, 403, 200, 421, 421])
 })
 
 describe('NDJSON with atomic=false', () => {

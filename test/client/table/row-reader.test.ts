@@ -67,10 +67,7 @@ describe('concurrent gets', () => {
 
   it('fail alone if their key is denied, their table is missing, or they are aborted', async () => {
     const app = await application()
-    const rows = await numbers(
-      await connectForTest(app.broker.url, { token: app.key }),
-      'rows',
-    )
+    const rows = await numbers(await connectForTest(app.broker.url, { token: app.key }), 'rows')
     await Promise.all(['ann/1', 'ann/2', 'bob/1'].map((key, i) => rows.put(key, i)))
     const token = await app.mint('ann', [
       { resource: 'row', pattern: 'prefixed', name: 'rows/ann/', operations: ['read'] },

@@ -25,7 +25,7 @@ async function responses(text: string, enough: number): Promise<number[]> {
   socket.on('error', () => {})
   let received = ''
   const statuses = (): number[] =>
-    [...received.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => Number(status))
+    [...received.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
   const over = new Promise<void>(resolve => {
     socket.on('close', () => resolve())
     socket.on('data', bytes => {
