@@ -34,8 +34,8 @@ function isEmbeddable(text: string): boolean {
   }
 }
 
-it('writes keys and values as JSON.stringify does, while its buffer grows', () => {
-  assert(
+it('writes keys and values as JSON.stringify does, while its buffer grows', async () => {
+  await assert(
     property(array(values), list => {
       const writer = new JsonWriter()
       for (const value of list) writer.bytes(value)
@@ -45,8 +45,8 @@ it('writes keys and values as JSON.stringify does, while its buffer grows', () =
   )
 })
 
-it('embeds on one line what JSON.parse accepts, unless it looks like encoded bytes', () => {
-  assert(
+it('embeds on one line what JSON.parse accepts, unless it looks like encoded bytes', async () => {
+  await assert(
     property(values, value => {
       const plain = jsonBytes(value)
       expect(valueText(value, true)).toBe(
@@ -59,9 +59,9 @@ it('embeds on one line what JSON.parse accepts, unless it looks like encoded byt
   )
 })
 
-it('writes the digits of any safe integer', () => {
+it('writes the digits of any safe integer', async () => {
   const edges = constantFrom(0, 9, 10, 1e8, 1e9 - 1, 1e9, 1e9 + 1, 9e15 - 1)
-  assert(
+  await assert(
     property(oneof(maxSafeInteger(), edges), value => {
       const writer = new JsonWriter()
       writer.integer(value)

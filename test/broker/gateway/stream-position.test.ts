@@ -11,7 +11,7 @@ it('has the offsets of all partitions in its id, in whatever order they advance'
   const { broker: core } = broker()
   const topic = core.topicByName('t')
   expect.assert(topic !== undefined)
-  assert(
+  await assert(
     property(array(tuple(nat(partitions - 1), nat(200)), { maxLength: 40 }), moves => {
       const position = new StreamPosition(core, topic, new Map([[0, 0]]), true)
       position.set(0, 0)

@@ -51,8 +51,8 @@ const texts = oneof(
 )
 
 describe('findJsonError', () => {
-  it('accepts exactly what JSON.parse accepts', () => {
-    assert(
+  it('accepts exactly what JSON.parse accepts', async () => {
+    await assert(
       property(texts, text => (check(text).fault === undefined) === isJson(text)),
       runs,
     )
@@ -83,8 +83,8 @@ describe('JsonScanner', () => {
     return { members, at: scanner.at, isValid: scanner.isValid }
   }
 
-  it('gives the same result wherever it pauses, and whatever follows its range', () => {
-    assert(
+  it('gives the same result wherever it pauses, and whatever follows its range', async () => {
+    await assert(
       property(texts, integer({ min: 0 }), integer({ min: 1, max: 9 }), (text, cut, stepBytes) => {
         const bytes = Buffer.from(text)
         const to = cut % (bytes.length + 1)
@@ -94,8 +94,8 @@ describe('JsonScanner', () => {
     )
   })
 
-  it('reports the members that JSON.parse finds', () => {
-    assert(
+  it('reports the members that JSON.parse finds', async () => {
+    await assert(
       property(valid, text => {
         const bytes = Buffer.from(text)
         const found = scan(bytes, bytes.length, 7).members.map((member, index) => {
