@@ -11,7 +11,13 @@
 
 import { count } from '../../wire/count.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
-import { type Frame, packFrame, packMessage, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
+import {
+  type Frame,
+  packFrame,
+  packFramePrefix,
+  packMessage,
+  unpackFrame,
+} from '../../wire/frames/frame.ts'
 import { lastFrameElements } from '../../wire/frames/guard.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'

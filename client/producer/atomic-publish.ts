@@ -51,7 +51,9 @@ export async function publishAtomically(
       context.lastWait = previous.then(() => own.promise)
       waits.add(wait)
       try {
-        const compressed = isCompressed ? compress(context, given[0] as PublishEntry) : given
+        const compressed = isCompressed
+          ? compress(context, given[0] as PublishEntry)
+          : Promise.resolve(given)
         const ready = [
           compressed,
           loadPartitions(context, given, leftMs(), wait),

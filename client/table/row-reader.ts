@@ -90,7 +90,8 @@ export class RowReader {
       // A broker of 0.24.0 has read only `key`.
       const count = isPacked ? calls.length : 1
       let at = 0
-      for (let next = 0; at < count && !(more && at > 0 && next === rows.length); at++) {
+      for (let next = 0; at < count; at++) {
+        if (more && at > 0 && next === rows.length) break
         const { read, resolve } = calls[at] as Call
         const row = rows[next]
         const isFound = row !== undefined && compareKeys(row.key, read.key) === 0

@@ -222,7 +222,7 @@ export function nextRealLoopIteration(): Promise<void> {
   return new Promise(resolve => realSetImmediate(resolve))
 }
 
-const { nextTick } = process
+const nextTick = process.nextTick.bind(process)
 const resolved = Promise.resolve()
 
 /** Runs `work` once the queued microtasks, and those that they queue, have run. Fake timers do not affect it. */
