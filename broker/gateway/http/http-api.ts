@@ -8,6 +8,7 @@ import { anonymous, type Principal } from '../../core/security/principal.ts'
 import { isFromJwt, isSubjectRevoked } from '../../core/security/subject.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
+import { PublishJoiner } from '../../service/write/publish-joiner.ts'
 import type { Services } from '../application.ts'
 import { HttpCaller } from './http-caller.ts'
 import type { HttpConnections } from './http-connection.ts'
@@ -73,7 +74,7 @@ export class HttpApi {
     this.openApi = prefix => openApi(context.version, all, services.schemas, prefix)
     this.context = context
     this.requests = requests
-    this.routeContext = { isSecure }
+    this.routeContext = { isSecure, publishes: new PublishJoiner(context) }
   }
 
   /** Handles the request if its path belongs to the API; otherwise returns false. */

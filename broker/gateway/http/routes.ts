@@ -7,6 +7,7 @@ import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import type { GeneralOperation } from '../../service/operations.ts'
 import type { Requests } from '../../service/requests.ts'
+import type { PublishJoiner } from '../../service/write/publish-joiner.ts'
 import { parsers } from '../parse/parsers.ts'
 import { parseQuery, parseUintParam } from '../query.ts'
 import { invalid } from './http-error.ts'
@@ -20,6 +21,7 @@ import { writeRecords } from './write-records.ts'
 export interface RouteContext {
   /** True if clients use TLS, to the broker or to a proxy in front of it. */
   readonly isSecure: boolean
+  readonly publishes: PublishJoiner
 }
 
 export interface Route<Request = HttpRequest> {
@@ -62,7 +64,7 @@ export const routes: readonly Route[] = [
     parameters: { atomic: 'false: write NDJSON in parts, with one response line per part' },
     body: 'Records',
     responseSchema: 'Written',
-    run: (http, [topic = '']) => writeRecords(http, topic),
+    run: (http, [topic = ''], { publishes }) => writeRecords(http, topic, publishes),
   },
   {
     method: 'GET',

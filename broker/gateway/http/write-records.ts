@@ -11,6 +11,7 @@ import { grantedKeys } from '../../core/security/record-key.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
 import { publishOnce } from '../../service/write/idempotent-publisher.ts'
+import type { PublishJoiner } from '../../service/write/publish-joiner.ts'
 import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
@@ -28,7 +29,11 @@ const deferredLinesMax = 100
 const oneLineHint =
   "write each record on one line (jq -c '.[]' does so for an array), or leave out atomic=false"
 
-export async function writeRecords(http: HttpRequest, topic: string): Promise<void> {
+export async function writeRecords(
+  http: HttpRequest,
+  topic: string,
+  joiner: PublishJoiner,
+): Promise<void> {
   const { atomic } = parseQuery(http.query, ['atomic'])
   const key = http.message.headers['idempotency-key']
   const { context, message } = http
@@ -48,7 +53,10 @@ export async function writeRecords(http: HttpRequest, topic: string): Promise<vo
   const { recordsPerPublishMax } = context.settings
   const records = await runSliced(parseRecords(body, topic, recordsPerPublishMax))
   if (key === undefined) {
-    const reply = await http.call('publish', { records }, { bytes: body.length })
+    const bytes = body.length
+    const handle = (_: unknown, request: PublishRequest) =>
+      joiner.publish(request, http.caller, bytes)
+    const reply = await http.call('publish', { records }, { bytes, handle })
     http.json(200, JSON.stringify(toResponseBody(reply)))
     return
   }

@@ -22,13 +22,13 @@ import type { ProduceRequest, PublishRequest } from '../requests.ts'
 import { classifyDeadLetters } from '../share/dead-letters.ts'
 import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
-import { hooksOf, prepareOwned } from '../topic-hooks.ts'
+import { prepareOwned } from '../topic-hooks.ts'
 import { appendRecords, type WriteAction } from './append.ts'
 import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
 import { checkPartitions, sealedAndRetried } from './produce.ts'
 import { checkProducerOwner } from './producer-owner.ts'
-import { type PreparedPublish, prepareRecords, type Target } from './record-batches.ts'
+import { checkRecords, encodeRecords, type PreparedPublish, type Target } from './record-batches.ts'
 import { WritePolicy } from './write-policy.ts'
 
 /** What an application adds to a publish: batches that it has built and validated itself, and conditions. */
@@ -113,8 +113,7 @@ async function publishInSlot(
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   // Last, so that decompressed batches are not held while the request waits.
-  if (prepared.targets.some(({ topic }) => hooksOf(context, topic) !== undefined))
-    prepared = await withOwnedPrepared(context, prepared)
+  prepared = await withOwnedPrepared(context, prepared)
   if (acknowledged !== undefined) {
     const [first] = applyDelayLimit(context, acknowledged).tooMany
     if (first !== undefined) throw tooManyDelays(context, first)
@@ -175,7 +174,18 @@ async function publishInSlot(
   return { response, added: offsets.slice(prepared.batches.length), result: decision.result }
 }
 
-function responseOffsets(
+/** With `appliedAt`, as in {@link checkRecords}. */
+async function prepareRecords(
+  context: ServiceContext,
+  request: PublishRequest,
+  caller: Caller,
+  appliedAt?: number,
+): Promise<PreparedPublish> {
+  return encodeRecords(context, [await checkRecords(context, request, caller, appliedAt)])
+}
+
+/** Each record's position, given the base offsets of the batches. */
+export function responseOffsets(
   { batchOf, targets }: PreparedPublish,
   bases: readonly PartitionOffset[],
 ): ServiceResponse<'publish'>['offsets'] {
@@ -187,7 +197,8 @@ function responseOffsets(
   })
 }
 
-async function withOwnedPrepared(
+/** Lets the applications that own the topics check and prepare their batches. */
+export async function withOwnedPrepared(
   context: ServiceContext,
   prepared: PreparedPublish,
 ): Promise<PreparedPublish> {

@@ -26,6 +26,14 @@ export interface PreparedPublish {
   readonly batchOf: readonly number[]
 }
 
+/** The records of a request, which have passed their topics' rules. */
+export interface CheckedRecords {
+  readonly records: readonly PublishedRecord[]
+  /** Each record's partition. */
+  readonly writes: readonly PartitionWrite[]
+  readonly maps: readonly PartitionMap[]
+}
+
 /** The records of a request for one topic. */
 interface TopicWrite {
   readonly policy: WritePolicy
@@ -56,12 +64,12 @@ const builderSlackBytes = 96
 const rotations = new WeakMap<ServiceContext, number>()
 
 /** With `appliedAt`, records are partitioned as they were for the attempt that took effect at that position. */
-export async function prepareRecords(
+export async function checkRecords(
   context: ServiceContext,
   { records = [], markerTopic, producer }: PublishRequest,
   creator: Creator,
   appliedAt = Number.POSITIVE_INFINITY,
-): Promise<PreparedPublish> {
+): Promise<CheckedRecords> {
   checkCount(records.length, context.settings.recordsPerPublishMax)
   const topics = new Map<string, TopicWrite>()
   for (const { topic: name, partition } of records) {
@@ -79,20 +87,47 @@ export async function prepareRecords(
   }
   // A retry must form the same batches on any broker, because its cached response has one offset per batch.
   const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
-  const now = Math.floor(context.broker.clockGuard.clientTime)
   // Synchronous, so that all partitions are chosen from the same partition counts.
   const writes = records.map((record, index) => {
     const write = topics.get(record.topic) as TopicWrite
     write.policy.checkRecord(record, index)
     return assignPartition(context, write, record, round, appliedAt)
   })
-  const steps = encode(records, writes, now)
-  let step = steps.next()
-  for (; step.done !== true; step = steps.next()) await yieldIfNeeded()
   const maps: PartitionMap[] = []
   for (const { map } of topics.values()) if (map !== undefined) maps.push(map)
+  return { records, writes, maps }
+}
+
+/** Several requests MUST have the same, single topic. They share their batches. @throws MESSAGE_TOO_LARGE */
+export async function encodeRecords(
+  context: ServiceContext,
+  requests: readonly CheckedRecords[],
+): Promise<PreparedPublish> {
+  const { records, writes, maps } =
+    requests.length === 1 ? (requests[0] as CheckedRecords) : concat(requests)
+  const steps = encode(records, writes, Math.floor(context.broker.clockGuard.clientTime))
+  let step = steps.next()
+  for (; step.done !== true; step = steps.next()) await yieldIfNeeded()
   const { batches, targets, batchOf } = step.value
   return { batches, maps, targets, batchOf }
+}
+
+function concat(requests: readonly CheckedRecords[]): CheckedRecords {
+  const [records, writes]: [PublishedRecord[], PartitionWrite[]] = [[], []]
+  const byPartition = new Map<number, PartitionWrite>()
+  // The state machine must see each distinct count, to reject a stale one.
+  const maps = new Map<number, PartitionMap>()
+  for (const request of requests) {
+    for (const map of request.maps) maps.set(map[1], map)
+    request.writes.forEach((own, i) => {
+      const record = request.records[i] as PublishedRecord
+      const write = byPartition.getOrInsert(own.partition, own)
+      if (write !== own) write.bytes += sizeOf(record)
+      records.push(record)
+      writes.push(write)
+    })
+  }
+  return { records, writes, maps: [...maps.values()] }
 }
 
 /** `writes` has each record's partition. Yields regularly. @throws MESSAGE_TOO_LARGE */
