@@ -8,6 +8,7 @@ export type Mode = 'tiny' | 'short' | 'full'
 
 export const groups = [
   'sdk',
+  'everyday',
   'java',
   'old-records',
   'switch',

@@ -1,7 +1,8 @@
 // All scenarios, in the order in which they run.
 
 import { switchDisks } from './disks/scenario.ts'
-import { jobThroughput } from './jobs/throughput.ts'
+import { everyday } from './everyday/scenario.ts'
+import { jobCosts } from './jobs/scenario.ts'
 import { securityCost } from './limits/security-cost.ts'
 import { nodeScaling } from './links/scenario.ts'
 import { mirrorCost } from './mirror/cost.ts'
@@ -28,6 +29,7 @@ import { workloads } from './workloads/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
   sdk,
+  everyday,
   workloads,
   producerSettings,
   replicated,
@@ -40,7 +42,7 @@ export const scenarios: readonly Scenario[] = [
   striping,
   reconfiguration,
   securityCost,
-  jobThroughput,
+  jobCosts,
   nodeScaling,
   nodeCosts,
   topics,

@@ -41,7 +41,6 @@ export async function measureCosts(
 const jobsAt = (url: string): Target => ({
   driver: 'jobs',
   url,
-  hasIds: true,
   lockMs: killedWorker.lockMs,
 })
 

@@ -36,10 +36,6 @@ export class Commands {
     return this.#operation('create')(topic, partitions)
   }
 
-  drop(topic: string): Promise<void> {
-    return this.#operation('drop')(topic)
-  }
-
   /** Runs a load up to its limit, and waits for all acks. */
   async produce(load: Load, limit: Limit): Promise<LoadResult> {
     const senders = this.#senders(load)

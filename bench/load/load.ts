@@ -8,20 +8,13 @@ export type Target =
   /** `checkout` is a built checkout whose SDK is used instead of this build's. */
   | { readonly driver: 'sdk'; readonly url: string; readonly checkout?: string | undefined }
   | {
-      readonly driver:
-        | 'kafka'
-        | 'nats-websocket'
-        | 'bullmq'
-        | 'subscriptions'
-        | 'event-stream'
-        | 'pages'
+      readonly driver: 'kafka' | 'nats-websocket' | 'subscriptions' | 'event-stream' | 'pages'
       readonly url: string
     }
   | {
       readonly driver: 'jobs'
       readonly url: string
-      readonly hasIds: boolean
-      readonly lockMs?: number
+      readonly lockMs: number
     }
   | FramesTarget
 

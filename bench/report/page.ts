@@ -17,6 +17,7 @@ export interface Report {
 
 const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: string }>> = {
   sdk: { title: 'The SDK compared with Kafka and NATS' },
+  everyday: { title: 'Everyday operations compared with Redis, BullMQ and others' },
   java: { title: "Kafka's Java client on Logloom and on Kafka" },
   'old-records': { title: 'Reading old records', intro: oldRecordsIntro },
   switch: { title: 'Switching the log under load' },

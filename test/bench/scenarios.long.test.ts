@@ -72,7 +72,8 @@ describe('npm run bench', () => {
         const page = readFileSync(join(root, `docs/benchmarks/${group}.md`), 'utf8')
         const section = page.split('\n## ').find(part => part.startsWith(title)) ?? ''
         expect(section).toContain('|')
-        if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
+        if (['sdk', 'everyday'].includes(name) && process.env.CI === 'true')
+          expect(section).not.toContain('Not run')
         expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
         for (const [, file = ''] of section.matchAll(/\(([^()]*\.svg)\)/g)) {
           const svg = readFileSync(join(root, 'docs/benchmarks', file), 'utf8')

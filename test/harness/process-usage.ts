@@ -22,9 +22,19 @@ export interface Usage {
 
 /** CPU time of all threads so far, in steps of 10 ms: fields 14 and 15 of `stat`. */
 export function cpuMsOf(pid: number): number {
+  return statMsOf(pid, 14)
+}
+
+/** CPU time of the children that have exited, in steps of 10 ms: fields 16 and 17 of `stat`. */
+export function exitedChildrenCpuMsOf(pid: number): number {
+  return statMsOf(pid, 16)
+}
+
+/** The sum of the user time in `field`, and the system time that follows it. */
+function statMsOf(pid: number, field: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return ((Number(fields[11]) + Number(fields[12])) * 1000) / ticksPerSecond
+  return ((Number(fields[field - 3]) + Number(fields[field - 2])) * 1000) / ticksPerSecond
 }
 
 /** CPU time of the whole machine so far: user, nice, system and interrupt time, from the first line of /proc/stat. */
@@ -85,6 +95,19 @@ export function trackUsage(pid: number): () => Usage {
   }
 }
 
+/** The CPU time so far of each thread of a process and of its descendants, in ms by thread id. */
+export function threadTimesOf(pid: number): ReadonlyMap<string, number> {
+  const times = new Map<string, number>()
+  const pids = [pid]
+  for (const each of pids)
+    unlessExited(() => {
+      for (const [id, { ms }] of threadsOf(each)) times.set(id, ms)
+      const children = readFileSync(`/proc/${each}/task/${each}/children`, 'utf8')
+      pids.push(...(children.match(/\d+/g) ?? []).map(Number))
+    })
+  return times
+}
+
 interface Thread {
   readonly isJit: boolean
   readonly ms: number
@@ -94,16 +117,22 @@ function threadsOf(pid: number): ReadonlyMap<string, Thread> {
   const threads = new Map<string, Thread>()
   for (const id of readdirSync(`/proc/${pid}/task`)) {
     const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'utf8')
-    try {
+    unlessExited(() => {
       const ns = Number.parseInt(read('schedstat'), 10)
       threads.set(id, { isJit: jitThread.test(read('comm')), ms: ns / 1e6 })
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException
-      const hasExited = code === 'ENOENT' || code === 'ESRCH'
-      if (!hasExited) throw error
-    }
+    })
   }
   return threads
+}
+
+function unlessExited(read: () => void): void {
+  try {
+    read()
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const hasExited = code === 'ENOENT' || code === 'ESRCH'
+    if (!hasExited) throw error
+  }
 }
 
 function fieldOf(text: string, name: string): number {

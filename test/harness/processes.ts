@@ -15,7 +15,7 @@ export interface LaunchedProcess {
   /** The last megabyte of stderr. */
   readonly stderr: () => string
   /** Polls until the server is ready. @throws with the tail of stderr if it exits first, or takes two minutes */
-  untilReady(isReady: () => Promise<boolean>): Promise<void>
+  untilReady(isReady: () => Promise<boolean>, intervalMs?: number): Promise<void>
   /** The next line of stdout. @throws with the tail of stderr if the process exits first */
   line(): Promise<string>
   /** Writes a line to stdin. */
@@ -114,14 +114,14 @@ export function startProgram(
     pid: child.pid ?? -1,
     exited,
     stderr: () => stderr,
-    untilReady: async isReady => {
+    untilReady: async (isReady, intervalMs = 50) => {
       // A server's output is not read, and a full pipe would block it.
       reader.close()
       child.stdout.resume()
       for (
         const deadline = performance.now() + startTimeoutMs;
         !(await isReady());
-        await sleep(50)
+        await sleep(intervalMs)
       ) {
         if (!running.has(child)) throw failure(`exited with ${await exited}`)
         if (performance.now() > deadline) throw failure(`was not ready after ${startTimeoutMs} ms`)

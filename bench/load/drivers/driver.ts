@@ -13,7 +13,6 @@ export interface Driver {
   readonly sender?: (load: Load, position: number, producer: number) => Sender
   /** Creates an empty topic, or the system's equivalent. */
   create?(topic: string, partitions: number): Promise<void>
-  drop?(topic: string): Promise<void>
   /** Iterates over the first records of a topic, as an application would. `json` parses and checks events. */
   read?(topic: string, records: number, as: 'bytes' | 'json'): Promise<void>
   /**

@@ -1,11 +1,11 @@
-// Drives `client.jobs` with its defaults.
+// Drives `client.jobs` with an id for each job.
 
 import { connect } from '../../../client/index.ts'
 import { Counter } from '../counter.ts'
 import { recordSource } from '../records.ts'
 import type { Driver } from './driver.ts'
 
-export async function jobsDriver(url: string, hasIds: boolean, lockMs?: number): Promise<Driver> {
+export async function jobsDriver(url: string, lockMs: number): Promise<Driver> {
   const client = await connect(url)
   let serial = 0
   return {
@@ -14,10 +14,9 @@ export async function jobsDriver(url: string, hasIds: boolean, lockMs?: number):
       const next = recordSource(records)
       return {
         records: 1,
-        send: () => jobs.add(next().value, hasIds ? { id: `job-${serial++}` } : undefined),
+        send: () => jobs.add(next().value, { id: `job-${serial++}` }),
       }
     },
-    drop: async topic => void (await client.admin().deleteTopic(topic)),
     work: async (topic, count, concurrency, handle) => {
       const jobs = client.jobs(topic)
       const handled = new Counter()
@@ -26,7 +25,7 @@ export async function jobsDriver(url: string, hasIds: boolean, lockMs?: number):
           await handle(value)
           handled.add()
         },
-        { concurrency, ...(lockMs && { recordLockDurationMs: lockMs }) },
+        { concurrency, recordLockDurationMs: lockMs },
       )
       await Promise.race([handled.reached(count), working])
       // This waits for the last acks.

@@ -53,9 +53,6 @@ export function kafkaDriver(url: string): Driver {
       // The producer's retries outlast the election of one leader, but not of many.
       if (partitions > 1) await waitForLeaders(new Consumer({ ...base, groupId: 'none' }), topic)
     },
-    drop: async topic => {
-      await admin.deleteTopics({ topics: [topic] })
-    },
     read: async (topic, records, as) => {
       if (as !== 'bytes') throw new Error('the Kafka driver reads JSON only in a group')
       const consumer = new Consumer({ ...base, groupId: randomUUID() })

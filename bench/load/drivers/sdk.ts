@@ -31,9 +31,6 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
     create: async (topic, partitions) => {
       await client.admin().createTopic({ topic, partitions })
     },
-    drop: async topic => {
-      await client.admin().deleteTopic(topic)
-    },
     read: async (topic, records, as) => {
       let read = 0
       const range = { from: 'beginning', until: 'end' } as const
@@ -94,7 +91,7 @@ async function readInGroup(
 }
 
 /** Prefers the bundle, which Node applications get. Older builds have none. */
-function importSdk(
+export function importSdk(
   checkout = fileURLToPath(new URL('../../../../', import.meta.url)),
 ): Promise<typeof import('../../../client/index.ts')> {
   const bundle = join(checkout, 'dist/broker/bundle/client.js')
