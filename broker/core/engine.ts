@@ -277,6 +277,7 @@ export class Engine {
       this.applier.onChainChanged()
       this.logOperations.onChainChanged()
       this.mirroring.onChainChanged()
+      this.tasks.onLogMoved()
     })
   }
 
@@ -376,5 +377,6 @@ export class Engine {
     for (const listeners of this.machine.touched.take(this.listeners))
       for (const listener of listeners) listener()
     this.persister.scheduleCommit()
+    this.tasks.onLogMoved()
   }
 }

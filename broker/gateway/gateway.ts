@@ -4,7 +4,8 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock, Disk } from '../../loglets/ports/ports.ts'
-import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
+import { runEvery } from '../../loglets/ports/ticks.ts'
+import { type CancelTimer } from '../../loglets/ports/timers.ts'
 import { count } from '../../wire/count.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import {

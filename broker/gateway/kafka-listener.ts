@@ -2,6 +2,7 @@
 // first client, or when this broker coordinates a group whose sessions must be timed out.
 
 import type { Server, Socket } from 'node:net'
+import { runAtTick } from '../../loglets/ports/ticks.ts'
 import { count } from '../../wire/count.ts'
 import { deferRequest } from '../core/load/request-scheduler.ts'
 import { type Certificate } from '../core/security/certificate.ts'
@@ -96,13 +97,13 @@ export class KafkaListener {
    * dead members must expire even if no Kafka client connects here.
    */
   private watchGroups(): void {
-    const { broker, onInternalError, timers } = this.options.context
+    const { broker, onInternalError } = this.options.context
     if (this.adapter !== undefined || this.isClosing) return
     for (const { name } of broker.classicGroups())
       if (broker.coordinator(name)?.isSelf === true) {
         this.open().catch(error => onInternalError(error, 'kafka'))
         return
       }
-    timers.after(groupCheckMs, () => this.watchGroups())
+    runAtTick(broker.clock, groupCheckMs, () => this.watchGroups(), { unref: true })
   }
 }

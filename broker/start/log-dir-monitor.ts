@@ -6,9 +6,9 @@
 import type { Segment } from '../../loglets/chain.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import { sleepUntilTick } from '../../loglets/ports/ticks.ts'
 import { stripesMax } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { BrokerLogger } from '../core/host/logger.ts'
 
@@ -48,19 +48,20 @@ export async function monitorLogDirs(
       const fields = { reason, error: (error as Error).message }
       if (!signal.aborted) logger.warn(fields, 'the log could not move to other log directories')
     }
-    await sleepUnless(clock, backoffMs(checkBackoff, failures), signal)
+    await sleepUntilTick(clock, backoffMs(checkBackoff, failures), signal)
   }
 }
 
 /** A log keeps its spec when directories are added, and earlier releases created it with two stripes. */
 function describeUnused({ dirs, log }: LogDirMonitorOptions, open: Segment): string | undefined {
-  if (dirIdsOf(open).length === 0) return undefined
+  if (dirs.all.length === 1 || dirIdsOf(open).length === 0) return undefined
   const [leaves, usable] = [log.registry.leaves(open.spec), dirs.usable().length]
   if (leaves >= Math.min(usable, stripesMax)) return undefined
   return `${open.spec} writes to only ${leaves} of ${usable} log directories at a time`
 }
 
 function misplacement({ dirs, log }: LogDirMonitorOptions, open: Segment): string | undefined {
+  if (dirs.all.length === 1) return undefined
   const current = dirIdsOf(open)
   const usable = dirs.usable()
   if (current.length === 0 || usable.length === 0) return undefined

@@ -33,23 +33,26 @@ export function runAfter(
   return () => cancellation.abort('canceled')
 }
 
-/** Like `setInterval`. */
-export function runEvery(
-  clock: Clock,
-  ms: number,
-  fn: () => void,
-  options?: TimerOptions,
-): CancelTimer {
-  if (clock === nodeClock) return toCancel(setInterval(fn, ms), options)
-  let isCanceled = false
-  const tick = (): void => {
-    if (isCanceled) return
-    void clock.sleep(ms).then(tick)
-    fn()
+/** Calls a function every `ms`, but only from a `wake` until the function returns false. It is unreferenced. */
+export class OnDemandInterval {
+  private readonly start: () => CancelTimer
+  private cancel: CancelTimer | undefined
+
+  constructor(clock: Clock, ms: number, fn: () => boolean) {
+    const tick = (): void => {
+      this.cancel = fn() ? this.start() : undefined
+    }
+    this.start = () => runAfter(clock, ms, tick, { unref: true })
   }
-  void clock.sleep(ms).then(tick)
-  return () => {
-    isCanceled = true
+
+  wake(): void {
+    this.cancel ??= this.start()
+  }
+
+  /** Later calls of `wake` have no effect. */
+  close(): void {
+    this.cancel?.()
+    this.cancel = () => {}
   }
 }
 

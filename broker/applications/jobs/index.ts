@@ -84,7 +84,7 @@ export const jobs: Application = {
           name: 'job-expiry',
           consequence: 'the rows of finished jobs are not deleted',
           intervalMs: 1000,
-          run: signal => scheduler.expire(signal),
+          run: signal => scheduler.expire(signal).then(() => scheduler.idleWithoutJobs()),
         },
         {
           name: 'job-sweep',

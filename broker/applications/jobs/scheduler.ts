@@ -9,6 +9,7 @@ import { TimeSlicer } from '../../../wire/async/time-slice.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { latin1Bytes } from '../../core/batches/latin1.ts'
 import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
+import { type Idle, idleIf } from '../../core/host/background-tasks.ts'
 import type { Principal } from '../../core/security/principal.ts'
 import { commandOf } from '../../core/state/application.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
@@ -89,7 +90,7 @@ export class Scheduler {
   }
 
   /** Delivers jobs for up to a second, or until none is due. Returning lets `health` see a recovery. */
-  async run(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal): Promise<Idle | undefined> {
     const { broker } = this.context
     const endsAt = broker.clock.now() + sleepMsMax
     while (!signal.aborted && broker.clock.now() < endsAt) {
@@ -100,6 +101,12 @@ export class Scheduler {
       if (due.length > 0) await this.deliverRound(due, now, signal)
       else await this.sleepUntil(Math.min(nextAt, now + sleepMsMax), signal)
     }
+    return this.idleWithoutJobs()
+  }
+
+  idleWithoutJobs(): Idle | undefined {
+    const [topicId] = this.store.topicIds()
+    return idleIf(topicId === undefined)
   }
 
   /** Deletes the expired rows, and the skipped ranges whose records are gone. */

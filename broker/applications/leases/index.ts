@@ -1,7 +1,7 @@
 // Leases: liveness that clients prove by renewing. Other applications tie their state to them through
 // `LeaseMachine.isLive` and `onEnd`.
 
-import type { Task } from '../../core/host/background-tasks.ts'
+import { idleIf, type Task } from '../../core/host/background-tasks.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
 import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
@@ -32,6 +32,6 @@ function leaseExpiryTask(broker: ApplicationBroker): Task {
     name: 'lease-expiry',
     consequence: 'leases do not expire',
     intervalMs: leaseCheckMs,
-    run: signal => timer.check(signal),
+    run: signal => timer.check(signal).then(() => idleIf(timer.isEmpty)),
   }
 }

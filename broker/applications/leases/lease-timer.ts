@@ -30,7 +30,7 @@ interface Timer {
   isRestarted: boolean
 }
 
-/** How often `check` must be called. */
+/** How often `check` must be called while there are leases. */
 export const leaseCheckMs = 200
 /** A longer delay of the event loop or of an append is a stall. */
 const stallMs = 1000
@@ -52,6 +52,10 @@ export class LeaseTimer {
     this.options = options
     options.machine.onRenew((id, lease) => this.start(id, lease))
     options.machine.onEnd(id => this.timers.delete(id))
+  }
+
+  get isEmpty(): boolean {
+    return this.timers.size === 0
   }
 
   /** Ends all overdue leases. It writes to the log only if there are any, or if its last write failed. */
@@ -82,7 +86,10 @@ export class LeaseTimer {
   }
 
   private start(id: string, { ttlMs, renewals }: Lease): void {
-    const dueAt = this.options.clock.now() + ttlMs
+    const now = this.options.clock.now()
+    // A leader without leases need not check, so that time was no interruption.
+    if (this.isEmpty && this.activeAt > Number.NEGATIVE_INFINITY) this.activeAt = now
+    const dueAt = now + ttlMs
     this.timers.set(id, { ttlMs, renewals, dueAt, isRestarted: false })
   }
 

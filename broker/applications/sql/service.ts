@@ -3,7 +3,7 @@
 // DuckDB is no sandbox, and the engine runs as the broker's user. SQL is therefore only for administrators and for
 // principals that the operator trusts as much, and never for a token that was minted to restrict its holder.
 
-import { runEvery } from '../../../loglets/ports/timers.ts'
+import { runEvery } from '../../../loglets/ports/ticks.ts'
 import { linkSignals } from '../../../wire/async/abortable.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { Account } from '../../core/load/account.ts'

@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'
+import { type Idle, idleIf } from '../../core/host/background-tasks.ts'
 import type { TopicChange } from '../../core/state/application.ts'
 import type { Application } from '../../gateway/application.ts'
 import { checkContentType, contentTypeOf } from './content.ts'
@@ -21,6 +22,8 @@ export const streams: Application = {
     const { broker, logger } = context
     const expiry = new StreamExpiry(broker, logger)
     const writers = new WriterLeases(context)
+    const idleWithoutStreams = (): Idle | undefined =>
+      idleIf(broker.managedTopics.byName.size === 0)
     return {
       operations: streamOperations(expiry, writers),
       routes: streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
@@ -36,7 +39,7 @@ export const streams: Application = {
           name: 'stream-expiry',
           consequence: 'streams do not expire, or reads do not keep them from expiring',
           intervalMs: expiryCheckMs,
-          run: signal => expiry.run(signal),
+          run: signal => expiry.run(signal).then(idleWithoutStreams),
         },
         {
           name: 'stream-writer-renewal',
@@ -48,7 +51,7 @@ export const streams: Application = {
           name: 'stream-writer-timeout',
           consequence: 'the streams of dead writers stay open',
           intervalMs: expiryCheckMs,
-          run: signal => expiry.failAbandoned(signal),
+          run: signal => expiry.failAbandoned(signal).then(idleWithoutStreams),
         },
       ],
       metrics: registry => {

@@ -8,7 +8,7 @@ import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { isExpiryPaused } from '../../core/engine/time/paused-expiry.ts'
-import type { Task } from '../../core/host/background-tasks.ts'
+import { idleIf, type Task } from '../../core/host/background-tasks.ts'
 import { unverifiedMs } from '../../core/state/time/clock-wait.ts'
 import { clockLeadMsMax } from '../../core/state/time/corrections.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
@@ -45,6 +45,8 @@ export function rowExpiryTask(broker: BrokerCore): Task {
         // Backpressure is not a failure: the next run continues.
         if ((error as LogloomError).code !== 'THROTTLED') throw error
       }
+      const [expiring] = broker.machineOf(tableState).expiringTables()
+      return idleIf(expiring === undefined)
     },
   }
 }

@@ -12,7 +12,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Task } from '../../core/host/background-tasks.ts'
+import { idleIf, type Task } from '../../core/host/background-tasks.ts'
 import { type Finding, finding } from '../../core/host/health.ts'
 import { commandOf } from '../../core/state/application.ts'
 import type { Command } from '../../core/state/commands.ts'
@@ -42,8 +42,10 @@ export function repairTask(broker: BrokerCore): Task {
         for (const topic of [...broker.topics()].filter(isTable))
           await trimVolatileLoss(broker, topic, signal)
       isFirstRun = false
-      if (broker.isLeader)
-        for (const topic of incomplete(broker)) await rewrite(broker, topic, signal)
+      if (!broker.isLeader) return undefined
+      const topics = incomplete(broker)
+      for (const topic of topics) await rewrite(broker, topic, signal)
+      return idleIf(topics.length === 0)
     },
   }
 }

@@ -6,6 +6,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import type { BrokerCore } from '../../core/api.ts'
+import { idleIf } from '../../core/host/background-tasks.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
@@ -51,7 +52,10 @@ export const verifiableWith = (
           name: 'verifiable-hashing',
           consequence: 'checkpoints do not cover new records, and retention keeps them',
           intervalMs: 1000,
-          run: signal => hasher.run(signal),
+          run: signal =>
+            hasher
+              .run(signal)
+              .then(() => idleIf(broker.machineOf(verifiableState).sources.size === 0)),
         },
       ],
       findings: () => verifiableFindings(broker, signing, hasher),

@@ -8,6 +8,7 @@
 // If the disk is full, the commit is retried. Any other failure leaves the disk contents unknown and is fatal, like a
 // failed log sync. The next start resumes from the last synced commit.
 
+import { sleepUntilTick } from '../../../loglets/ports/ticks.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { retry } from '../../../wire/async/backoff.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
@@ -229,11 +230,19 @@ export class Persister {
     const shortMs = Math.min(intervalMs, shortIntervalMs)
     const mustWait = this.uncommitted !== undefined || this.paused
     await sleepUnless(clock, mustWait ? shortMs : Math.min(commitGapMs, shortMs), signal)
-    if (mustWait || this.isCommitDue() || !this.isMigrated) return
-    // The interval becomes short when the log is switched to a volatile loglet.
-    const waitMs = Math.min(shortMs, this.intervalStart + this.intervalMs() - clock.now())
+    if (mustWait) return
     this.wake = new AbortController()
-    if (waitMs > 0) await sleepUnless(clock, waitMs, signal, this.wake.signal)
+    const signals = [signal, this.wake.signal]
+    while (this.isMigrated && this.uncommitted === undefined && !this.isCommitDue()) {
+      // The interval becomes short when the log is switched to a volatile loglet.
+      const waitMs = this.intervalStart + this.intervalMs() - clock.now()
+      if (waitMs <= 0 || signals.some(({ aborted }) => aborted)) return
+      await (waitMs > shortMs ? sleepUntilTick : sleepUnless)(
+        clock,
+        Math.min(waitMs, shortMs),
+        ...signals,
+      )
+    }
   }
 
   private intervalMs(): number {

@@ -1,9 +1,13 @@
 // Runs the broker's periodic tasks and makes their failures visible: each one is counted, logged at growing intervals,
 // and reported in `health` until the task succeeds again.
+//
+// While the log stands still, the tasks run on shared ticks, and those without work sleep until it moves.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { runAtTick } from '../../../loglets/ports/ticks.ts'
+import { type CancelTimer, runAfter } from '../../../loglets/ports/timers.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
+import { onAbort } from '../../../wire/async/on-abort.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { type Finding, finding } from './health.ts'
 import { LogThrottle } from './log-throttle.ts'
@@ -46,7 +50,7 @@ export interface Task {
   readonly name: string
   /** The impact of its failure, for `health`. */
   readonly consequence: string
-  /** The time between the end of one run and the start of the next. */
+  /** The longest time between the end of one run and the start of the next, unless the result is {@link Idle}. */
   readonly intervalMs: number
   /** The longest backoff after a failure. Default: `intervalMs`. */
   readonly retryMsMax?: number
@@ -56,6 +60,16 @@ export interface Task {
 
 /** The result of a task that need not run again. */
 export const taskDone: unique symbol = Symbol('task done')
+
+/** The result of a task that has nothing to do until the log moves, or until `idleMs` have passed. */
+export interface Idle {
+  readonly idleMs: number
+}
+
+/** The condition must follow from the replicated state and the chain alone, unless `idleMs` bounds the wait. */
+export function idleIf(isIdle: boolean, idleMs = Infinity): Idle | undefined {
+  return isIdle ? { idleMs } : undefined
+}
 
 /** For a task that runs its own loop. */
 export interface TaskReporter {
@@ -81,12 +95,26 @@ export class BackgroundTasks {
   private readonly logger: BrokerLogger | undefined
   private readonly signal: AbortSignal
   private readonly failing = new Map<string, FailureState>()
+  /** Each ends the wait of a task. */
+  private readonly waiting = new Set<() => void>()
+  /** Those of idle tasks. */
+  private readonly idle = new Set<() => void>()
+  private logMoves = 0
 
   /** `signal` stops all tasks. Later errors are caused by the shutdown and are not reported. */
   constructor(clock: Clock, logger: BrokerLogger | undefined, signal: AbortSignal) {
     this.clock = clock
     this.logger = logger
     this.signal = signal
+    onAbort(signal, () => {
+      for (const wake of this.waiting) wake()
+    })
+  }
+
+  /** Call it after entries have been applied, or the chain has changed. The idle tasks then run within their interval. */
+  onLogMoved(): void {
+    this.logMoves++
+    if (this.idle.size > 0) for (const wake of this.idle) wake()
   }
 
   /** Runs the task as {@link every} does. */
@@ -104,8 +132,8 @@ export class BackgroundTasks {
   }
 
   /**
-   * Calls `run` after `firstMs`, then `intervalMs` after each call ends, or with backoff up to `retryMsMax` after a
-   * failure. Stops when `run` resolves with {@link taskDone}. Never rejects.
+   * Calls `run` after `firstMs`, then within `intervalMs` after each call ends, or with backoff up to `retryMsMax`
+   * after a failure. Stops when `run` resolves with {@link taskDone}. Never rejects.
    */
   async every(
     task: TaskName,
@@ -114,19 +142,28 @@ export class BackgroundTasks {
     firstMs = intervalMs,
     retryMsMax = intervalMs,
   ): Promise<void> {
-    for (let waitMs = firstMs; ; ) {
-      await sleepUnless(this.clock, waitMs, this.signal)
-      if (this.signal.aborted) return
+    await this.wait(runAfter, firstMs)
+    for (let seenMoves = this.logMoves; !this.signal.aborted; ) {
+      let result: unknown
       try {
-        const result = await run()
-        this.succeeded(task)
-        if (result === taskDone) return
-        waitMs = intervalMs
+        result = await run()
       } catch (error) {
         const failures = this.failing.get(task)?.count ?? 0
-        waitMs = backoffMs({ baseMs: taskRetryMs, maxMs: retryMsMax }, failures)
         this.failed(task, error as Error)
+        await this.wait(runAfter, backoffMs({ baseMs: taskRetryMs, maxMs: retryMsMax }, failures))
+        continue
       }
+      this.succeeded(task)
+      if (result === taskDone) return
+      const isStill = seenMoves === this.logMoves
+      seenMoves = this.logMoves
+      const idleMs = (result as Partial<Idle> | null | undefined)?.idleMs
+      if (isStill && idleMs !== undefined) {
+        await this.wait(runAtTick, idleMs, true)
+        if (seenMoves === this.logMoves) continue
+      }
+      // Heartbeats count on whole intervals, and the tasks of a busy broker should not all run at once.
+      await this.wait(seenMoves === this.logMoves && isStill ? runAtTick : runAfter, intervalMs)
     }
   }
 
@@ -142,6 +179,23 @@ export class BackgroundTasks {
           `failed ${pluralize(count, 'time')} in a row (${error.message})`,
       ),
     )
+  }
+
+  /** Resolves when the timer fires or the tasks stop, and for an idle task also when the log moves. */
+  private wait(start: typeof runAfter, ms: number, isIdle = false): Promise<void> | undefined {
+    if (this.signal.aborted) return undefined
+    return new Promise(resolve => {
+      const wake = (): void => {
+        cancel?.()
+        this.waiting.delete(wake)
+        this.idle.delete(wake)
+        resolve()
+      }
+      const cancel: CancelTimer | undefined =
+        ms < Infinity ? start(this.clock, ms, wake) : undefined
+      this.waiting.add(wake)
+      if (isIdle) this.idle.add(wake)
+    })
   }
 
   private succeeded(task: TaskName): void {

@@ -224,7 +224,9 @@ async function rewrite(file: string, text: string): Promise<boolean> {
   try {
     const handle = await open(file, 'r+')
     try {
-      if ((await handle.readFile('utf8')) !== text) return true
+      // Unlike `readFile`, this takes only one job of the thread pool.
+      const { buffer, bytesRead } = await handle.read(Buffer.alloc(Buffer.byteLength(text) + 1))
+      if (buffer.toString('utf8', 0, bytesRead) !== text) return true
       await handle.write(text, 0)
     } finally {
       await handle.close()

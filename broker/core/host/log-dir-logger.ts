@@ -3,24 +3,23 @@
 import type { LogDirState } from '../../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { runEvery } from '../../../loglets/ports/ticks.ts'
+import { onAbort } from '../../../wire/async/on-abort.ts'
 import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
 
 const intervalMs = 250
 
 /** Runs until the signal is aborted. */
-export async function logDirChanges(
+export function logDirChanges(
   dirs: LogDirs,
   clock: Clock,
   logger: BrokerLogger,
   signal: AbortSignal,
-): Promise<void> {
+): void {
   const states = new Map<string, LogDirState>()
   const failing = new Map<string, LogThrottle>()
-  for (;;) {
-    await sleepUnless(clock, intervalMs, signal)
-    if (signal.aborted) return
+  const check = (): void => {
     for (const { id, path, state, problem, io } of dirs.all) {
       if (
         state !== (states.get(id) ?? (state === 'cordoned' ? state : 'online')) &&
@@ -38,4 +37,5 @@ export async function logDirChanges(
       } else if (failing.delete(id)) logger.info({ id, path }, 'disk I/O has recovered')
     }
   }
+  onAbort(signal, runEvery(clock, intervalMs, check))
 }

@@ -8,7 +8,8 @@ import { dataDirId, LogDir, logletsRoot } from '../../../loglets/file/log-dir.ts
 import { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
-import { sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
+import { sleepUntilTick } from '../../../loglets/ports/ticks.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
@@ -79,7 +80,7 @@ export class LogDirManager {
   ): Promise<LogDirManager> {
     const manager = new LogDirManager(options)
     // A disk can already hang during the start.
-    void logDirChanges(manager.dirs, nodeClock, options.logger, manager.closing.signal)
+    logDirChanges(manager.dirs, nodeClock, options.logger, manager.closing.signal)
     try {
       await manager.configure(settings)
     } catch (error) {
@@ -269,7 +270,7 @@ export class LogDirManager {
     const { signal } = this.closing
     const throttle = new LogThrottle(nodeClock)
     for (;;) {
-      await sleepUnless(nodeClock, refreshIntervalMs, signal)
+      await sleepUntilTick(nodeClock, refreshIntervalMs, signal)
       if (signal.aborted) return
       for (const dir of this.dirs.all.filter(each => !this.refreshing.has(each))) {
         this.refresh(dir).catch(({ message: error }: Error) => {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type LogDir, logletsRoot } from '../../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { sleepUntilTick } from '../../../loglets/ports/ticks.ts'
 
 const pauseMsMin = 5000
 const pauseMsMax = 600_000
@@ -27,7 +27,7 @@ export async function monitorUsage(
     // If the disk has failed, the directory's state says why.
     dir.usedBytes = await sizeOf(join(dir.path, logletsRoot), signal).catch(() => undefined)
     const pauseMs = Math.max(pauseMsMin, (clock.now() - start) * pauseFactor)
-    await sleepUnless(clock, Math.min(pauseMs, pauseMsMax), signal)
+    await sleepUntilTick(clock, Math.min(pauseMs, pauseMsMax), signal)
   }
 }
 

@@ -50,6 +50,9 @@ export class Admission {
   readonly shed: Record<ShedReason, number> = { memory: 0, queue: 0 }
   /** The bytes in flight that saturate the loglet, if it states them. */
   saturatingBytes: () => number = () => 0
+  /** Called for the first write after `tick` has returned false. It must call `resume`, and restart the ticks. */
+  onWake: () => void = () => {}
+  private isAsleep = true
   private readonly options: AdmissionOptions
   private window: number
   /**
@@ -97,6 +100,7 @@ export class Admission {
    * a write that can neither be rejected nor wait any longer.
    */
   admit(account: Account, bytes: number, isForced = false): LogloomError | undefined {
+    if (this.isAsleep) this.onWake()
     const reason = isForced ? undefined : this.shedReason(account, bytes)
     if (reason !== undefined) {
       this.shed[reason]++
@@ -123,15 +127,28 @@ export class Admission {
     if (this.admittedBytes === 0) this.wasIdle = true
   }
 
-  /** Samples the rate and the lag. Call it every `loadTickMs`. */
-  tick(now: number): void {
+  /** Starts a new sample, so that the time without ticks counts neither as lag nor as a busy period. */
+  resume(now: number): void {
+    this.isAsleep = false
+    this.emptyAt = now
+    this.sampleAt = now
+    this.tickAt = now
+  }
+
+  /**
+   * Samples the rate and the lag. Call it every `loadTickMs`.
+   * @returns false if further ticks would change nothing until the next write
+   */
+  tick(now: number): boolean {
     this.errors = {}
     this.lags.push(Math.max(0, now - this.tickAt - loadTickMs))
     if (this.lags.length > lagsKept) this.lags.shift()
     this.tickAt = now
     if (this.admittedBytes === 0) this.endBusyPeriod(now)
     const ms = now - this.sampleAt
-    if (ms < sampleMs) return
+    if (ms < sampleMs) return true
+    const bytes = this.admittedBytes + this.completedBytes + this.recentlyRejectedBytes
+    this.isAsleep = bytes === 0 && this.lagMs <= this.options.queueTimeTargetMs
     this.rejectedHistory.push(this.rejectedBytes)
     if (this.rejectedHistory.length > samplesPerRate) this.rejectedHistory.shift()
     if (!this.wasIdle) this.addSample(this.completedBytes, ms)
@@ -140,6 +157,7 @@ export class Admission {
     this.rejectedBytes = 0
     this.wasIdle = this.admittedBytes === 0
     this.resize()
+    return !this.isAsleep
   }
 
   private addSample(bytes: number, ms: number): void {

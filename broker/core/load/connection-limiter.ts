@@ -35,6 +35,8 @@ interface Address {
 }
 
 export class ConnectionLimiter {
+  /** Called for each new socket, which {@link limitInput} must then check. */
+  onPending: () => void = () => {}
   private readonly settings: Settings
   private readonly rejected: Map<string, number>
   private readonly handshakes: TokenBucket
@@ -82,6 +84,7 @@ export class ConnectionLimiter {
     address.sockets++
     this.sockets++
     this.pending.add(socket, key)
+    this.onPending()
     socket.once('close', () => {
       this.pending.delete(name)
       this.endIdle(name)
@@ -97,10 +100,14 @@ export class ConnectionLimiter {
     this.pending.closeOne()
   }
 
-  /** Bounds what the pending sockets have received beyond the size of a login. Call it periodically. */
-  limitInput(bytesMax: number): void {
+  /**
+   * Bounds what the pending sockets have received beyond the size of a login. Call it periodically.
+   * @returns whether any socket is still pending
+   */
+  limitInput(bytesMax: number): boolean {
     for (let closed = this.pending.limitInput(bytesMax); closed > 0; closed--)
       count(this.rejected, 'STRANGER_LIMIT')
+    return this.pending.size > 0
   }
 
   /** Call this when a complete HTTP request arrives on the socket. */

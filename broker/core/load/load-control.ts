@@ -3,7 +3,8 @@
 
 import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'
+import { runEvery } from '../../../loglets/ports/ticks.ts'
+import { type CancelTimer, OnDemandInterval } from '../../../loglets/ports/timers.ts'
 import type { Settings } from '../config/settings.ts'
 import { KernelSendQueues } from '../host/kernel-send-queues.ts'
 import { Accounts, type QuotaSource } from './accounts.ts'
@@ -50,10 +51,18 @@ export class LoadControl {
     this.accounts = new Accounts(settings, quotas, clock)
     this.clients = new ClientThrottle(quotas)
     this.connectionLimiter = new ConnectionLimiter(settings, rejected, clock)
-    const limitLogins = (): void => this.connectionLimiter.limitInput(this.budget.shareBytes / 2)
+    const logins = new OnDemandInterval(clock, loginCheckMs, () =>
+      this.connectionLimiter.limitInput(this.budget.shareBytes / 2),
+    )
+    const samples = new OnDemandInterval(clock, loadTickMs, () => this.admission.tick(clock.now()))
+    this.connectionLimiter.onPending = () => logins.wake()
+    this.admission.onWake = () => {
+      this.admission.resume(clock.now())
+      samples.wake()
+    }
     this.intervals = [
-      runEvery(clock, loginCheckMs, limitLogins, { unref: true }),
-      runEvery(clock, loadTickMs, () => this.admission.tick(clock.now()), { unref: true }),
+      () => logins.close(),
+      () => samples.close(),
       runEvery(clock, sweepMs, () => this.sweep(clock.now()), { unref: true }),
     ]
   }

@@ -1,7 +1,7 @@
 // The tasks that run at a fixed interval on every broker.
 
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
-import type { BackgroundTasks } from '../host/background-tasks.ts'
+import { type BackgroundTasks, idleIf } from '../host/background-tasks.ts'
 import { sweepRestoresOnce } from './abandoned-restores.ts'
 import {
   abortOverdueOnce,
@@ -30,18 +30,24 @@ export async function runPeriodicTasks(
   tasks: BackgroundTasks,
   options: PeriodicTasksOptions,
 ): Promise<void> {
-  const { log, producerIdleMs, intervalMs } = options
+  const { log, machine, producerIdleMs, intervalMs } = options
   await Promise.all([
     tasks.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, producerIdleMs())),
     tasks.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)
+      return idleIf(machine.groups.registry.byName.size + machine.shares.registry.byName.size === 0)
     }),
-    tasks.every('restore-sweep', restoreCheckMs, () =>
-      sweepRestoresOnce(options, options.eraseIntervalMs),
-    ),
+    tasks.every('restore-sweep', restoreCheckMs, async () => {
+      await sweepRestoresOnce(options, options.eraseIntervalMs)
+      return idleIf(machine.topics.hidden.size === 0)
+    }),
     tasks.every('token-sweep', sweepMs, () => sweepTokensOnce(options)),
-    tasks.every('transaction-timeouts', transactionCheckMs, () => abortOverdueOnce(options)),
+    tasks.every('transaction-timeouts', transactionCheckMs, async () => {
+      await abortOverdueOnce(options)
+      const [open] = machine.transactions.registry.open()
+      return idleIf(open === undefined)
+    }),
     // Deletes replaced or trimmed loglets that were left behind because their storage backend was down.
     tasks.every('orphan-cleanup', sweepMs, () => log.collectOrphans()),
     tasks.every('ownership-check', sweepMs, () => log.checkOwnership(), 0),

@@ -1,7 +1,7 @@
 // Enforces topic retention on the maintenance leader. The cleaner then frees the disk space (cleaner/).
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { sleepUntilTick } from '../../../loglets/ports/ticks.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import {
   isChosen,
@@ -99,7 +99,7 @@ export class Retention {
     const { total } = machine.meter
     const isWoken = (): boolean => signals.some(({ aborted }) => aborted)
     while (!isWoken() && clock.now() < due && machine.meter.total - total < growthBytes)
-      await sleepUnless(clock, Math.min(intervalMs, growthCheckMs), ...signals)
+      await sleepUntilTick(clock, Math.min(intervalMs, growthCheckMs), ...signals)
   }
 
   /** One pass over all partitions, with as many commands as it takes. */

@@ -2,7 +2,7 @@
 // compaction while the snapshot is open. A restore is a series of commands. The client reads and writes the archive
 // files.
 
-import { runEvery } from '../../../loglets/ports/timers.ts'
+import { runEvery } from '../../../loglets/ports/ticks.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'

@@ -9,7 +9,8 @@
 // same cluster id, log id, node name and advertised URL, but cannot have that.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { type CancelTimer, runEvery } from '../../../loglets/ports/timers.ts'
+import { runEvery } from '../../../loglets/ports/ticks.ts'
+import { type CancelTimer } from '../../../loglets/ports/timers.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { BalancedClient, type BalanceRequest } from './balanced-client.ts'
 

@@ -2,13 +2,14 @@
 // (docs/internals/design/restore.md). An attempt that meets a temporary failure is repeated; any other failure ends
 // the restore.
 
+import { sleepUntilTick } from '../../../loglets/ports/ticks.ts'
 import { linkSignals, sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RestoreProgress } from '../../../wire/responses/restores.ts'
 import { asUnavailable } from '../../core/engine/unavailable.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
-import type { Task } from '../../core/host/background-tasks.ts'
+import { idleIf, type Task } from '../../core/host/background-tasks.ts'
 import type { OperationCommand } from '../../core/state/undo/commands.ts'
 import type { RestoreOperation } from '../../core/state/undo/operations.ts'
 import type { ServiceContext } from '../context.ts'
@@ -38,7 +39,10 @@ export class RestoreRunner {
     consequence: 'restores do not finish',
     intervalMs: 0,
     retryMsMax: backoff.maxMs,
-    run: signal => this.runNext(signal),
+    run: async signal => {
+      await this.runNext(signal)
+      return idleIf(this.context().broker.undo.operations.byId.size === 0)
+    },
   }
   private readonly context: () => ServiceContext
   private wake = new AbortController()
@@ -63,7 +67,7 @@ export class RestoreRunner {
       Math.abs(broker.now - endedAt) > reportRetentionMs && endedAt < Infinity
     const ids = broker.isLeader ? [...byId.values()].filter(isOld).map(({ id }) => id) : []
     if (ids.length > 0 && !broker.isFull) await broker.propose({ type: 'forgetRestores', ids })
-    await sleepUnless(broker.clock, idleMs, signal, this.wake.signal)
+    await sleepUntilTick(broker.clock, idleMs, signal, this.wake.signal)
     if (this.wake.signal.aborted) this.wake = new AbortController()
   }
 

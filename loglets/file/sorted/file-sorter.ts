@@ -1,11 +1,11 @@
 // Sorts the closed files in the log directories of one process, one at a time and oldest first, with the capacity that
 // the process and the disk can spare (docs/internals/design/sorted-files.md). Each replica is sorted on its own.
 
-import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { Knob } from '../../knob.ts'
 import type { SplitEntry } from '../../pieces.ts'
 import type { Clock, DiskFile } from '../../ports/ports.ts'
+import { sleepUntilTick } from '../../ports/ticks.ts'
 import type { LogDir } from '../log-dir.ts'
 import type { LogDirs } from '../log-dirs.ts'
 import { isNoSpace } from '../segment-create.ts'
@@ -94,7 +94,7 @@ export class FileSorter {
       if (next !== undefined) await this.sort(next, signal)
       else {
         onIdle?.()
-        await sleepUnless(clock, pollMs.value, signal)
+        await sleepUntilTick(clock, pollMs.value, signal)
       }
     }
     onIdle?.()

@@ -11,7 +11,7 @@ import { backendOf, leafSpecOf } from '../../../../loglets/durability.ts'
 import { abortable, withTimeout } from '../../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { BackgroundTasks } from '../../host/background-tasks.ts'
+import { type BackgroundTasks, type Idle, idleIf } from '../../host/background-tasks.ts'
 import { defaultCheckpointSizes, uploadBytesMin } from '../../state/checkpoints/incremental.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings } from '../broker-options.ts'
@@ -80,9 +80,23 @@ export class CheckpointUploader {
     const retryMs = this.options.settings.retentionCheckIntervalMs
     const checkMs = Math.min(checkIntervalMsMax, retryMs)
     this.enableChainNotes()
+    const idleWithoutBackend = (): Idle | undefined =>
+      idleIf((this.spec ?? this.options.log.chain.notes) === undefined && !this.isMisplaced)
     return [
-      tasks.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
-      tasks.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
+      tasks.every(
+        'checkpoint-upload',
+        checkMs,
+        () => this.check().then(idleWithoutBackend),
+        0,
+        retryMs,
+      ),
+      tasks.every(
+        'checkpoint-cleanup',
+        checkMs,
+        () => this.cleanUp().then(idleWithoutBackend),
+        0,
+        retryMs,
+      ),
     ]
   }
 

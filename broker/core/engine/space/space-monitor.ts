@@ -6,7 +6,7 @@ import { lastSegment } from '../../../../loglets/chain.ts'
 import { leafSpecOf } from '../../../../loglets/durability.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { BackgroundTasks } from '../../host/background-tasks.ts'
+import { type BackgroundTasks, type Idle, idleIf } from '../../host/background-tasks.ts'
 import { type Finding, storageFull } from '../../host/health.ts'
 import type { Command } from '../../state/commands.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
@@ -29,6 +29,8 @@ export interface SpaceMonitorOptions
 }
 
 const checkIntervalMs = 100
+/** Without writes, only other programs can fill the storage, which is measured no more often than this. */
+const idleCheckMs = 1000
 const retryMsMax = 10_000
 const reclaimIntervalMs = 2000
 /** A refused append is reported for this long before an empty one tests the storage. */
@@ -68,7 +70,7 @@ export class SpaceMonitor {
   /** Runs until the signal is aborted. Never rejects. */
   async run(tasks: BackgroundTasks, signal: AbortSignal): Promise<void> {
     if ((this.options.space ?? this.options.quotaStore) === undefined) return
-    const check = (): Promise<void> => abortable(this.check(), signal)
+    const check = (): Promise<Idle | undefined> => abortable(this.check(), signal)
     await Promise.all([
       tasks.every('space-check', checkIntervalMs, check, 0, retryMsMax),
       this.state?.run(tasks, signal),
@@ -120,7 +122,7 @@ export class SpaceMonitor {
     ]
   }
 
-  private async check(): Promise<void> {
+  private async check(): Promise<Idle | undefined> {
     const { clock, log, logger, proposer, reclaim } = this.options
     const [finding] = this.gate.findings()
     const isFull = finding !== undefined
@@ -139,6 +141,7 @@ export class SpaceMonitor {
       this.propose('test the storage', { type: 'void' })
     }
     await this.checkBucket()
+    return idleIf(!isFull && full === undefined && !this.isBucketFull, idleCheckMs)
   }
 
   private async checkBucket(): Promise<void> {

@@ -5,7 +5,7 @@
 import type { LogDir } from '../../../../loglets/file/log-dir.ts'
 import { gainBytesMin } from '../../../../loglets/file/watermarks.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
-import type { BackgroundTasks } from '../../host/background-tasks.ts'
+import { type BackgroundTasks, type Idle, idleIf } from '../../host/background-tasks.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import { type LogSpace, limitByState } from '../../host/log-space.ts'
 import { firstKey, pageAt } from '../../state/checkpoints/scan.ts'
@@ -29,6 +29,8 @@ export interface StateSpaceOptions
 }
 
 const checkIntervalMs = 100
+/** The free space is measured no more often than this. */
+const idleCheckMs = 1000
 const commitIntervalMs = 500
 const shrinkIntervalMs = 500
 const retryMsMax = 10_000
@@ -128,7 +130,7 @@ export class StateSpace {
     return gainBytesMin(this.options.dataDir.watermark)
   }
 
-  private async check(signal: AbortSignal): Promise<void> {
+  private async check(signal: AbortSignal): Promise<Idle | undefined> {
     const { clock, isFull, log } = this.options
     const { trimPoint } = log
     if (!isFull() || trimPoint !== this.progress?.trimPoint)
@@ -149,6 +151,7 @@ export class StateSpace {
       })
     }
     if (failures.length > 0) throw failures[0]
+    return idleIf(!this.isLow && !isFull(), idleCheckMs)
   }
 
   private async commit(): Promise<void> {

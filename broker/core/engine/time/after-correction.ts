@@ -1,3 +1,4 @@
+import { type Idle, idleIf } from '../../host/background-tasks.ts'
 import { deletionWaitMs } from '../../state/time/clock-wait.ts'
 import { hasMovedTimes } from '../../state/time/corrections.ts'
 import type { ClockGuard } from './clock-guard.ts'
@@ -12,7 +13,7 @@ export function afterCorrection(
   broker: { readonly clockGuard: ClockGuard; readonly isLeader: boolean },
   mustWait: (guard: ClockGuard) => boolean,
   scan: Task,
-): Task {
+): (signal: AbortSignal) => Promise<Idle | undefined> {
   const { clockGuard } = broker
   const { corrections, now } = clockGuard
   const isRecent = corrections.all.some(
@@ -22,9 +23,11 @@ export function afterCorrection(
   return async signal => {
     const { all, epoch } = corrections
     const last = all.findLast(each => each.lsn > scannedEpoch && hasMovedTimes(each))
-    if (!broker.isLeader || last === undefined || clockGuard.isLogAhead) return
-    if (last.to < last.from && mustWait(clockGuard)) return
+    if (!broker.isLeader || last === undefined || clockGuard.isLogAhead)
+      return idleIf(last === undefined)
+    if (last.to < last.from && mustWait(clockGuard)) return undefined
     await scan(signal)
     scannedEpoch = epoch
+    return undefined
   }
 }

@@ -22,6 +22,14 @@ describe('a lease', () => {
     expect(world.proposed).toEqual([])
   })
 
+  it('gets no more time if the timer has slept without leases until its grant', async () => {
+    const world = new TimedWorld()
+    await world.runUntil(1000)
+    world.now = 60_000
+    world.grant('a')
+    expect(await world.endOf('a')).toBe(70_000)
+  })
+
   it('survives if a renewal is applied between the proposal of its end and the end', async () => {
     const world = await withLease()
     world.grant('b')

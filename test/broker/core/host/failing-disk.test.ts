@@ -42,7 +42,7 @@ async function setUp(world: World) {
   const dirs = new LogDirs(new LogDir({ id: dataDirId, path: '/mnt/a', disk, clock }))
   const lines: string[] = []
   const write = (fields: object, text: string) => void lines.push(text + JSON.stringify(fields))
-  void logDirChanges(
+  logDirChanges(
     dirs,
     clock,
     { info: write, warn: write, error: write },

@@ -157,6 +157,31 @@ describe('the admission window', () => {
   })
 })
 
+describe('the ticks of admission control', () => {
+  it('stop without writes, and that time does not count as lag', () => {
+    const { admission } = new World()
+    const account = new Account('a')
+    let now = 0
+    admission.onWake = () => admission.resume(now)
+    const countTicks = (): number => {
+      let ticks = 1
+      while (ticks < 100 && admission.tick((now += loadTickMs))) ticks++
+      return ticks
+    }
+    admission.admit(account, write)
+    expect(countTicks()).toBe(100)
+    admission.release(account, write)
+    expect(countTicks()).toBeLessThan(seconds(0.5))
+    for (let i = 0; i < 10; i++) {
+      now += 60_000
+      admission.admit(account, write)
+      admission.release(account, write)
+      expect(countTicks()).toBe(seconds(0.4))
+    }
+    expect(admission.lagMs).toBe(0)
+  })
+})
+
 describe('a greedy client', () => {
   it('does not starve a client that is below its share', () => {
     const world = new World()

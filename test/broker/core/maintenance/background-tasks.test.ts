@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { BackgroundTasks } from '../../../../broker/core/host/background-tasks.ts'
+import { BackgroundTasks, idleIf } from '../../../../broker/core/host/background-tasks.ts'
 import { silentLogger } from '../../../../broker/core/host/logger.ts'
 import { runPeriodicTasks } from '../../../../broker/core/maintenance/periodic-tasks.ts'
 import { Process, World } from '../../../simulation/world.ts'
@@ -28,6 +28,37 @@ function withTasks(
     60 * minuteMs,
   )
 }
+
+describe('an idle task', () => {
+  it('sleeps until the log moves, and then runs within its interval', () =>
+    withTasks(async (tasks, clock) => {
+      const runs: number[] = []
+      void tasks.every('group-sweep', 200, async () => idleIf(runs.push(clock.now()) > 0))
+      await clock.sleep(minuteMs + 30)
+      tasks.onLogMoved()
+      await clock.sleep(minuteMs)
+      expect(runs).toEqual([200, minuteMs + 230, minuteMs + 430])
+    }))
+
+  it('does not miss a move of the log during its run', () =>
+    withTasks(async (tasks, clock) => {
+      let runs = 0
+      void tasks.every('group-sweep', 200, async () => {
+        if (++runs === 1) tasks.onLogMoved()
+        return idleIf(true)
+      })
+      await clock.sleep(minuteMs)
+      expect(runs).toBe(2)
+    }))
+
+  it('runs at its deadline if the log stands still', () =>
+    withTasks(async (tasks, clock) => {
+      const runs: number[] = []
+      void tasks.every('space-check', 100, async () => idleIf(runs.push(clock.now()) > 0, 1000))
+      await clock.sleep(2500)
+      expect(runs).toEqual([100, 1000, 2000])
+    }))
+})
 
 describe('a task that fails', () => {
   it('is retried before its interval is over, and reported until it succeeds', () =>

@@ -1,6 +1,7 @@
 // A simulated standalone broker with one topic, a small disk, and a bucket for tiering or a mirror.
 
 import { expect } from 'vitest'
+import { applications } from '../../../../../broker/applications/index.ts'
 import { Broker } from '../../../../../broker/broker.ts'
 import { type BrokerOptions } from '../../../../../broker/core/engine/broker-options.ts'
 import { standaloneSpace } from '../../../../../broker/core/host/log-space.ts'
@@ -101,6 +102,7 @@ export class SimStandalone implements Simulated {
       defer: clock.defer,
       log,
       store: new SimStore(new MemoryStore(), clock, () => this.onCommit()),
+      applications: applications.flatMap(({ state }) => state ?? []),
       checkpointsDir,
       nodeId: 'n1',
       dataDir: dirs.data,
