@@ -4,7 +4,7 @@
 // keep their names, `import.meta.url` stays that of the original module, and dependencies stay outside.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, isAbsolute, join, relative, sep } from 'node:path'
+import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path'
 import { build } from 'rolldown'
 
 /**
@@ -14,6 +14,8 @@ import { build } from 'rolldown'
 const requiredPackages = ['commander', 'lmdb', 'node:http', 'prom-client', 'ws']
 /** Modules import only functions from these. The bundle loads the package at the first call. */
 const deferredPackages = ['pino']
+/** Scripts run these commands of the CLI many times, and they need only a few small modules of the broker. */
+const frequentCommands = /^(?:produce\/|consume\/|table\/|job\/|admin\/topic-)/
 /** Each `require` is in its own CommonJS file, where bundlers and file tracers find it if a chunk needs it. */
 const loaderFileOf = name => `./require-${name.replace(':', '-')}.cjs`
 
@@ -108,22 +110,57 @@ function rewriteModule(path, dir, packages) {
 
 /**
  * Puts modules into one chunk if the same programs load them; by default, each `import()` would split them further.
- * The broker's own modules get a chunk per folder, which stack traces then name. Chunks cannot form a cycle: a program
- * that loads a module also loads its imports, and folders import only lower layers.
+ * The broker's own modules get a chunk per folder, which stack traces then name. Those that a client command uses too
+ * have chunks of their own, so that the command does not load the broker. Chunks cannot form a cycle: what loads a
+ * module also loads its imports, and folders import only lower layers.
  */
 function createChunkNamer(root, programs) {
   let loaded
+  let shared
   return (id, context) => {
-    loaded ??= Object.entries(programs).map(([name, path]) => {
-      const ids = new Set([join(root, path)])
-      for (const each of ids) {
-        for (const imported of context.getModuleInfo(each)?.importedIds ?? []) ids.add(imported)
-      }
-      return { name, ids }
-    })
+    loaded ??= Object.entries(programs).map(([name, path]) => ({
+      name,
+      ids: staticImportsOf(join(root, path), context),
+    }))
     const names = loaded.flatMap(({ name, ids }) => (ids.has(id) ? [name] : [])).join('-')
     if (names !== 'broker') return names || undefined
+    shared ??= findSharedModules(root, programs, context)
+    if (shared.has(id)) return shared.get(id)
     const [, project, folder] = relative(root, id).split(sep)
     return project === 'broker' ? basename(folder, '.js') : project
   }
+}
+
+/**
+ * The chunk for each module that an `import()` of the CLI loads, unless that needs the broker's state machine. There are
+ * only two, because each chunk delays the start of a broker.
+ */
+function findSharedModules(root, programs, context) {
+  const cli = join(root, programs.cli)
+  const core = join(root, 'dist/broker/core/state/state-machine.js')
+  const commands = new Map([[cli, staticImportsOf(cli, context)]])
+  for (const ids of commands.values()) {
+    const ownIds = [...ids].filter(id => id.startsWith(dirname(cli)))
+    for (const id of ownIds.flatMap(each => context.getModuleInfo(each).dynamicallyImportedIds)) {
+      const imports = commands.get(id) ?? staticImportsOf(id, context)
+      if (!imports.has(core)) commands.set(id, imports)
+    }
+  }
+  const chunks = new Map()
+  for (const [command, ids] of commands) {
+    const isFrequent = frequentCommands.test(relative(dirname(cli), command).replaceAll(sep, '/'))
+    for (const id of ids) {
+      if (isFrequent || !chunks.has(id)) chunks.set(id, isFrequent ? 'shared' : 'shared-tools')
+    }
+  }
+  return chunks
+}
+
+/** The module, and all that loading it loads. */
+function staticImportsOf(id, context) {
+  const ids = new Set([id])
+  for (const each of ids) {
+    for (const imported of context.getModuleInfo(each)?.importedIds ?? []) ids.add(imported)
+  }
+  return ids
 }
