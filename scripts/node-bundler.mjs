@@ -25,7 +25,7 @@ const loaderFileOf = name => `./require-${name.replace(':', '-')}.cjs`
  * @param {string} options.dir the output directory, which is emptied
  * @param {Record<string, string>} options.entryPoints the module for each output name
  * @param {Record<string, string>} options.programs the entry points that must load few chunks
- * @param {string} [options.preamble] code at the start of each entry point
+ * @param {string} [options.preamble] code at the start of each entry point but the CLI, which its launcher loads
  */
 export async function bundleForNode({ root, dir, entryPoints, programs, preamble = '' }) {
   const packages = new Set()
@@ -85,7 +85,7 @@ function emitEntryPoints(context, chunks, preamble) {
     if (!isEntry) continue
     const { exports, code } = context.getModuleInfo(facadeModuleId)
     const directive = /^'use client';\n/m.exec(code)?.[0] ?? ''
-    const source = `${directive}${preamble}export { ${exports.join(', ')} } from './${fileName}'\n`
+    const source = `${directive}${name === 'cli' ? '' : preamble}export { ${exports.join(', ')} } from './${fileName}'\n`
     context.emitFile({ type: 'asset', fileName: `${name}.js`, source })
   }
 }

@@ -59,7 +59,13 @@ if (process.pid === 1) {
 }
 
 process.env.UV_THREADPOOL_SIZE ||= '64'
-require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
+// With other flags than the default ones, V8 rejects the code cache of Node's own modules, which is a fifth of a short
+// command's time. So only a broker gets the further flags. The heap has been sized by now, and keeps that size.
+require('node:v8').setFlagsFromString(
+  process.argv.includes('start')
+    ? '--no-allocation-site-pretenuring --no-parallel-scavenge'
+    : '--initial-old-space-size=0',
+)
 require('node:module').enableCompileCache()
 
 const bundle = path.join(__dirname, '../../dist/broker/bundle')

@@ -22,7 +22,7 @@ export async function main(args: readonly string[]): Promise<never> {
     await complete(buildProgram('', 'table'), args.slice(1)).catch(() => {})
     process.exit()
   }
-  const program = buildProgram(packageVersion(), format)
+  const program = buildProgram(packageVersion(), format, args[0])
   try {
     await program.parseAsync(args, { from: 'user' })
   } catch (error) {

@@ -39,47 +39,50 @@ import { addTableCommand } from './table/table-command.ts'
 import { addHistoryCommand } from './undo/history-command.ts'
 import { addRestoreCommand } from './undo/restore-command.ts'
 
+type AddCommand = (program: Command) => void
+
 /** The headings of `logloom --help` and of docs/reference/cli.md, with their commands in order. */
-const commandsByTask: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
-  'Run brokers': [addStartCommand, addDevCommand, addDemoCommand],
-  'Write and read data': [
-    addTopicCommand,
-    addProduceCommand,
-    addConsumeCommand,
-    addTableCommand,
-    addStreamCommand,
-    addSqlCommand,
-  ],
-  'Inspect and repair applications': [
-    addGroupCommand,
-    addDeadLetterCommand,
-    addJobCommand,
-    addTransactionCommand,
-    addConnectionCommand,
-  ],
-  'Operate the log and the cluster': [
-    addHealthCommand,
-    addLogCommand,
-    addClusterCommand,
-    addBenchCommand,
-  ],
-  'Undo, back up and migrate': [
-    addHistoryCommand,
-    addRestoreCommand,
-    addSnapshotCommand,
-    addImportCommand,
-  ],
-  'Control access and audit': [
-    addTokenCommand,
-    addAclCommand,
-    addQuotaCommand,
-    addScramCommand,
-    addProofCommand,
-  ],
-  'Set up the CLI': [addProfileCommand, addCompletionCommand],
+const commandsByTask: Readonly<Record<string, Readonly<Record<string, AddCommand>>>> = {
+  'Run brokers': { start: addStartCommand, dev: addDevCommand, demo: addDemoCommand },
+  'Write and read data': {
+    topic: addTopicCommand,
+    produce: addProduceCommand,
+    consume: addConsumeCommand,
+    table: addTableCommand,
+    stream: addStreamCommand,
+    sql: addSqlCommand,
+  },
+  'Inspect and repair applications': {
+    group: addGroupCommand,
+    'dead-letter': addDeadLetterCommand,
+    job: addJobCommand,
+    transaction: addTransactionCommand,
+    connection: addConnectionCommand,
+  },
+  'Operate the log and the cluster': {
+    health: addHealthCommand,
+    log: addLogCommand,
+    cluster: addClusterCommand,
+    bench: addBenchCommand,
+  },
+  'Undo, back up and migrate': {
+    history: addHistoryCommand,
+    restore: addRestoreCommand,
+    snapshot: addSnapshotCommand,
+    import: addImportCommand,
+  },
+  'Control access and audit': {
+    token: addTokenCommand,
+    acl: addAclCommand,
+    quota: addQuotaCommand,
+    scram: addScramCommand,
+    proof: addProofCommand,
+  },
+  'Set up the CLI': { profile: addProfileCommand, completion: addCompletionCommand },
 }
 
-export function buildProgram(version: string, format: Format): Command {
+/** If `firstArgument` names a command, it declares only that one, because declaring all would delay its start. */
+export function buildProgram(version: string, format: Format, firstArgument = ''): Command {
   const program = new Command('logloom')
     .description('A streaming broker on one virtual shared log.')
     .version(version)
@@ -102,9 +105,11 @@ export function buildProgram(version: string, format: Format): Command {
     ),
   )
   program.addHelpText('afterAll', () => globalOptionsHelp(program))
+  const isNamed = Object.values(commandsByTask).some(adders => Object.hasOwn(adders, firstArgument))
   for (const [heading, adders] of Object.entries(commandsByTask)) {
     program.commandsGroup(`${heading}:`)
-    for (const add of adders) add(program)
+    for (const [name, add] of Object.entries(adders))
+      if (!isNamed || name === firstArgument) add(program)
   }
   // Puts `help` under the last heading.
   program.helpCommand(true)
