@@ -3,6 +3,7 @@
 // Guarantees: prints one line to stdout when ready. The first SIGTERM or SIGINT shuts down gracefully and exits with 0;
 // a second one exits immediately with 1. A fatal error is printed to stderr with its code, and exits with 1.
 
+import { flushCompileCache } from 'node:module'
 import type { Command } from 'commander'
 import { declareMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { resolveSettings } from '../../applications/settings.ts'
@@ -86,6 +87,8 @@ export async function start(
   if (running === undefined) process.exit(exitCodes.ok)
   reloadWith(running)
   await announce(running, format)
+  // Node would write it only at a graceful exit, so a start after a crash would compile everything again.
+  flushCompileCache()
   await stopped
   await running.close()
   await logger.flush()
