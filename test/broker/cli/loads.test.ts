@@ -1,15 +1,16 @@
 // Commands start quickly because they load only what they need. These tests follow the static imports of the build.
 
-import { readFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { globSync, readFileSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { buildProgram } from '../../../broker/cli/program.ts'
 import { packageOf, rootDirectory } from '../../repo/sources.ts'
 
 const builtCli = join(rootDirectory, 'dist/broker/cli')
 const { imports } = JSON.parse(readFileSync(join(rootDirectory, 'package.json'), 'utf8')) as {
   readonly imports: Readonly<Record<string, { readonly default: string }>>
 }
-const staticImport = /^\s*(?:import|export)\s+(?:[\w*$\s{},]+\sfrom\s+)?'([^']+)'/gm
+const staticImport = /^\s*(?:import|export)\s+(?:[\w*$\s{},]+\sfrom\s+)?['"]([^'"]+)['"]/gm
 
 /** The files and packages that a built module imports, transitively. */
 function loadedBy(entry: string, seen = new Set<string>()): ReadonlySet<string> {
@@ -61,4 +62,43 @@ describe('loading', () => {
     const loaded = loadedBy(join(builtCli, 'start/start.js'))
     expect(packagesOf(loaded)).toContain('pino')
   })
+})
+
+describe('the bundle', () => {
+  const bundle = join(rootDirectory, 'dist/broker/bundle')
+  const chunks = globSync(join(bundle, '*.js.map')).map(map => map.slice(0, -'.map'.length))
+  const modulesIn = (chunk: string): readonly string[] => {
+    const { sources } = JSON.parse(readFileSync(`${chunk}.map`, 'utf8')) as { sources: string[] }
+    return sources.map(source => join('broker/bundle', source))
+  }
+  const chunksLoadedBy = (chunk: string): readonly string[] =>
+    [...loadedBy(chunk)].filter(each => chunks.includes(each)).map(each => basename(each))
+  const commands = chunks.flatMap(chunk => {
+    const own = modulesIn(chunk).filter(path => path.startsWith('broker/cli/'))
+    return own.length === 0 ? [] : [{ own, loaded: chunksLoadedBy(chunk) }]
+  })
+  const modulesThatLoad = (name: RegExp): readonly string[] =>
+    commands.flatMap(({ own, loaded }) => (loaded.some(each => name.test(each)) ? own : []))
+
+  it('loads the broker only for `start`', () => {
+    const modules = modulesThatLoad(/^(?:core|loglets|applications|service|gateway)-/)
+    expect(modules).toContain('broker/cli/start/start.js')
+    expect(modules.filter(path => !path.startsWith('broker/cli/start/'))).toEqual([])
+  })
+
+  it("loads the modules of the CLI's tools neither to write nor to read records", () => {
+    const modules = modulesThatLoad(/^shared-tools-/)
+    expect(modules).toContain('broker/cli/snapshot/snapshot-create.js')
+    expect(modules.filter(path => /^broker\/cli\/(?:produce|consume|table)\//.test(path))).toEqual(
+      [],
+    )
+  })
+})
+
+it('declares only the command that the first argument names', () => {
+  const namesFor = (argument: string): readonly string[] =>
+    buildProgram('', 'table', argument).commands.map(command => command.name())
+  const all = namesFor('--url')
+  expect(all).toContain('produce')
+  for (const name of all) expect(namesFor(name)).toEqual([name])
 })
