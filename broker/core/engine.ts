@@ -362,6 +362,7 @@ export class Engine {
     if (this.settings.shared) this.hashes.sample(this.machine.applied, () => this.machine.digest())
     if (result.opened !== undefined) this.proposer.onOpened(result.opened)
     this.clockGuard.onApplied()
+    this.tasks.onLogMoved()
     for (const applied of result.applied) this.proposer.onApplied(applied)
     if (result.applied.length > 0) this.logOperations.onResponse()
     const session = this.proposer.sessionId
@@ -377,6 +378,5 @@ export class Engine {
     for (const listeners of this.machine.touched.take(this.listeners))
       for (const listener of listeners) listener()
     this.persister.scheduleCommit()
-    this.tasks.onLogMoved()
   }
 }

@@ -3,6 +3,7 @@
 import { expect, it, vi } from 'vitest'
 import { applications } from '../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../broker/applications/settings.ts'
+import { idleIf } from '../../../broker/core/host/background-tasks.ts'
 import { silentLogger } from '../../../broker/core/host/logger.ts'
 import { Account } from '../../../broker/core/load/account.ts'
 import { ServiceNode } from '../../simulation/service/service-node.ts'
@@ -60,4 +61,16 @@ it('goes back to sleep after writes and timeouts', async () => {
     }
   })
   expect(timers).toBeLessThan(2.5)
+})
+
+it('wakes its idle tasks for any entry, even one that changes no topic', async () => {
+  let runs = 0
+  await countIdleTimers(async ({ broker, clock }) => {
+    const run = async (): Promise<unknown> => idleIf(++runs > 0)
+    broker.startTask({ name: 'count', consequence: 'none', intervalMs: 100, run })
+    await clock.sleep(5000)
+    runs = 0
+    await broker.propose({ type: 'void' })
+  })
+  expect(runs).toBe(2)
 })
