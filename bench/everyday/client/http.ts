@@ -16,7 +16,7 @@ interface Page {
 /** A topic, and a connection for each caller. */
 interface Topic extends Required<Pick<Operation, 'beforeRound' | 'close'>> {
   readonly path: string
-  request(method: 'GET' | 'POST', query: string, body?: string): Promise<Page>
+  readonly request: (method: 'GET' | 'POST', query: string, body?: string) => Promise<Page>
 }
 
 export function httpLoads(port: number): Loads {
