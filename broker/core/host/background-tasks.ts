@@ -111,7 +111,7 @@ export class BackgroundTasks {
     })
   }
 
-  /** Call it after an entry has been applied, or the chain has changed. The idle tasks then run within their interval. */
+  /** Call it for each applied entry and each change of the chain. Idle tasks then run within their interval. */
   onLogMoved(): void {
     this.logMoves++
     if (this.idle.size > 0) for (const wake of this.idle) wake()

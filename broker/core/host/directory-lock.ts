@@ -224,7 +224,7 @@ async function rewrite(file: string, text: string): Promise<boolean> {
   try {
     const handle = await open(file, 'r+')
     try {
-      // Unlike `readFile`, this takes only one job of the thread pool.
+      // Unlike `readFile`, this needs the thread pool only once.
       const { buffer, bytesRead } = await handle.read(Buffer.alloc(Buffer.byteLength(text) + 1))
       if (buffer.toString('utf8', 0, bytesRead) !== text) return true
       await handle.write(text, 0)

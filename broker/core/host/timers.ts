@@ -1,4 +1,4 @@
-// Coarse timers for thousands of connections. Timeouts are rounded up to a tick, so that no request needs its own timer.
+// Coarse timers for thousands of connections. Timeouts are rounded up to a tick, so no request needs its own timer.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { TimerBuckets } from '../../../loglets/ports/timer-buckets.ts'
