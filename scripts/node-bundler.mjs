@@ -125,8 +125,9 @@ function createChunkNamer(root, programs) {
     const names = loaded.flatMap(({ name, ids }) => (ids.has(id) ? [name] : [])).join('-')
     if (names !== 'broker') return names || undefined
     shared ??= findSharedModules(root, programs, context)
-    if (shared.has(id)) return shared.get(id)
     const [, project, folder] = relative(root, id).split(sep)
+    // The SDK loads some of wire/ on demand, and must not get the tools' modules with it.
+    if (shared.get(id) === 'shared' || (shared.has(id) && project !== 'wire')) return shared.get(id)
     return project === 'broker' ? basename(folder, '.js') : project
   }
 }
