@@ -1,6 +1,12 @@
 // The DuckDB instance of this process: in memory, and with settings that no statement of a user can change.
 
-import type { DuckDBPreparedStatement, DuckDBValue } from '@duckdb/node-api'
+import type {
+  DuckDBConnection,
+  DuckDBMaterializedResult,
+  DuckDBPreparedStatement,
+  DuckDBValue,
+} from '@duckdb/node-api'
+import { evictOldest } from '../../../../wire/lru.ts'
 import type { EngineOptions } from '../session/engine-process.ts'
 import { quoteString } from '../session/lexer.ts'
 import { DuckDBInstance } from './duckdb-api.ts'
@@ -34,6 +40,8 @@ await connection.run(`
 
 let currentZone = 'UTC'
 
+export const timeZone = (): string => currentZone
+
 /** @param zone an IANA name, or an offset such as `+05:30` */
 export async function setTimeZone(zone: string): Promise<void> {
   if (zone === currentZone) return
@@ -43,15 +51,53 @@ export async function setTimeZone(zone: string): Promise<void> {
   currentZone = zone
 }
 
-/** Runs one of our own statements. */
+const preparedMax = 64
+
+/** Statements that stay prepared, with no values bound. */
+export class PreparedStatements {
+  /** The least recently used first. */
+  private readonly byKey = new Map<string, DuckDBPreparedStatement>()
+
+  /** Like {@link withPrepared}. `key` MUST determine the text. */
+  async use<T>(
+    key: string,
+    sql: string,
+    use: (prepared: DuckDBPreparedStatement) => T | Promise<T>,
+    on: DuckDBConnection,
+  ): Promise<T> {
+    const id = `${on === connection}${key}`
+    const prepared = this.byKey.get(id) ?? (await on.prepare(sql))
+    this.byKey.delete(id)
+    this.byKey.set(id, prepared)
+    try {
+      return await use(prepared)
+    } finally {
+      prepared.clearBindings()
+    }
+  }
+
+  /** Destroys the oldest statements, or all. Call it only while none runs. */
+  trim(isAll: boolean): void {
+    while (this.byKey.size > (isAll ? 0 : preparedMax)) evictOldest(this.byKey)[1].destroySync()
+  }
+}
+
+const ownStatements = new PreparedStatements()
+
+/** Runs one of our own statements. With `values`, it stays prepared, so its text MUST be a constant. */
 export async function query(
   sql: string,
   values?: DuckDBValue[],
   on = connection,
 ): Promise<DuckDBValue[][]> {
-  const result = await on.run(sql, values)
+  const run = (prepared: DuckDBPreparedStatement): Promise<DuckDBMaterializedResult> => {
+    prepared.bind(values ?? [])
+    return prepared.run()
+  }
+  const result = await (values === undefined ? on.run(sql) : ownStatements.use(sql, sql, run, on))
   try {
-    return await result.getRows()
+    // Fetching would take another trip to DuckDB's thread for each chunk, and one for the end.
+    return Array.from({ length: result.chunkCount }, (_, i) => result.getChunk(i).getRows()).flat()
   } finally {
     result.closeSync()
   }

@@ -1,10 +1,11 @@
-// Runs one statement: prepares it on empty tables, replaces those that it reads with views of the log, and runs it. If
-// a record widens an inferred type, it starts over. The caller rolls all of that back.
+// Runs one statement: prepares it on empty tables, makes those that it reads views of the log, and runs it. If a record
+// widens an inferred type, it starts over. The caller ends its transaction (catalog.ts).
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import { sqlError } from '../session/errors.ts'
 import { namesIn, quoteName, quoteString, tokenize } from '../session/lexer.ts'
 import type { Execution, ExecutionResult } from '../session/messages.ts'
+import { abortExecution, requireDeclaredTables, requireObject } from './catalog.ts'
 import { describeStatement } from './describe.ts'
 import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
@@ -17,6 +18,7 @@ import { readAll } from './read-all.ts'
 import { replaceInType, streamResult } from './results.ts'
 import { endScans, scanFailure, selectRecords } from './scan.ts'
 import { NewerSchemaError } from './schema-versions.ts'
+import { nodesOf } from './syntax/nodes.ts'
 import { MisfitError, Widening } from './types/widening.ts'
 import { ColumnsChangedError, WithheldOutput } from './withheld-output.ts'
 import { parseWrite } from './write/parse-write.ts'
@@ -49,7 +51,7 @@ export async function runExecution(received: Execution): Promise<Outcome> {
           'add ORDER BY, so that all records are read first',
         )
       }
-      await query('rollback; begin; reset disabled_optimizers')
+      await abortExecution()
     }
 }
 
@@ -74,7 +76,7 @@ async function runWithWidening(execution: Execution): Promise<Outcome> {
     } catch (thrown) {
       error = scanFailure() instanceof MisfitError ? scanFailure() : thrown
     }
-    await query('rollback; begin; reset disabled_optimizers')
+    await abortExecution()
     if (error instanceof ColumnsChangedError) widening = new Widening(false)
     else if (error instanceof MisfitError) {
       endScans()
@@ -89,8 +91,10 @@ async function run(
   { relations, plan, hasChecks, absentField }: Prepared,
   isExplained: boolean,
 ): Promise<Outcome> {
-  if (plan === undefined || execution.type === 'describe')
+  if (plan === undefined || execution.type === 'describe') {
+    await requireDeclaredTables()
     return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(execution) }
+  }
   const { statement } = withoutExplain(execution.text)
   const write = isExplained ? undefined : await parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
@@ -101,9 +105,16 @@ async function run(
     )
   for (const relation of relations) {
     const filter = plan.scans.get(relation.name)
-    if (filter === undefined) continue
-    const name = `public.${quoteName(relation.name)}`
-    await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
+    if (filter !== undefined) {
+      const { name } = relation.table
+      const definition = `create view ${name} as ${selectRecords(relation, filter)}`
+      await requireObject({ kind: 'view', name, definition })
+    } else if (
+      relation !== target ||
+      nodesOf(write?.tree).some(({ type }) => type === 'BASE_TABLE')
+    )
+      // A statement such as `typeof((from t))` binds it without a scan. The target of a plain INSERT is only copied.
+      await requireObject(relation.table)
   }
   if (write !== undefined && target !== undefined) {
     // Bulk mode has searched all records, and commits as it goes. Other writes have read them only at their end.

@@ -4,13 +4,14 @@
 import './keep-bom.ts'
 import type { EngineMessage, Execution } from '../session/messages.ts'
 import { zoneIdOf } from '../session/time-zone.ts'
-import { query, setTimeZone } from './duckdb.ts'
+import { abortExecution, endExecution } from './catalog.ts'
+import { setTimeZone } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
 import { runExecution } from './execution.ts'
 import { nextExecution, send, terminate } from './parent.ts'
 import { topicsWithHeaders } from './record-cursor.ts'
 import { invalidDefinitions } from './relations.ts'
-import { endScans } from './scan.ts'
+import { endScans, forgetSources } from './scan.ts'
 import { topicsWithTombstones } from './scan-rows.ts'
 import { resetSchemaVersions } from './schema-versions.ts'
 import { parseStatements } from './write/parse-statements.ts'
@@ -21,16 +22,17 @@ process.stdin.on('close', terminate).resume()
 
 for (;;) {
   const execution = nextExecution()
-  // The transaction also gives the plan and the execution the same now().
-  await query('begin')
   invalidDefinitions.clear()
   topicsWithHeaders.clear()
   topicsWithTombstones.clear()
   writeWarnings.clear()
   resetSchemaVersions()
   const message = await attempt(execution)
-  await query('rollback; reset disabled_optimizers')
+  // After an error, DuckDB's threads may still be scanning, and no call may follow the last message.
+  if (message.type === 'failed') await abortExecution()
   send(message)
+  await endExecution()
+  forgetSources()
 }
 
 async function attempt(execution: Execution): Promise<EngineMessage> {

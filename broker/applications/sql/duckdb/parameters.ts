@@ -5,6 +5,7 @@ import type { SqlParameter } from '../../../../wire/sql.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { sqlError } from '../session/errors.ts'
 import { quoteString, tokenize } from '../session/lexer.ts'
+import { withRecurring } from './catalog.ts'
 import { connection, withPrepared } from './duckdb.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 
@@ -32,7 +33,7 @@ export async function withBound<T>(
     bind(prepared, own)
     return use(prepared)
   }
-  return withPrepared(renumbered, bindAndUse, on)
+  return (own.length > 0 ? withRecurring : withPrepared)(renumbered, bindAndUse, on)
 }
 
 /** DuckDB cannot bind `$2` in a statement without `$1`. `indexes` has the old index of each new parameter. */
@@ -117,6 +118,7 @@ export function replaceParameters(
   text: string,
   expressionOf: (index: number) => string | undefined,
 ): string {
+  if (!/[$?]/.test(text)) return text
   let result = ''
   let copied = 0
   let highest = 0

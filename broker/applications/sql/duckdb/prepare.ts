@@ -3,7 +3,7 @@
 import { sqlError } from '../session/errors.ts'
 import { namesIn, quoteName } from '../session/lexer.ts'
 import type { Execution } from '../session/messages.ts'
-import { query, withPrepared } from './duckdb.ts'
+import { beginExecution, checkBinding } from './catalog.ts'
 import { hideEmptyNeedles } from './empty-needles.ts'
 import { isFileScan } from './file-scans.ts'
 import { openFiles } from './files.ts'
@@ -16,10 +16,11 @@ import { translateSyntax } from './postgres/translate.ts'
 import { translateTypedOperations } from './postgres/typed-operations.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
+import { isSelfContained } from './self-contained.ts'
+import { boundPlanJson } from './serialized-plan.ts'
 import { integerOf, isWrite, type Node, nodesOf, numberLiteral, replace } from './syntax/nodes.ts'
 import { withoutPivotLists, withPivotLists } from './syntax/pivot.ts'
 import { errorTypeOf, parse, render, rewrite } from './syntax/tree.ts'
-import { boundNodesOf } from './types/bound-plan.ts'
 import { forgetSpellings } from './types/canonical-json.ts'
 import { makeExact, numericOperands, suspectCastOf } from './types/implicit-casts.ts'
 import type { Inference } from './types/inference.ts'
@@ -55,6 +56,7 @@ export async function prepare(
   const listed = plain === undefined ? withPivotLists(statement) : statement
   const tree = listed === statement ? plain : await parseDialect(listed)
   const isPivot = tree !== plain
+  await beginExecution(isSelfContained(execution, plain))
   const writes = tree !== undefined && isWrite(tree)
   const isStrict = writes || isExhaustive(execution)
   forgetSpellings()
@@ -74,8 +76,7 @@ export async function prepare(
   let plan: Plan | undefined
   if (execution.type === 'execute' || isExhaustive(execution)) {
     plan = await planOf(text, execution.values, relations)
-    // Reports an invalid statement in terms of tables, not of the views that replace them.
-    if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
+    if (!plan.isKnown && !isPivot) await checkBinding(text)
     const exact = await withExactCasts(plan, tree)
     if (exact !== undefined && execution.type === 'execute') {
       text = exact
@@ -86,7 +87,7 @@ export async function prepare(
     text = text === listed ? statement : await withoutPivotLists(text)
     // The values come from all rows, whatever the conditions on the result are.
     plan &&= await planOf(text, execution.values, relations)
-    if (plan !== undefined) await withPrepared(text, () => {})
+    if (plan !== undefined) await checkBinding(text)
   }
   const recordsMax = tree !== undefined && readsOnlyStart(tree) ? searchRecordsMax : undefined
   const widened = relations.filter(({ name, inference }) => {
@@ -197,10 +198,8 @@ function* widthOmissionsOf(inferences: readonly Inference[]): Generator<string> 
 async function unquoteOperands(tree: Node, { values }: Execution): Promise<void> {
   const operands = numericOperands(tree, values)
   if (operands.length === 0) return
-  const rows = await query("select json_serialize_plan($1::varchar) ->> 'error_message'", [
-    withLiterals(await render(tree), values),
-  ])
-  if (/best candidate/.test(String(rows[0]?.[0])))
+  const json = await boundPlanJson(withLiterals(await render(tree), values))
+  if (/^\{"error":true.*best candidate/.test(json))
     for (const [operand, text] of operands) replace(operand, () => numberLiteral(text))
 }
 
@@ -209,7 +208,7 @@ async function withExactCasts(
   { bound }: Plan,
   statement: Node | undefined,
 ): Promise<string | undefined> {
-  const nodes = boundNodesOf(bound?.root)
+  const nodes = bound?.nodes ?? []
   // SUMMARIZE takes the minimum of each column, whatever its type is.
   if (![...nodesOf(statement)].some(node => node['show_type'] !== undefined)) {
     rejectUntypedJson(

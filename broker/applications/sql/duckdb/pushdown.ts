@@ -23,7 +23,7 @@ export interface PlanNode {
   readonly projection_ids?: readonly number[]
   readonly table_filters?: { readonly filters?: readonly { key: number; value: TableFilter }[] }
   readonly extra_info?: { readonly sample_options?: object | null }
-  /** The expressions that a projection computes. */
+  /** The expressions that a projection computes, or the conditions of a filter. */
   readonly expressions?: readonly Expression[]
   /** The node for `ORDER BY` with `LIMIT` has these fields. */
   readonly orders?: readonly { type: string; expression: Expression }[]
@@ -36,12 +36,16 @@ export interface Operator {
   readonly parent: Operator | undefined
 }
 
-interface Expression {
+export interface Expression {
   readonly type: string
   readonly index?: number
+  readonly children?: readonly Expression[]
+  /** A parameter has these fields. */
+  readonly identifier?: string
+  readonly return_type?: { readonly id: string }
 }
 
-interface TableFilter {
+export interface TableFilter {
   readonly filter_type: string
   readonly child_filter?: TableFilter | null
   readonly child_filters?: readonly TableFilter[]
@@ -100,7 +104,7 @@ function lowerBound(value: number): number | undefined {
   return value > 0 ? Math.min(value, Number.MAX_SAFE_INTEGER) : undefined
 }
 
-function columnAt(scan: PlanNode, index: number): string | undefined {
+export function columnAt(scan: PlanNode, index: number): string | undefined {
   return scan.names?.[scan.column_indexes?.[index]?.index ?? -1]
 }
 
@@ -147,7 +151,7 @@ function compared(comparison: string | undefined, constant: Domain): Domain {
 /** A constant as a key spells it, or a timestamp in microseconds. Undefined for other types. */
 function textOf({ type: { id }, value }: Constant): string | undefined {
   if (typeof value === 'string')
-    return /^(VARCHAR|TIMESTAMP WITH TIME ZONE)$/.test(id) ||
+    return /^(VARCHAR|UUID|TIMESTAMP WITH TIME ZONE)$/.test(id) ||
       (cellKindOf(id) === 'integer' && id !== 'BIGNUM')
       ? value
       : undefined

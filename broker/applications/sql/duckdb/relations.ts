@@ -5,7 +5,15 @@ import type { LogloomError } from '../../../../wire/errors.ts'
 import { sqlError } from '../session/errors.ts'
 import { nameOf, namesIn, quoteName, tokenize } from '../session/lexer.ts'
 import type { Relation } from '../session/messages.ts'
+import {
+  beginExecution,
+  type CatalogObject,
+  declareTable,
+  publicName,
+  requireObject,
+} from './catalog.ts'
 import { query, withPrepared } from './duckdb.ts'
+import { Memo } from './memo.ts'
 import { typeName } from './results.ts'
 import { columnsOf, type Inference } from './types/inference.ts'
 import { isScalar } from './types/shape.ts'
@@ -19,10 +27,14 @@ export interface Column {
   readonly field?: { readonly name: string; readonly type: DuckDBType }
   /** In a write: it is JSON because its values so far are all null, or of several types. */
   readonly isUntyped?: boolean
+  /** The expression of its `DEFAULT`. */
+  readonly fallback?: string | undefined
 }
 
 export interface TypedRelation extends Relation {
   readonly columns: readonly Column[]
+  /** The empty table that stands for it while a statement is planned. */
+  readonly table: CatalogObject
   /** The declared primary key of a table. It is read from the row's key. */
   readonly key: Column | undefined
   /** Undefined if its columns are declared, and none has JSON or text. */
@@ -51,12 +63,26 @@ const tableMetadata: readonly Column[] = [
   { name: '_revision', type: 'BIGINT' },
 ]
 
+/** A column as DuckDB has understood its declaration. */
+interface TableColumn {
+  readonly name: string
+  readonly type: DuckDBType
+  readonly isKey: boolean
+  readonly fallback: string | undefined
+}
+
+const columnBytes = 512
+const columnsByDefinition = new Memo<readonly TableColumn[]>(
+  'columns',
+  each => each.length * columnBytes,
+)
+
 /** The errors of the current execution's invalid definitions, by lower-case relation name. */
 export const invalidDefinitions = new Map<string, LogloomError>()
 
 /**
- * Creates the tables in the schema `public`. Any word of a statement may have brought a relation into the execution, so
- * an invalid definition only leaves that one out.
+ * Declares the tables in the schema `public`. Any word of a statement may have brought a relation into the execution,
+ * so an invalid definition only leaves that one out.
  */
 export async function declareRelations(
   all: readonly Relation[],
@@ -80,8 +106,8 @@ export async function declareRelations(
         relation.name.toLowerCase(),
         sqlError('invalidTableDefinition', message, typeHint(message)),
       )
-      // DuckDB has aborted the transaction.
-      await query('rollback; begin')
+      // DuckDB has aborted the transaction. The statement must not find an earlier table of that name either.
+      await beginExecution(false)
       return declareRelations(all, declaration)
     }
   return relations
@@ -149,27 +175,44 @@ async function declare(
   )
   if (definition !== undefined) list.unshift(`${definition}\n`)
   if (isKeyedByText) list.push('primary key (_key)')
-  const table = `public.${quoteName(relation.name)}`
-  await withPrepared(`create table ${table} (${list.join()})`, async create =>
-    (await create.run()).closeSync(),
+  const tableName = publicName(relation.name)
+  const table = {
+    kind: 'table',
+    name: tableName,
+    definition: `create table ${tableName} (${list.join()})`,
+  } as const
+  const described = await columnsByDefinition.getOrCompute(table.definition, () =>
+    describeTable(table),
   )
+  await declareTable(table)
 
   const fields = new Map(inferred.map(column => [column.name, column]))
-  const columns = await withPrepared(`from ${table}`, select =>
-    Array.from({ length: select.columnCount }, (_, i): Column => {
-      const [name, type] = [select.columnName(i), select.columnType(i)]
-      const { field = name, isUntyped = false } = fields.get(name) ?? {}
-      const column = { name, type: typeName(type), field: { name: field, type }, isUntyped }
-      return metadata.find(each => each.name === name) ?? column
-    }),
-  )
-  const described = isTable && !isKeyedByText ? await query(`describe ${table}`) : []
-  const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
+  const columns = described.map(({ name, type, fallback }): Column => {
+    const { field = name, isUntyped = false } = fields.get(name) ?? {}
+    const column = { name, type: typeName(type), field: { name: field, type }, isUntyped, fallback }
+    return metadata.find(each => each.name === name) ?? column
+  })
+  const keys = columns.filter((_, i) => isTable && !isKeyedByText && described[i]?.isKey)
   const observed = columns.flatMap(({ name, type, field }) =>
     field && /JSON|VARCHAR/.test(type) ? name : [],
   )
   if (definition !== undefined && observed.length > 0) {
     inference = widening.inferenceOf(relation, observed)
   }
-  return { ...relation, columns, inference, key: keys.length === 1 ? keys[0] : undefined }
+  return { ...relation, columns, table, inference, key: keys.length === 1 ? keys[0] : undefined }
+}
+
+async function describeTable(table: CatalogObject): Promise<TableColumn[]> {
+  // Unlike `requireObject`, this rejects a definition that adds a second statement.
+  await withPrepared(table.definition, () => {})
+  await requireObject(table)
+  const rows = await query(`describe ${table.name}`)
+  return withPrepared(`from ${table.name}`, select =>
+    Array.from({ length: select.columnCount }, (_, i) => ({
+      name: select.columnName(i),
+      type: select.columnType(i),
+      isKey: rows[i]?.[3] === 'PRI',
+      fallback: (rows[i]?.[4] ?? undefined) as string | undefined,
+    })),
+  )
 }

@@ -18,7 +18,7 @@ let scans: Scan[] = []
 let failure: unknown
 let policy: ScanPolicy
 
-/** The text of a `SELECT` that reads these columns of a relation. It is valid until {@link endScans}. */
+/** The text of a `SELECT` that reads these columns of a relation. It is valid until {@link forgetSources}. */
 export function selectRecords(
   relation: TypedRelation,
   filter: ScanFilter,
@@ -34,7 +34,12 @@ export function selectRecords(
 
 export function beginScans(next: ScanPolicy): void {
   endScans()
+  forgetSources()
   policy = next
+}
+
+export function forgetSources(): void {
+  sources = []
 }
 
 /** The error that has ended a scan, or will once DuckDB asks for more rows. */
@@ -60,7 +65,6 @@ export function endScans(): Pick<ExecutionResult, 'recordsUnreadable' | 'warning
   warnings.push(...new Set(scans.flatMap(scan => [...scan.warnings.values()])))
   const recordsUnreadable = [...worst.values()].reduce((sum, scan) => sum + scan.unreadable, 0)
   const result = { recordsUnreadable, warnings, failure }
-  sources = []
   scans = []
   failure = undefined
   return result

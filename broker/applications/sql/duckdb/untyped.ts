@@ -4,8 +4,8 @@
 // unique text, and the bound plan shows what that is cast to. An operand of arithmetic gets the type of the other one.
 
 import type { SqlParameter } from '../../../../wire/sql.ts'
-import { query } from './duckdb.ts'
 import { castsIn, markerPrefix, type PlanNode } from './marker-casts.ts'
+import { boundPlanJson } from './serialized-plan.ts'
 import {
   argumentsOf,
   cast,
@@ -107,9 +107,8 @@ class Probe {
   /** @returns undefined if the statement does not bind */
   async run(statement: Node): Promise<ExpectedTypes | undefined> {
     const copy = mapTree(statement, (node, copyOf) => this.replacementOf(node, copyOf))
-    const call = 'select json_serialize_plan($1::varchar, skip_null := true)'
-    const json = String((await query(call, [await render(copy)]))[0]?.[0])
-    const valid = json.replace(/("value":)-?(nan|inf\w*)/gi, '$1null') || '{}'
+    const json = await boundPlanJson(await render(copy))
+    const valid = json.replace(/("value":)-?(nan|inf\w*)/gi, '$1null')
     const { plans } = JSON.parse(valid) as { plans?: PlanNode[] }
     if (plans === undefined) return undefined
     const { casts, hasOtherBlobCast } = castsIn(plans)

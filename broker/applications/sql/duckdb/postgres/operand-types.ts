@@ -6,12 +6,13 @@
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlParameter } from '../../../../../wire/sql.ts'
-import { query, sideConnection, withPrepared } from '../duckdb.ts'
+import { sideConnection, withPrepared } from '../duckdb.ts'
 import { DuckDBTypeId } from '../duckdb-api.ts'
 import { isStatementError } from '../duckdb-errors.ts'
 import { nameOf } from '../marker-casts.ts'
 import { withLiterals } from '../parameters.ts'
 import { typeName } from '../results.ts'
+import { boundPlanJson } from '../serialized-plan.ts'
 import {
   argumentsOf,
   constant,
@@ -100,9 +101,8 @@ async function markedTypes(statement: string): Promise<Map<number, string> | und
     ids.set(location, Number(id))
     return 'coalesce'.padEnd(name.length)
   })
-  const call = 'select json_serialize_plan($1::varchar, skip_null := true)'
-  const json = String((await query(call, [Buffer.from(text, 'latin1').toString()]))[0]?.[0])
-  const valid = json.replace(/("value":)-?(nan|inf\w*)/gi, '$1null') || '{}'
+  const json = await boundPlanJson(Buffer.from(text, 'latin1').toString())
+  const valid = json.replace(/("value":)-?(nan|inf\w*)/gi, '$1null')
   const { plans } = JSON.parse(valid) as { plans?: unknown[] }
   if (plans === undefined) return undefined
   const types = new Map<number, string>()

@@ -5,7 +5,7 @@
 
 import { sqlError } from '../../session/errors.ts'
 import type { Execution } from '../../session/messages.ts'
-import { withPrepared } from '../duckdb.ts'
+import { checkBinding } from '../catalog.ts'
 import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { render, rewrite } from '../syntax/tree.ts'
 import { arithmeticOf, roundedNodesOf } from './arithmetic.ts'
@@ -104,7 +104,7 @@ function shapeOf(operand: Node): string {
 /** An invalid statement gets its own error. */
 async function rejectUntyped(tree: Node, operations: readonly Operation[]): Promise<void> {
   if (!operations.some(({ needsTypes }) => needsTypes)) return
-  await withPrepared(await render(tree), () => {})
+  await checkBinding(await render(tree))
   throw sqlError(
     'featureNotSupported',
     'cannot find the types of the operands of a division or a numeric function in this statement',

@@ -2,6 +2,7 @@
 // exact version of DuckDB that we require, without null properties.
 
 import { query, sideConnection } from '../duckdb.ts'
+import { Memo, textBytes } from '../memo.ts'
 import { type Clause, splitMerge } from './merge.ts'
 import {
   constant,
@@ -22,6 +23,10 @@ const materialized = 'CTE_MATERIALIZE_DEFAULT'
 /** `JSON.parse` would round these numbers or drop their point, so they are kept as strings that start with NUL. */
 const exactNumber = /("(?:value|sample_rate|seed)":)(-?\d[\d.eE+-]*)/g
 const keptNumber = /("(?:value|sample_rate|seed)":)"\\u0000([\d.eE+-]+)"/g
+
+/** A tree is kept as JSON, since each use changes it. */
+const treesByText = new Memo('trees', textBytes)
+const textsByTree = new Memo('texts', textBytes)
 
 interface Serialized {
   readonly statements?: readonly { readonly node: Node }[]
@@ -71,12 +76,12 @@ export async function errorTypeOf(text: string): Promise<string | undefined> {
 
 async function serialize(text: string): Promise<Serialized> {
   const call = 'select json_serialize_sql($1::varchar, skip_null := true)'
-  const json = (await query(call, [text], sideConnection))[0]?.[0] as string
-  return JSON.parse(
-    json
+  const json = await treesByText.getOrCompute(text, async () =>
+    String((await query(call, [text], sideConnection))[0]?.[0])
       .replaceAll('"query_location":18446744073709551615,', '')
       .replace(exactNumber, '$1"\\u0000$2"'),
-  ) as Serialized
+  )
+  return JSON.parse(json) as Serialized
 }
 
 /** The text of a query or a write. Parameters are numbered. */
@@ -88,9 +93,11 @@ export async function render(statement: Node): Promise<string> {
       }
     : statement
   const json = JSON.stringify({ statements: [{ node }] }).replace(keptNumber, '$1$2')
-  const text = (
-    await query('select json_deserialize_sql($1::json)', [json], sideConnection)
-  )[0]?.[0] as string
+  const call = 'select json_deserialize_sql($1::json)'
+  const text = await textsByTree.getOrCompute(
+    json,
+    async () => (await query(call, [json], sideConnection))[0]?.[0] as string,
+  )
   return node === statement ? text : text.slice(writePrefix.length, -writeSuffix.length)
 }
 

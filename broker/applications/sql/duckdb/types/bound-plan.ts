@@ -12,6 +12,8 @@ export interface Bound {
   readonly return_type?: BoundType
   readonly children?: readonly Bound[]
   readonly value?: { readonly type?: BoundType; readonly value?: unknown }
+  /** The number of a parameter. */
+  readonly identifier?: string
   readonly qname?: { readonly path: readonly string[] }
   readonly query_location?: number
   readonly query_location_length?: number

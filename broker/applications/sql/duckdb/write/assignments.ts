@@ -3,10 +3,12 @@
 // DuckDB calls it as a scalar function. That takes half a millisecond to bind, so literals and parameters are converted
 // beforehand, and the other values of a `VALUES` list only if their type requires it.
 
+import { hash } from 'node:crypto'
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { quoteName } from '../../session/lexer.ts'
 import { unconstrainedType } from '../../session/postgres-numeric.ts'
+import type { CatalogObject } from '../catalog.ts'
 import { castText, parsedType } from '../conversions.ts'
 import { connection, sideConnection, withPrepared } from '../duckdb.ts'
 import {
@@ -45,6 +47,8 @@ const metadataTypes: Partial<Record<string, DuckDBType>> = {
   _partition: INTEGER,
   _timestamp: TIMESTAMPTZ,
 }
+/** It is on the search path of both connections. */
+const macroSchema = 'main.'
 const anyDecimal = DECIMAL(38, 0)
 /** For fewer values, finding their types would take longer than converting them. */
 const probedValuesMin = 8
@@ -55,9 +59,10 @@ let current: Assignments | undefined
 
 export class Assignments {
   failure: unknown
+  /** A transaction needs them before it runs the changed expressions. */
+  readonly macros = new Map<Converter, CatalogObject>()
   private readonly converters: Converter[] = []
   private readonly byColumn = new Map<string, Converter>()
-  private readonly macros = new Map<Converter, string>()
   private readonly values: readonly SqlParameter[]
 
   constructor(target: TypedRelation, values: readonly SqlParameter[], readsFile: boolean) {
@@ -92,16 +97,6 @@ export class Assignments {
     return this.converters[id]
   }
 
-  /** The statements that a transaction needs before it runs the changed expressions. */
-  get definitions(): string {
-    return Array.from(this.macros, ([converter, name]) => {
-      // The lambda evaluates the expression only once. DuckDB's errors show the name of its parameter.
-      const value = quoteName(converter.destination.name)
-      const lambda = `lambda ${value}: ${this.sqlOf(converter, value)}`
-      return `create temp macro ${name}("logloom value") as list_transform(["logloom value"], ${lambda})[1];`
-    }).join('')
-  }
-
   /** Converts a column of a query. */
   ofColumn(source: string, type: DuckDBType, column: string | undefined): string {
     const converter = this.byColumn.get(column?.toLowerCase() ?? '')
@@ -131,9 +126,8 @@ export class Assignments {
     for (const [i, [converter, expression]] of others.entries()) {
       const type = types[i]
       if (type !== undefined && converter.isLossless(type)) continue
-      const name = this.macros.get(converter) ?? `logloom_assign_${this.macros.size}`
-      this.macros.set(converter, name)
-      replace(expression, copy => functionCall(name, copy))
+      const { name } = this.macros.getOrInsertComputed(converter, () => this.macroOf(converter))
+      replace(expression, copy => functionCall(name.slice(macroSchema.length), copy))
     }
   }
 
@@ -190,6 +184,15 @@ export class Assignments {
       json: text,
       type: text.length > 38 ? DOUBLE : kind === 'INTEGER' ? BIGINT : anyDecimal,
     }
+  }
+
+  private macroOf(converter: Converter): CatalogObject {
+    // The lambda evaluates the expression only once. DuckDB's errors show the name of its parameter.
+    const value = quoteName(converter.destination.name)
+    const body = `list_transform(["logloom value"], lambda ${value}: ${this.sqlOf(converter, value)})[1]`
+    // Named after its body, so that the macros of different statements can all stay in the catalog.
+    const name = `${macroSchema}logloom_assign_${hash('sha256', body).slice(0, 32)}`
+    return { kind: 'macro', name, definition: `create macro ${name}("logloom value") as ${body}` }
   }
 
   /** It repeats `value`. */

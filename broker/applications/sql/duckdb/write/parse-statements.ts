@@ -6,6 +6,7 @@ import { sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
 import { leadingWords, quoteName, tokenize } from '../../session/lexer.ts'
 import type { CreateTable, DropTable, Execution, ParsedStatement } from '../../session/messages.ts'
+import { clearCatalog } from '../catalog.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { toSqlError } from '../duckdb-errors.ts'
 import { maskArrows, parenthesizeChecks } from '../postgres/arrows.ts'
@@ -87,6 +88,8 @@ async function parseCreateTable(execution: Execution, text: string): Promise<Cre
 
 /** @throws SQL_ERROR for the constraints that are not supported. Declaring the columns reports other errors. */
 async function primaryKeyOf(definition: string): Promise<string | undefined> {
+  // The error for a foreign key would depend on the tables of earlier statements.
+  await clearCatalog()
   const [[json] = []] = await query(
     'select json_serialize_plan($1::varchar, skip_null := true)',
     [`create table "logloom new" (${definition}\n)`],

@@ -67,7 +67,7 @@ export async function parseWrite(text: string): Promise<Write | undefined> {
 const targetOf = (tree: Node): Node => (tree['target'] ?? tree['table']) as Node
 
 /** DuckDB casts each value of such a list to its column, instead of giving the values of a column one type first. */
-function rowsOf(select: Node): Node[][] | undefined {
+export function rowsOf(select: Node): Node[][] | undefined {
   const { select_list, from_table, modifiers, cte_map, ...clauses } = select
   const [star, second] = (select_list ?? []) as Node[]
   const isEmpty = (node: Node): boolean =>

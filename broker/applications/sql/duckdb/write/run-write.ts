@@ -5,7 +5,8 @@ import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
 import type { Execution, ScanFilter } from '../../session/messages.ts'
-import { connection, query, sideConnection } from '../duckdb.ts'
+import { requireEmptyTable } from '../catalog.ts'
+import { connection, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
 import type { Plan } from '../plan.ts'
 import { readAll } from '../read-all.ts'
@@ -28,7 +29,7 @@ import {
   type Write,
 } from './parse-write.ts'
 import { writeWarnings } from './warnings.ts'
-import { WorkTable, type WriteContext, workSchema } from './work-table.ts'
+import { WorkTable, type WriteContext, workSchemaOf } from './work-table.ts'
 
 const partRowsMax = 32_768
 const partBytesMax = 8 << 20
@@ -129,7 +130,7 @@ async function textOf({ write, target, assignments }: WriteContext): Promise<str
     ].flat())
       await expandRows(root as Node, alias, namesIn(target))
   await assignments.apply(updates)
-  setSchema(write, workSchema)
+  setSchema(write, workSchemaOf(write))
   return write.render(tree)
 }
 
@@ -168,6 +169,7 @@ function* partsOf(
 async function insertQuery(context: WriteContext): Promise<number> {
   const { execution, write, assignments } = context
   const { tree } = write
+  const workSchema = workSchemaOf(write)
   const source = `${workSchema}."${sourceTable}"`
   const text = await write.render(withCtes(write.query as Node, tree))
   const converted = (result: Pick<DuckDBResult, 'columnNames' | 'columnType'>): string[] => {
@@ -204,7 +206,7 @@ async function insertQuery(context: WriteContext): Promise<number> {
     // Small parts come first, since the size of the rows is unknown.
     let rowsMax = 1
     const insertPart = async (insert: string): Promise<number> => {
-      await query(`create table ${source} (${list.join()})`, undefined, sideConnection)
+      await requireEmptyTable(source, list.join(), sideConnection)
       const appender = await sideConnection.createAppender(sourceTable, workSchema)
       let rows = 0
       try {

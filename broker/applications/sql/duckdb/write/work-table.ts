@@ -9,10 +9,11 @@ import { duplicateKey, sqlError } from '../../session/errors.ts'
 import { namesIn, quoteName, quoteString } from '../../session/lexer.ts'
 import type { Change, Execution, ResultEvent } from '../../session/messages.ts'
 import { spellingsOf } from '../../session/read/key-spellings.ts'
+import { requireEmptyTable, requireObject, rollBack } from '../catalog.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { ResultReturnType } from '../duckdb-api.ts'
 import { withBound } from '../parameters.ts'
-import { call, emit } from '../parent.ts'
+import { call, emit, startCall } from '../parent.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { cellsOf, streamResult } from '../results.ts'
@@ -24,10 +25,12 @@ import { type KeyChange, linkKeyChanges } from './key-changes.ts'
 import { otherSpellings } from './keys.ts'
 import { namesOf, type SetList, type Write } from './parse-write.ts'
 
-export const workSchema = 'logloom_work'
+/** The copy has the name of its target, and other columns for each command. */
+export const workSchemaOf = ({ command }: Write): string => `logloom_${command.toLowerCase()}`
 /** Has the copy from before the statement, and the table with all constraints. */
 const sideSchema = 'logloom_side'
-const before = `${sideSchema}."logloom before"`
+/** A definition without these words has no constraint but its key, which the copy has too. */
+const constraintWords = ['check', 'not', 'unique', 'as']
 /** Identifies a row whose key the statement changes. */
 const storedKey = 'logloom key'
 /** The last column of a `RETURNING` clause in bulk mode, which tells the rows that were skipped. */
@@ -60,10 +63,16 @@ export class WorkTable {
   private readonly connection: DuckDBConnection
   private readonly encoder: ChangeEncoder
   private readonly table: string
+  /** The rows from before the statement. It exists only if there are any. */
+  private readonly before: string
+  /** The table with all constraints, if the copy lacks any. */
+  private readonly checked: string | undefined
   /** The column that has the key, if any. */
   private readonly key: string | undefined
   /** Whether the copy has {@link storedKey}. An `INSERT` may assign its columns by position. */
   private readonly hasStoredKey: boolean
+  /** Whether a row may lose its key, and another may take it. */
+  private readonly movesKeys: boolean
   /** The names in the `RETURNING` clause. */
   private readonly returned: readonly string[]
   /** Whether it may change keys without {@link storedKey}, so that any two changes may belong together. */
@@ -97,10 +106,19 @@ export class WorkTable {
       relation.columns.some(
         column => column.field && column !== relation.key && names.has(column.name.toLowerCase()),
       )
-    this.table = `${workSchema}.${quoteName(relation.name)}`
+    this.table = `${workSchemaOf(write)}.${quoteName(relation.name)}`
+    this.before = `${sideSchema}.${quoteName(`${relation.name} before`)}`
+    const words = namesIn(relation.definition ?? '')
+    const isConstrained =
+      constraintWords.some(word => words.has(word)) || (words.has('primary') && !relation.key)
+    this.checked =
+      isConstrained && write.command !== 'DELETE'
+        ? `${sideSchema}.${quoteName(relation.name)}`
+        : undefined
     const key = relation.key ?? relation.columns.find(({ name }) => name === '_key')
     this.key = key && quoteName(key.name)
     const name = key?.name.toLowerCase() ?? ''
+    this.movesKeys = write.command === 'MERGE' || updates.some(update => update.has(name))
     // `SET id = excluded.id` only repeats the key of the source's row.
     const isComputed = (update: SetList): boolean =>
       update.has(name) && namesOf(update.get(name)).at(-1) !== name
@@ -117,15 +135,17 @@ export class WorkTable {
    * memory. The execution's connection, which has the views, can take only one part.
    */
   async withSchemas(work: () => Promise<number>): Promise<number> {
-    const isSide = this.connection === sideConnection
-    if (isSide) await this.query('begin')
     try {
-      await this.query(
-        `${this.assignments.definitions} create schema ${workSchema}; create schema ${sideSchema}`,
-      )
+      for (const name of [workSchemaOf(this.write), sideSchema])
+        await requireObject(
+          { kind: 'schema', name, definition: `create schema ${name}` },
+          this.connection,
+        )
+      for (const macro of this.assignments.macros.values())
+        await requireObject(macro, this.connection)
       return await work()
     } finally {
-      if (isSide) await this.query('rollback')
+      if (this.connection === sideConnection) await rollBack(sideConnection)
     }
   }
 
@@ -217,35 +237,31 @@ export class WorkTable {
   }
 
   private async load(rows: readonly ScannedRecord[]): Promise<void> {
-    const { key, relation, table } = this
-    const { columns, definition, isTable } = relation
-    const checked = `${sideSchema}.${quoteName(relation.name)}`
-    if (definition !== undefined)
-      await this.query(`create or replace table ${checked} (${definition}\n)`)
-    const described = definition === undefined ? [] : await this.query(`describe ${checked}`)
-    const list = columns.map((column, i) => {
-      const fallback = described[i]?.[4] as string | null | undefined
-      const clause = fallback ? ` default (${this.assignments.ofDefault(fallback, column)})` : ''
-      return `${quoteName(column.name)} ${column.type}${clause}`
-    })
+    const { before, connection, key, relation, table } = this
+    const { columns, isTable } = relation
+    const typed = columns.map(({ name, type }) => `${quoteName(name)} ${type}`)
+    const list = columns.map((column, i) =>
+      column.fallback
+        ? `${typed[i]} default (${this.assignments.ofDefault(column.fallback, column)})`
+        : typed[i],
+    )
     if (this.hasStoredKey) list.push(`"${storedKey}" varchar`)
     if (isTable && this.write.command !== 'DELETE') list.push(`primary key (${key})`)
-    await this.query(`create or replace table ${table} (${list.join()})`)
-    if (!isTable) return
     // DuckDB skips an update in place to an equal value, as from 30 days to a month. An index makes it replace the row.
-    const intervals = columns.filter(({ type }) => type.includes('INTERVAL'))
+    const intervals = columns.filter(({ type }) => isTable && type.includes('INTERVAL'))
     const indexed = intervals.map(({ name }) => `(${quoteName(name)} is null)`).join()
-    if (indexed !== '')
-      await this.query(`create index "logloom intervals" on ${table} (${indexed})`)
+    const index =
+      indexed && `create index ${quoteName(`${relation.name} intervals`)} on ${table} (${indexed})`
+    await requireEmptyTable(table, list.join(), connection, index)
+    if (rows.length === 0) return
+    await requireEmptyTable(before, `${typed.join()}, "${storedKey}" varchar`, connection)
     const keyed = [...columns, { name: '_key', type: 'VARCHAR' }].filter(
       ({ name }, i) => i === columns.length || name !== '_key',
     )
     const chunks = [[...rows]]
     const source = selectRecords(relation, {}, keyed, chunks.values())
     const names = columns.map(({ name }) => quoteName(name)).join()
-    await this.query(
-      `create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source})`,
-    )
+    await this.query(`insert into ${before} select ${names}, _key from (${source})`)
     if (this.write.command !== 'DELETE') this.rejectDuplicates(rows)
     await this.query(
       `insert into ${table} select ${this.hasStoredKey ? '*' : names} from ${before}`,
@@ -276,14 +292,13 @@ export class WorkTable {
     only: ReadonlySet<string> | undefined,
   ): Promise<ScannedRecord[]> {
     // The first attempt has looked up or written all other keys.
-    if (only !== undefined) return []
-    const { key, relation, table } = this
+    if (only !== undefined || !(this.hasSourceRows || this.movesKeys)) return []
+    const { before, key, relation, table } = this
     // In bulk mode the commit finds duplicates, without a lookup for each key.
     const isChecked = this.execution.isBulk && !this.write.isUpsert
     if (isChecked && spellingsOf(relation.key?.type ?? '') === undefined) return []
-    const added = await this.query(
-      `select ${this.keyText(key as string)} from ${table} anti join ${before} using (${key})`,
-    )
+    const join = stored.size > 0 ? `anti join ${before} using (${key})` : ''
+    const added = await this.query(`select ${this.keyText(key as string)} from ${table} ${join}`)
     const canonical = added.map(([text]) => text as string).filter(text => !stored.has(text))
     const keys = [...(isChecked ? [] : canonical), ...otherSpellings(relation, canonical, true)]
     return keys.length === 0 ? [] : [...recordsOf(relation, { keys, isForInsert: true })].flat()
@@ -294,7 +309,7 @@ export class WorkTable {
     stored: ReadonlyMap<string, ScannedRecord>,
     only: ReadonlySet<string> | undefined,
   ) {
-    const { encoder, key, relation, table } = this
+    const { before, checked, encoder, key, relation, table } = this
     let sent = 0
     let hasLinks = this.isAtomic
     const add = (change: Change): void => {
@@ -308,24 +323,29 @@ export class WorkTable {
     // As text, because 0.0 equals -0.0, and a month equals 30 days.
     const differences = names.map(name => `n.${name}::varchar is distinct from o.${name}::varchar`)
     const changedWith = (join: string): string =>
-      relation.isTable
+      stored.size > 0
         ? `${table} n left join ${before} o on n.${identity} = o.${identity} ${join} where ${differences.join(' or ')}`
         : `${table} n`
     const changed = changedWith('')
     const fields = relation.columns.flatMap(({ field }, i) => (field ? `n.${names[i]}` : []))
-    if (relation.definition !== undefined)
-      await this.query(
-        `insert into ${sideSchema}.${quoteName(relation.name)} select ${fields.join()} from ${changed}`,
-      )
+    if (checked !== undefined) {
+      await requireEmptyTable(checked, relation.definition as string, this.connection)
+      await this.query(`insert into ${checked} select ${fields.join()} from ${changed}`)
+    }
     const after = names.map(name => `n.${name}`).join()
     const newKey = key === undefined ? 'null::varchar' : this.keyText(`n.${key}`)
     // A row that takes the key of another also takes its spelling.
-    const select = relation.isTable
-      ? `select coalesce(r."${storedKey}", ${newKey}), ${after}, o.*
-         from ${changedWith(`left join ${before} r on n.${key} = r.${key}`)} order by n.rowid`
-      : `select ${newKey}, ${after} from ${changed}`
+    const [other, join] = this.movesKeys
+      ? ['r', `left join ${before} r on n.${key} = r.${key}`]
+      : ['o', '']
+    const select =
+      stored.size > 0
+        ? `select coalesce(${other}."${storedKey}", ${newKey}), ${after}, o.*
+           from ${changedWith(join)} order by n.rowid`
+        : `select ${newKey}, ${after} from ${changed}`
+    const isDelete = this.write.command === 'DELETE'
     const keyChanges = new Map<string | undefined, KeyChange>()
-    for await (const rows of this.rowsOf(select))
+    for await (const rows of isDelete ? [] : this.rowsOf(select))
       for (const [text = null, ...cells] of rows) {
         const from = cells[2 * names.length] ?? undefined
         const [old, replaced] = [stored.get(from ?? ''), stored.get(text ?? '')]
@@ -335,8 +355,8 @@ export class WorkTable {
         else keyChanges.set(text ?? '', { change, from })
       }
     // Other clients may have stored two spellings of a key, of which a DELETE can remove one.
-    const vacated = this.write.command === 'DELETE' ? identity : key
-    if (stored.size > 0)
+    const vacated = isDelete ? identity : key
+    if (stored.size > 0 && (isDelete || this.movesKeys))
       for await (const rows of this.rowsOf(
         `select "${storedKey}" from ${before} anti join ${table} using (${vacated}) order by 1`,
       ))
@@ -379,11 +399,8 @@ export class WorkTable {
     const result = await this.connection.run(select)
     try {
       const types = result.columnTypes()
-      for (
-        let chunk = await result.fetchChunk();
-        chunk?.rowCount;
-        chunk = await result.fetchChunk()
-      ) {
+      for (let i = 0; i < result.chunkCount; i++) {
+        const chunk = result.getChunk(i)
         yield cellsOf(chunk, types)
         chunk.reset()
       }
@@ -400,12 +417,10 @@ export class WorkTable {
   }
 
   private flush(): void {
-    if (this.changes.length > 0)
-      call('write', {
-        relation: this.relation.name,
-        changes: this.changes,
-        isRetried: this.isRetried,
-      })
+    const { changes, isRetried } = this
+    // Only in bulk mode can the response be a conflict.
+    const send = this.execution.isBulk ? call : startCall
+    if (changes.length > 0) send('write', { relation: this.relation.name, changes, isRetried })
     this.lengthWritten += this.length
     this.changes = []
     this.length = 0
