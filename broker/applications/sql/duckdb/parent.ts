@@ -1,6 +1,6 @@
 // The engine's end of the pipe (../messages.ts). Its reads and writes block.
 
-import { readSync, writeSync } from 'node:fs'
+import { readSync, writeSync, writevSync } from 'node:fs'
 import { frameOf, messageOf } from '../session/frames.ts'
 import {
   type EngineMessage,
@@ -16,8 +16,11 @@ interface PendingCall {
   response?: unknown
 }
 
-/** The call whose response is next in the pipe. */
+/** The call or the rows whose response is next in the pipe. */
 let pending: PendingCall | undefined
+
+/** The frame of a result's columns. It is sent with the next one, since each write wakes the parent. */
+let columnsFrame: readonly Uint8Array[] = []
 
 let hasOutput = false
 
@@ -26,6 +29,7 @@ export const hasSentOutput = (): boolean => hasOutput
 
 export function nextExecution(): Execution {
   hasOutput = false
+  finishPendingCall()
   return receive() as Execution
 }
 
@@ -58,17 +62,26 @@ function finishPendingCall(): void {
   pending = undefined
 }
 
-/** Blocks while the client is slow. */
+/** Blocks until the client has taken the previous rows. */
 export function emit(event: ResultEvent): void {
   hasOutput = true
-  send(event)
-  receive()
+  if (event.type === 'columns') columnsFrame = frameOf(event)
+  else {
+    send(event)
+    pending = {}
+  }
 }
 
 export function send(message: EngineMessage): void {
-  finishPendingCall()
-  for (const bytes of frameOf(message))
-    for (let at = 0; at < bytes.length; ) at += writeSync(engineFd, bytes, at)
+  // The last message needs no response, so it need not wait for the parent.
+  if (message.type === 'call' || message.type === 'rows') finishPendingCall()
+  const buffers = [...columnsFrame, ...frameOf(message)]
+  columnsFrame = []
+  let written = writevSync(engineFd, buffers)
+  for (const bytes of buffers) {
+    while (written < bytes.length) written += writeSync(engineFd, bytes, written)
+    written -= bytes.length
+  }
 }
 
 /** Ends the process at once. `process.exit` would wait for DuckDB's threads. */

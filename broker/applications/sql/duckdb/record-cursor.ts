@@ -3,10 +3,17 @@
 
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { type RecordField, schemaIdOf } from '../../../../wire/schemas.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../session/messages.ts'
+import type {
+  Relation,
+  ScanChunk,
+  ScanFilter,
+  ScannedBatch,
+  ScanPart,
+  ScanRequest,
+} from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { recordsOfFile } from './file-records.ts'
-import { call, startCall } from './parent.ts'
+import { startCall } from './parent.ts'
 import { recordsOfChunk, type ScannedRecord } from './records.ts'
 
 /** The bytes `[from, to)` of a key or value. `from` is -1 for null. */
@@ -61,14 +68,14 @@ export class RecordCursor {
   private readonly fields: readonly RecordField[]
   private readonly needsHeaders: boolean
   private readonly isSample: boolean
-  private readonly isPreloaded: boolean
   private readonly fromTimestamp: number
   /** By their hash, which saves making a string of every key. */
   private readonly keys: Map<number, string[]> | undefined
   private readonly index = new BatchIndex()
-  private scan: number | undefined
+  /** Undefined once the parent has nothing more to send. */
+  private scan: ScanRequest | number | undefined
   private chunksRead = 0
-  private nextChunk: (() => ScanChunk | undefined) | undefined
+  private nextChunk: (() => ScanPart) | undefined
   /** The rest of the chunk. */
   private parts: Iterator<ScannedBatch | ScannedRecord[], void>
   /** The current part is either `batch`, which is in `index`, or `records`. */
@@ -86,7 +93,7 @@ export class RecordCursor {
     this.fields = keys === undefined ? fields : [...new Set(['key' as const, ...fields])]
     this.needsHeaders = needsHeaders
     this.isSample = isSample
-    this.isPreloaded = chunks !== undefined
+    this.scan = chunks === undefined ? { relation: relation.name, filter, isSample } : undefined
     this.parts = chunks ?? [].values()
     this.fromTimestamp = filter.fromTimestamp ?? Number.NEGATIVE_INFINITY
     this.keys = keys && new Map()
@@ -103,15 +110,14 @@ export class RecordCursor {
 
   /** Waits for more records. @returns false at the end of the scan */
   load(): boolean {
-    if (this.isPreloaded) return false
-    const { relation, filter, isSample } = this
-    this.scan ??= call('openScan', { relation: relation.name, filter, isSample })
-    const request = { scan: this.scan }
-    const chunk = (this.nextChunk ?? startCall('readScan', request))()
-    const isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
-    this.nextChunk = isLong ? startCall('readScan', request) : undefined
-    if (chunk !== undefined) this.parts = this.partsOf(chunk)
-    return chunk !== undefined
+    const { scan } = this
+    if (scan === undefined) return false
+    const { chunks, next } = (this.nextChunk ?? startCall('readScan', { scan }))()
+    const isLong = next !== undefined && ++this.chunksRead >= chunksBeforePrefetch
+    this.scan = next
+    this.nextChunk = isLong ? startCall('readScan', { scan: next }) : undefined
+    this.parts = chunks.values().flatMap(chunk => this.partsOf(chunk))
+    return chunks.length > 0
   }
 
   /** @returns false when it is time to {@link load} */

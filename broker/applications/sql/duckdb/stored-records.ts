@@ -10,6 +10,8 @@ import type {
   ScanFilter,
   ScannedBatch,
   ScannedRow,
+  ScanPart,
+  ScanRequest,
 } from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call } from './parent.ts'
@@ -43,9 +45,14 @@ export function* chunksOf(
   filter: ScanFilter,
   isSample: boolean,
 ): Generator<ScanChunk, void> {
-  const scan = call('openScan', { relation: relation.name, filter, isSample })
-  for (let chunk = call('readScan', { scan }); chunk; chunk = call('readScan', { scan }))
-    yield chunk
+  for (
+    let scan: ScanRequest | number | undefined = { relation: relation.name, filter, isSample };
+    scan !== undefined;
+  ) {
+    const part: ScanPart = call('readScan', { scan })
+    yield* part.chunks
+    scan = part.next
+  }
 }
 
 /** Yields the records in parts, which may be empty. @throws BATCH_CORRUPT, unless it is a sample */

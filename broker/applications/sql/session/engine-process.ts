@@ -125,12 +125,12 @@ export class EngineProcess implements Engine {
           const response = (calls as Required<ParentCalls>)[message.name](message.request as never)
           send(await abortable<unknown>(response, signal).catch(passConflict))
         } else {
-          // The engine computes one chunk ahead.
-          send(undefined)
           const timer =
             running.releaseFrame && setTimeout(releaseFrame, frameHoldMs, running).unref()
           yield message
           clearTimeout(timer)
+          // The engine has computed one chunk ahead, and waits for this before it sends that.
+          if (message.type === 'rows') send(undefined)
         }
       }
     } finally {

@@ -6,6 +6,8 @@
 import { Deserializer, Serializer } from 'node:v8'
 
 const attachedBytesMin = 4096
+/** The space for both lengths. */
+const lengths = new Uint8Array(8)
 
 class FrameSerializer extends Serializer {
   readonly attachments: Uint8Array[] = []
@@ -48,15 +50,14 @@ class FrameDeserializer extends Deserializer {
 /** The message's typed arrays MUST be byte arrays, which arrive as Buffers. */
 export function frameOf(message: unknown): readonly Uint8Array[] {
   const serializer = new FrameSerializer()
+  serializer.writeRawBytes(lengths)
   serializer.writeHeader()
   serializer.writeValue(message)
-  const body = serializer.releaseBuffer()
-  const header = Buffer.allocUnsafe(8)
-  header.writeUInt32BE(
-    serializer.attachments.reduce((sum, { length }) => sum + length, 4 + body.length),
-  )
-  header.writeUInt32BE(body.length, 4)
-  return [header, body, ...serializer.attachments]
+  const { attachments } = serializer
+  const head = serializer.releaseBuffer()
+  head.writeUInt32BE(attachments.reduce((sum, { length }) => sum + length, head.length - 4))
+  head.writeUInt32BE(head.length - lengths.length, 4)
+  return [head, ...attachments]
 }
 
 /** Takes a frame without its first length. */

@@ -1,8 +1,8 @@
 // What the engine process and its parent send each other, in the frames of frames.ts.
 //
 // The parent sends an execution. The engine then makes calls, one at a time, and blocks until each has its response,
-// because a DuckDB table function cannot await. It holds no credential, and keeps nothing from one execution to the
-// next.
+// because a DuckDB table function cannot await. It holds no credential, and what it keeps from one execution to
+// the next changes no result.
 
 import type { WireError } from '../../../../wire/errors.ts'
 import type { DecodeOutput, RecordField, Resolution, SchemaId } from '../../../../wire/schemas.ts'
@@ -24,7 +24,7 @@ export interface Relation {
   readonly definition?: string | undefined
   /** Set while `CREATE TABLE … AS` fills it. */
   readonly isTypedByQuery?: boolean
-  /** Which of `create`, `write` and `delete` the caller may not do. Brokers up to 0.9.1 do not say. */
+  /** Which of `create`, `read`, `write` and `delete` the caller may not do. Older brokers leave some out. */
   readonly denied?: readonly string[] | undefined
   /** Whether it has deletion protection. */
   readonly isProtected?: boolean
@@ -121,7 +121,7 @@ export interface ExecutionResult {
 /** What a scan must return at least. DuckDB still applies all conditions. An absent field excludes nothing. */
 export interface ScanFilter {
   readonly partitions?: readonly number[] | undefined
-  /** In each partition, the offsets `[fromOffset, toOffset)`. */
+  /** In each partition, the offsets `[fromOffset, toOffset)`. For a table's sample, those of its changelog. */
   readonly fromOffset?: number | undefined
   readonly toOffset?: number | undefined
   /** Unix ms, inclusive. Timestamps are unordered, so there is no upper bound. */
@@ -160,6 +160,20 @@ export interface ScannedRow {
 export type ScanChunk =
   | { readonly batches: readonly ScannedBatch[]; readonly rows?: undefined }
   | { readonly rows: readonly ScannedRow[]; readonly batches?: undefined }
+
+export interface ScanRequest {
+  readonly relation: string
+  readonly filter: ScanFilter
+  /** A sample is for inferring columns, and does not count as a read of the transaction. */
+  readonly isSample: boolean
+}
+
+export interface ScanPart {
+  /** At most two, and none only at the end. */
+  readonly chunks: readonly ScanChunk[]
+  /** The scan's id, unless it has ended. */
+  readonly next?: number
+}
 
 /** Keys or values that name a schema. They share one buffer, which is much faster to serialize than many. */
 export interface DecodeRequest {
@@ -269,10 +283,8 @@ export type OpenedFile =
 
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {
-  /** A sample is for inferring columns, and does not count as a read of the transaction. @returns the scan's id */
-  openScan(request: { relation: string; filter: ScanFilter; isSample?: boolean }): Promise<number>
-  /** @returns undefined at the end */
-  readScan(request: { scan: number }): Promise<ScanChunk | undefined>
+  /** Opens a scan, or continues the one with this id. */
+  readScan(request: { scan: ScanRequest | number }): Promise<ScanPart>
   /** @returns undefined if the broker has no schema registry */
   decode(request: DecodeRequest): Promise<DecodeResult | undefined>
   /** @returns the other spellings of these keys (read/key-spellings.ts) that the table has, or had at the position */
@@ -309,7 +321,7 @@ export type ResultEvent =
   | { readonly type: 'columns'; readonly columns: readonly SqlColumn[] }
   | { readonly type: 'rows'; readonly rows: readonly (readonly SqlCell[])[] }
 
-/** The parent responds to a call with its value, and to a {@link ResultEvent} once it wants more. */
+/** The parent responds to a call with its value, and to `rows` once it wants more. */
 export type EngineMessage =
   | { readonly type: 'call'; readonly name: keyof ParentCalls; readonly request: unknown }
   | ResultEvent

@@ -3,7 +3,14 @@
 import type { SqlColumn, SqlParameter, SqlSummary } from '../../../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { spellingsIn } from './lexer.ts'
-import type { Execution, ExportTarget, ParentCalls, Relation, ResultEvent } from './messages.ts'
+import type {
+  Execution,
+  ExportTarget,
+  ParentCalls,
+  Relation,
+  ResultEvent,
+  ScanRequest,
+} from './messages.ts'
 import { LogView, type ScanProgress } from './read/log-view.ts'
 import { OpenScans } from './read/open-scans.ts'
 import type { Requester } from './read/requester.ts'
@@ -89,26 +96,29 @@ export async function* runExecution(
   const progress = { recordsRead: 0, recordsTotal: 0 }
   const scans = new OpenScans()
   const scanWarnings = new Set<string>()
+  const openScan = async ({ relation, filter, isSample }: ScanRequest): Promise<number> => {
+    let source: Pick<LogView, 'scan'> = transaction
+    if (relation === planned?.relation.name) source = { scan: async function* () {} }
+    else if (bulk !== undefined && filter.isForInsert === true) {
+      await bulk.flush()
+      source = await LogView.open(context.request, undefined, signal)
+    }
+    const scanContext = {
+      progress: isSample ? { ...progress } : progress,
+      isSample,
+      warnings: scanWarnings,
+      signal,
+    }
+    return scans.add(source.scan(named(relation), filter, scanContext))
+  }
   const calls: ParentCalls = {
-    openScan: async ({ relation, filter, isSample }) => {
-      let source: Pick<LogView, 'scan'> = transaction
-      if (relation === planned?.relation.name) source = { scan: async function* () {} }
-      else if (bulk !== undefined && filter.isForInsert === true) {
-        await bulk.flush()
-        source = await LogView.open(context.request, undefined, signal)
-      }
-      const scanContext = {
-        progress: isSample ? { ...progress } : progress,
-        isSample,
-        warnings: scanWarnings,
-        signal,
-      }
-      return scans.add(source.scan(named(relation), filter, scanContext))
-    },
     readScan: async ({ scan }) => {
-      const chunk = await scans.read(scan)
+      const isNew = typeof scan !== 'number'
+      const mayHaveEnded = (): boolean =>
+        isNew && !scan.isSample && progress.recordsRead >= progress.recordsTotal
+      const part = await scans.read(isNew ? await openScan(scan) : scan, mayHaveEnded)
       context.onProgress?.(progress)
-      return chunk
+      return part
     },
     findSpellings: async request =>
       transaction.isNew(request.relation)

@@ -2,7 +2,7 @@
 // holds the chunks that it has read ahead. So only the most recently used ones are kept.
 
 import { sqlError } from '../errors.ts'
-import type { ScanChunk } from '../messages.ts'
+import type { ScanChunk, ScanPart } from '../messages.ts'
 
 type Scan = AsyncGenerator<ScanChunk, void>
 
@@ -25,8 +25,8 @@ export class OpenScans {
     return id
   }
 
-  /** @returns undefined at the end, after which the id is invalid */
-  async read(id: number): Promise<ScanChunk | undefined> {
+  /** @param mayHaveEnded whether to look for the end after a chunk, which saves a short scan its second request */
+  async read(id: number, mayHaveEnded: () => boolean): Promise<ScanPart> {
     const scan = this.scans.get(id)
     if (scan === undefined)
       throw sqlError(
@@ -36,10 +36,16 @@ export class OpenScans {
       )
     this.scans.delete(id)
     this.scans.set(id, scan)
-    const { done, value } = await scan.next()
-    if (!done) return value
-    this.scans.delete(id)
-    return undefined
+    const chunks: ScanChunk[] = []
+    do {
+      const { done, value } = await scan.next()
+      if (done) {
+        this.scans.delete(id)
+        return { chunks }
+      }
+      chunks.push(value)
+    } while (chunks.length === 1 && mayHaveEnded())
+    return { chunks, next: id }
   }
 
   async close(): Promise<void> {

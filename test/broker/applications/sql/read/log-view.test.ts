@@ -290,9 +290,9 @@ it('ends the least recently used of too many unfinished scans, which then fails 
   }
   const [used, abandoned] = [await scans.add(endless()), await scans.add(endless())]
   for (let i = 0; i < 100; i++)
-    for (const id of [used, await scans.add(endless())]) await scans.read(id)
+    for (const id of [used, await scans.add(endless())]) await scans.read(id, () => false)
   expect(running).toBe(64)
-  await expect(scans.read(abandoned)).rejects.toThrow('sqlOpenScansMax')
+  await expect(scans.read(abandoned, () => false)).rejects.toThrow('sqlOpenScansMax')
   await scans.close()
   expect(running).toBe(0)
 })
