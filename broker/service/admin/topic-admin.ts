@@ -304,7 +304,7 @@ export async function describeTopic(
     epochs: topic.epochs.map(epoch => ({ ...epoch })),
   }
   if (brief) {
-    const denied = (['create', 'write', 'delete'] as const).filter(
+    const denied = (['create', 'read', 'write', 'delete'] as const).filter(
       operation =>
         access?.may('topic', name, operation) === false &&
         !(operation === 'create' && access.may('cluster', clusterName, operation)),

@@ -20,6 +20,10 @@ export interface Relation {
   readonly partitions: number
   /** For the optimizer. */
   readonly recordsEstimate: number
+  /** Its stored size, if it exists. */
+  readonly sizeBytes?: number | undefined
+  /** Two samples of one version are equal. A table's `end` is its next offset. Without it, no sample is kept. */
+  readonly sampleVersion?: { readonly id: string; readonly end: number } | undefined
   /** The column list of its `CREATE TABLE`. Without one, the columns are inferred. */
   readonly definition?: string | undefined
   /** Set while `CREATE TABLE … AS` fills it. */

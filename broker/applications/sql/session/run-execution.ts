@@ -137,7 +137,7 @@ export async function* runExecution(
       type,
       text,
       values,
-      relations,
+      relations: isListing ? relations : await transaction.withSampleVersions(relations, signal),
       isBulk,
       output,
       postgres,

@@ -8,6 +8,7 @@ import { RecordCursor } from '../record-cursor.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import { fieldsOf, type SampledValue, valuesOf } from '../sampled-values.ts'
 import { type Check, checkOf, covers, type Needs } from './checks.ts'
+import { keepShape, keptShapeOf } from './samples.ts'
 import { Shape, typeOf } from './shape.ts'
 
 export interface InferredColumn {
@@ -39,7 +40,7 @@ export class Inference {
   isSampled = false
   /** Changes whenever a type does. */
   version = 0
-  private readonly root: Shape
+  private root: Shape
   /** By lower-case name, the declared columns with JSON or text. Only their content is inferred. */
   private readonly declared: ReadonlyMap<string, string> | undefined
   private observedBytes = 0
@@ -52,16 +53,21 @@ export class Inference {
     this.declared = declared && new Map(declared.map(name => [name.toLowerCase(), name]))
   }
 
-  /** The shape of the records. The first use reads the sample. */
+  /** The shape of the records. The first use reads the sample, unless it is unchanged. */
   get record(): Shape {
     if (this.isSampled) return this.root
     this.isSampled = true
-    const { partitions } = this.relation
+    const { relation } = this
+    const columns = this.declared && [...this.declared.values()]
+    const kept = keptShapeOf(relation, columns)
+    if (kept !== undefined) return (this.root = kept)
+    const { partitions } = relation
     const count = Math.max(partitionRecordsMin, Math.ceil(sampleRecords / partitions))
-    const sample = [{ first: count }, { last: count }].flatMap(filter =>
+    const ends = [{ first: count }, { last: count }].map(filter =>
       this.read(filter, count * partitions),
     )
-    this.observe(valuesOf(this.relation, sample))
+    this.observe(valuesOf(relation, ends.flat()))
+    keepShape(relation, columns, this.root, ends, count)
     return this.root
   }
 

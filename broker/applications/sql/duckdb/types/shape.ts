@@ -55,6 +55,22 @@ export class Shape {
     this.keepsDigits = keepsDigits
   }
 
+  /** A deep copy, which can observe further values independently. Call it before {@link formats} is read. */
+  copy(parent?: Shape): Shape {
+    const { name, keepsDigits, memberShapes } = this
+    const copy = new Shape(name, parent, keepsDigits)
+    return Object.assign(copy, this, {
+      parent,
+      kinds: new Set(this.kinds),
+      memberShapes: new Map(Array.from(memberShapes, ([key, member]) => [key, member.copy(copy)])),
+      lowerNames: new Set(this.lowerNames),
+      itemShape: this.itemShape?.copy(copy),
+      memberCounts: new Map(this.memberCounts),
+      unparsed: this.unparsed.slice(),
+      unexpanded: this.unexpanded?.slice(),
+    })
+  }
+
   /** As in SQL, such as `after.items[].price`. */
   get path(): string {
     const { name, parent } = this

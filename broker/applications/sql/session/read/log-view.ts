@@ -1,7 +1,8 @@
 // Topics and tables as they were at one position of the log (docs/develop/sql.md, "Consistency").
 
+import { hash } from 'node:crypto'
 import { mapSliced } from '../../../../../wire/async/time-slice.ts'
-import { LogloomError } from '../../../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../../../wire/errors.ts'
 import type {
   DecodeRequest,
   ParentCalls,
@@ -48,6 +49,10 @@ const sampleFetchesInFlightMax = 8
 const sweptRecordsMin = 10_000
 /** A request for a range of keys costs about as much as reading this many rows. */
 const rangeCostRows = 16
+
+/** The statement may not mean this topic. If it does, its scan fails too. */
+const isUnavailable = (error: unknown): error is LogloomError =>
+  hasCode(error, ['AUTHORIZATION_FAILED', 'UNKNOWN_TOPIC'])
 
 export class LogView {
   readonly position: number
@@ -121,6 +126,25 @@ export class LogView {
       : this.scanTopic(relation, filter, context)
   }
 
+  /** See `Relation.sampleVersion`. */
+  async sampleVersion(
+    relation: Relation,
+    signal?: AbortSignal,
+  ): Promise<Relation['sampleVersion']> {
+    const { denied, isTable, sizeBytes, topicId } = relation
+    if (this.isPinned || denied?.includes('read')) return undefined
+    try {
+      const starts = await this.offsetsAt(relation, 'beginning', signal)
+      const ends = await this.offsetsAt(relation, 'end', signal)
+      if (isTable) return { id: `${topicId} ${starts[0]}`, end: ends[0] as number }
+      // Compaction changes only the size.
+      return { id: hash('sha256', JSON.stringify([topicId, sizeBytes, starts, ends])), end: 0 }
+    } catch (error) {
+      if (isUnavailable(error)) return undefined
+      throw error
+    }
+  }
+
   /** See `ParentCalls.findSpellings`. */
   async findSpellings(
     table: Relation,
@@ -158,7 +182,7 @@ export class LogView {
     let isEmpty = true
     // A table's current rows may have other columns than those of long ago.
     const chunks =
-      relation.isTable && !this.isPinned
+      relation.isTable && !this.isPinned && filter.fromOffset === undefined
         ? this.scanTable(relation, filter, context)
         : this.scanTopic(relation, filter, context, error => (cause ??= error))
     try {
@@ -167,9 +191,7 @@ export class LogView {
         yield chunk
       }
     } catch (error) {
-      // The statement may not mean this topic. If it does, its scan fails too.
-      if (!(error instanceof LogloomError)) throw error
-      if (error.code !== 'AUTHORIZATION_FAILED' && error.code !== 'UNKNOWN_TOPIC') throw error
+      if (!isUnavailable(error)) throw error
       cause = error
     }
     if (isEmpty) this.sampleError ??= cause

@@ -17,6 +17,7 @@ type Log = Pick<Source, 'request' | 'position' | 'signal'>
 interface Listed {
   readonly topic: string
   readonly records: number
+  readonly bytes?: number
 }
 
 interface Described {
@@ -84,7 +85,7 @@ async function listTopics({ request, signal }: Log): Promise<Map<string, Listed[
 /** @throws UNKNOWN_TOPIC if it did not exist at the position, or no longer does */
 async function describe(
   { position, request, signal }: Log,
-  { records, topic }: Listed,
+  { bytes, records, topic }: Listed,
 ): Promise<Relation> {
   const response = await request('describeTopic', { topic, brief: true }, signal)
   const { config, denied, epochs, table, topicId } = response as unknown as Described
@@ -103,6 +104,7 @@ async function describe(
     isTable,
     partitions,
     recordsEstimate: records,
+    sizeBytes: bytes,
     definition,
     denied,
     isProtected: isProtected({ config }),

@@ -1,6 +1,7 @@
 // A serializable transaction with optimistic concurrency control. It reads at one position of the log, sees its own
 // writes, and commits them in one request on the condition that the table rows it has read are unchanged.
 
+import { mapSliced } from '../../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlError } from '../errors.ts'
 import { spellingsIn } from '../lexer.ts'
@@ -107,6 +108,16 @@ export class Transaction {
       .filter(({ key, value }) => !isTable || (value !== null && (wanted?.has(key ?? '') ?? true)))
       .map(({ key, value, expiresAt }) => ({ key: bytesOf(key), value: bytesOf(value), expiresAt }))
     if (rows.length > 0) yield { rows }
+  }
+
+  /** For the engine. A sample that includes this transaction's writes has no version. */
+  withSampleVersions(relations: readonly Relation[], signal?: AbortSignal): Promise<Relation[]> {
+    const written = new Set(this.writes.relations.map(({ name }) => name))
+    return mapSliced(relations, async relation =>
+      relation.topicId < 0 || written.has(relation.name)
+        ? relation
+        : { ...relation, sampleVersion: await this.view.sampleVersion(relation, signal) },
+    )
   }
 
   /** @throws LIMIT_EXCEEDED */
