@@ -40,6 +40,10 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
+    reason: 'The manual does not show it: only transactions call it.',
+    checks: [['exports: logloom/client Producer', 'sendAtomic is not assignable']],
+  },
+  {
     reason: 'It accepts `null` too.',
     checks: [['exports: logloom/client ExpiryOptions', 'ttlMs is not assignable']],
   },
