@@ -174,7 +174,7 @@ it.runIf(process.platform === 'linux')(
     const terminal = openTerminal(argsOf([]))
     await terminal.type('', /logloom=> /)
     const pasted = "update Asked set n = 0;\rupdate asked set n = 9 where id = 'a';\r"
-    await terminal.type(pasted, /updates every row of table asked: 2 rows[^]*window is off[^]*y\/N/)
+    await terminal.type(pasted, /updates every row of table asked: 2 rows[^]*can be undone[^]*y\/N/)
     await terminal.type('n\r', /not confirmed[^]*logloom=> /)
     await terminal.type('truncate asked;\r', /deletes every row[^]*y\/N/)
     await terminal.type('\x03', /not confirmed[^]*logloom=> /)
