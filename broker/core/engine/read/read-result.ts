@@ -1,6 +1,7 @@
 // The result of a read of one partition: batches and gaps that cover its offsets in order (protocol.md 6.2).
 //
 // Guarantee: merging changes no record, offset or gap. A gap ends a merged batch, as does one that is not merged.
+// So does the end of a partition epoch, where readers stop to keep each key's order (protocol.md 2.1).
 
 import type { Chain } from '../../../../loglets/chain.ts'
 import { Knob } from '../../../../loglets/knob.ts'
@@ -76,6 +77,7 @@ export class ResultBuilder {
   private readonly state: PartitionState
   private readonly from: number
   private readonly allocate: Allocate | undefined
+  private readonly epochEnds: readonly (number | undefined)[] | undefined
   private next: number
   private bytes = 0
   /** The offsets of the open merged batch are the `mergedCount` before `next`. */
@@ -90,6 +92,9 @@ export class ResultBuilder {
     this.from = from
     this.next = from
     this.allocate = allocate
+    const epochs = allocate && sources.topics.byId.get(state.topicId)?.epochs
+    if (epochs !== undefined && epochs.length > 1)
+      this.epochEnds = epochs.map(({ ends }) => ends[state.partition])
   }
 
   /** Adds the next entry of the index. One without bytes needs no `batch`. */
@@ -134,7 +139,7 @@ export class ResultBuilder {
     effectLsn: number,
     timestamp: number,
   ): boolean {
-    if (base !== this.next) this.skipTo(base)
+    if (base !== this.next || this.epochEnds?.includes(base)) this.skipTo(base)
     let count = tryMerge(start, length, this.mergedCount === 0)
     // A batch that is older than the open one can start the next.
     if (count === 0 && this.mergedCount > 0) {
