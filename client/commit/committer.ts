@@ -103,7 +103,7 @@ export class Committer {
       if (!this.#window.isBusy) run()
       else this.#window.wait({ heldBytes, run, fail: reject })?.catch(reject)
     })
-    return signal === undefined ? committed : abortable(committed, signal)
+    return abortable(committed, signal)
   }
 
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */

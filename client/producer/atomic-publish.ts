@@ -72,9 +72,7 @@ export async function publishAtomically(
       const options = { signal, timeoutMs: leftMs(), since }
       return { result: publisher.run({ records, acks, expect, commit, ack }, options) }
     }
-    const { result } = window.isOpen
-      ? send()
-      : await window.admit(send, signal, Math.min(window.blockMs, leftMs()))
+    const { result } = await window.admit(send, signal, Math.min(window.blockMs, leftMs()))
     try {
       return (await result).acks
     } catch (error) {

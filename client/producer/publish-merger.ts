@@ -94,7 +94,7 @@ export class PublishMerger {
       resolve,
       reject,
     })
-    return options.signal === undefined ? promise : abortable(promise, options.signal)
+    return abortable(promise, options.signal)
   }
 
   #pump(): void {

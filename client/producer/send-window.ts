@@ -66,11 +66,6 @@ export class SendWindow {
     return this.full || this.#waiters.size > 0
   }
 
-  /** True if {@link admit} would run its action at once, unless its signal has aborted. */
-  get isOpen(): boolean {
-    return this.#closedBy === undefined && !this.isBusy
-  }
-
   reserve(bytes: number): void {
     this.#bytes += bytes
   }

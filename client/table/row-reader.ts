@@ -54,7 +54,7 @@ export class RowReader {
   read(read: RowRead): Promise<FoundRow> {
     const { promise, resolve, reject } = Promise.withResolvers<FoundRow>()
     this.#joiner.add({ read, resolve, reject })
-    return read.signal === undefined ? promise : abortable(promise, read.signal)
+    return abortable(promise, read.signal)
   }
 
   #sendJoined(calls: readonly Call[]): void {

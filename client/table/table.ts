@@ -27,7 +27,7 @@ import {
   tryLockOptions,
 } from './lock.ts'
 import { lookup, type Page, pagesOf, scanOf } from './lookup.ts'
-import { encodeKey, type Row } from './row.ts'
+import { encodeKey, type RawRow, type Row } from './row.ts'
 import {
   type DeleteOptions,
   deleteOptions,
@@ -72,10 +72,8 @@ export class Table<V = string, K = string, in Input = V> {
   /** Returns the key's row, or undefined if there is none. */
   async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
     checkOptions(getOptions, options)
-    const { name: table, rows, codec } = this.#context
-    const { topicId, row } = await rows.read({ table, key: encodeKey(key), signal: options.signal })
-    this.#context.topicId = topicId
-    return row && codec.decode(row)
+    const row = await this.#readRow(encodeKey(key), options.signal)
+    return row && this.#context.codec.decode(row)
   }
 
   /**
@@ -94,8 +92,9 @@ export class Table<V = string, K = string, in Input = V> {
       const [{ topicId, rows }] = page.value
       sameTable = { topicId }
       left -= rows.length
-      // A loop that has finished a page is likely to need the next one. If it ends instead, an error is irrelevant.
+      // A loop that has finished a page is likely to need the next one.
       const readAhead = isFirst ? undefined : pages.next()
+      // Its error is thrown below, unless the loop ends before it needs that page.
       readAhead?.catch(() => {})
       for (const row of rows) {
         signal?.throwIfAborted()
@@ -143,7 +142,7 @@ export class Table<V = string, K = string, in Input = V> {
     const bytes = encodeKey(key)
     if (!options.dryRun) return this.#write(key, { key: bytes }, options)
     const required = requirementOf(this.#context, bytes, options)
-    const actual = (await this.#lookup({ key: bytes }, options.signal)).rows[0]?.revision ?? null
+    const actual = (await this.#readRow(bytes, options.signal))?.revision ?? null
     if (required === undefined || required.revision === actual) return { revision: -1 }
     const details = { table: this.name, expected: required.revision, actual }
     throw new LogloomError(
@@ -235,6 +234,12 @@ export class Table<V = string, K = string, in Input = V> {
     options: TryLockOptions<Input> = {},
   ): Promise<TryLockResult<R>> {
     return new LockRequest(this.#context, key, work, options, tryLockOptions).tryRun(options.signal)
+  }
+
+  async #readRow(key: Uint8Array, signal: AbortSignal | undefined): Promise<RawRow | undefined> {
+    const { topicId, row } = await this.#context.rows.read({ table: this.name, key, signal })
+    this.#context.topicId = topicId
+    return row
   }
 
   async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {

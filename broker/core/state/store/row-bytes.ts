@@ -2,7 +2,7 @@
 // moving an on-heap array off the heap and looking up each allocation. With ten thousand rows, that dominated a commit
 // and blocked the event loop.
 //
-// Use this only for rows that are dropped once stored. A long-lived value would pin the whole pool slab.
+// Use this only for rows that are dropped once they are stored or decoded. A long-lived one would pin a slab.
 
 import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
 
