@@ -32,7 +32,7 @@ const versions: Readonly<Record<string, Formats>> = {
   '0.22.0': { featureLevel: 31, dataFormat: 20, constants: { 1: 21, 2: 4, 3: 2, 4: 1, 5: 1 } },
   '0.23.0': { featureLevel: 31, dataFormat: 20, constants: { 1: 21, 2: 4, 3: 2, 4: 1, 5: 1 } },
   '0.24.0': { featureLevel: 34, dataFormat: 21, constants: { 1: 21, 2: 4, 3: 3, 4: 1, 5: 1 } },
-  Unreleased: { featureLevel: 36, dataFormat: 22, constants: { 1: 21, 2: 4, 3: 3, 4: 1, 5: 1 } },
+  Unreleased: { featureLevel: 37, dataFormat: 22, constants: { 1: 21, 2: 4, 3: 3, 4: 1, 5: 1 } },
 }
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')

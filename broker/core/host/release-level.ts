@@ -7,4 +7,4 @@ export const previousRelease = '0.24.0'
 /** The level of `previousRelease`. The entry that opens a session finalizes at least this one. */
 export const minimumLevel = 34
 /** The level of this version. */
-export const featureLevel = 36
+export const featureLevel = 37
