@@ -10,6 +10,8 @@ export class SimDevice {
   syncMs = 0
   /** If set, reads miss the page cache, and queue for the device too. */
   isCold = false
+  /** The number of syncs so far. */
+  syncs = 0
   private readonly world: World
   /** When the syncs that have started will have been written. */
   private idleAt = 0
@@ -28,6 +30,7 @@ export class SimDevice {
     let dirtyBytes = 0
     const sync = <T>(bytes: number, work: () => Promise<T>): Promise<T> => {
       const { now } = this.world
+      this.syncs++
       this.idleAt = Math.max(this.idleAt, now) + bytes / this.bytesPerMs
       const ms = this.idleAt - now + this.syncMs
       return ms > 0 ? clock.sleep(ms).then(work) : work()

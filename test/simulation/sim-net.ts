@@ -24,6 +24,8 @@ export interface NetFaults {
   duplicate: number
   /** Mean of the exponential delay, ms. */
   delayMs: number
+  /** Added to that delay, ms. Default 0. */
+  readonly hopMs?: number
 }
 
 interface Endpoint {
@@ -196,7 +198,7 @@ export class SimNet {
       const deliver = (arrive: () => void): void => {
         this.sent++
         queue.push(arrive)
-        world.at(-faults.delayMs * Math.log(1 - rng.next()), arriveNext)
+        world.at(this.drawDelayMs(), arriveNext)
       }
       return { node, deliver, hasRoom: () => !rng.chance(faults.drop / 10) }
     }
@@ -232,11 +234,15 @@ export class SimNet {
   }
 
   private deliver(from: NodeId, to: NodeId, extraMs: number, arrive: () => void): void {
-    const delay = extraMs - this.faults.delayMs * Math.log(1 - this.world.rng.next())
-    this.world.at(delay, () => {
+    this.world.at(extraMs + this.drawDelayMs(), () => {
       if (this.cuts.has(`${from}>${to}`)) this.lost++
       else arrive()
     })
+  }
+
+  private drawDelayMs(): number {
+    const { delayMs, hopMs = 0 } = this.faults
+    return hopMs - delayMs * Math.log(1 - this.world.rng.next())
   }
 }
 
