@@ -29,6 +29,9 @@ export const lsn = (n: number): Lsn => n as Lsn
  */
 export type Entry = readonly Uint8Array[]
 
+/** What `appendBelow` stores in the positions that it skips. A striped loglet reads it as a filler. */
+export const padding: Entry = [Uint8Array.of(0)]
+
 export interface TailState {
   /** First unwritten position. Every position below it meets the loglet's durability guarantee. */
   readonly tail: Position
@@ -133,6 +136,8 @@ export interface Loglet {
   readonly blockBytes?: number
   /** Number of stores that take appends in rotation; a writer must keep all of them busy. Default 1. */
   readonly stripeCount?: number
+  /** With `appendBelow`: the number of consecutive positions that `striped` puts here. Never changes. Default 1. */
+  readonly stripeUnit?: number
   /** With `appendBelow`: the positions below are taken. Defined only while this process sees each append early. */
   readonly assignedTail?: number | undefined
   /** With `appendBelow`: this process orders the appends, so that its own need no request. Default false. */
@@ -155,8 +160,11 @@ export interface Loglet {
   /**
    * A conditional `append`, for loglets with several writers: if all positions below `limit` are taken, it SHOULD have
    * no effect and resolve with a {@link Conflict}, without waiting for those positions to commit. It MAY append anyway.
+   *
+   * `endsUnit` is only passed with a `stripeUnit` above 1, and `limit` may then be infinite. The entry MUST get the
+   * last position of the first unit that has one free, and the free positions before it MUST get {@link padding}.
    */
-  appendBelow?(entry: Entry, limit: Position): Promise<Position | Conflict>
+  appendBelow?(entry: Entry, limit: Position, endsUnit?: boolean): Promise<Position | Conflict>
 
   /** Like `append`, but it MUST be refused as `out-of-order` unless the entry gets position `at`. */
   appendOnlyAt?(entry: Entry, at: Position): Promise<Position>
@@ -256,6 +264,11 @@ export interface PlaceRequest {
   readonly servers: 'shared' | 'disjoint' | 'rotating'
   /** The preferred node for the first sequencer. Default: this one. */
   readonly sequencer?: string | undefined
+  /**
+   * The index of the segment that the loglet opens, if the leaves are its stripes. They MAY then have a `stripeUnit`.
+   * A copy needs a position for each entry, and no padding.
+   */
+  readonly stripeOf?: number | undefined
 }
 
 /** Positions `[from, to)` that were written, but whose objects are not in the store. */

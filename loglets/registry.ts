@@ -33,7 +33,7 @@ import {
   withLeaves,
 } from './spec.ts'
 import { combineInspections } from './striped/inspect-stripes.ts'
-import { localBelow } from './striped/stripe-map.ts'
+import { StripeMap } from './striped/stripe-map.ts'
 import { StripedLoglet, type StripedPorts } from './striped/striped-loglet.ts'
 
 const scopes: readonly Scope[] = ['process', 'node', 'cluster']
@@ -135,16 +135,17 @@ export class LogletRegistry {
     return this.placeAt(specText, undefined)
   }
 
-  /** Like `place`, with the preferred node for the first sequencer. */
-  placeAt(specText: string, sequencer: string | undefined): Placement | undefined {
+  /** Like `place`, with the preferred node for the first sequencer, and the index of the segment that it opens. */
+  placeAt(specText: string, sequencer: string | undefined, opens?: number): Placement | undefined {
     const spec = this.validated(specText)
     const [provider, params] = this.resolve(specText)
     if (provider.place === undefined) return undefined
     const leaves = this.leaves(specText)
     const servers = serversOf(spec)
+    const stripeOf = leaves > 1 && isStriped(spec) && !isStriped(spec.inner) ? opens : undefined
     const placement = Array.from(
       { length: leaves },
-      (_, i) => provider.place?.(params, { leaf: i, leaves, servers, sequencer }) ?? '',
+      (_, leaf) => provider.place?.(params, { leaf, leaves, servers, sequencer, stripeOf }) ?? '',
     )
     return placement.every(text => text === '') ? undefined : placement
   }
@@ -188,7 +189,7 @@ export class LogletRegistry {
       if (!isStriped(spec))
         return (await provider.inspect?.(id, params, below, signal)) as Inspection
       const stripes = stripeIds(id, spec.stripes).map((stripe, i) =>
-        visit(stripe, spec.inner, localBelow(i, below, spec.stripes)),
+        visit(stripe, spec.inner, new StripeMap(spec.stripes).localBelow(i, below)),
       )
       return combineInspections(await Promise.all(stripes))
     }

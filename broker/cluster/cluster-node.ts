@@ -20,7 +20,7 @@ import type { Finding } from '../core/host/health.ts'
 import { describeLogDirs } from '../core/host/log-dir-status.ts'
 import type { SpaceSource } from '../core/host/log-space.ts'
 import type { Certificate } from '../core/security/certificate.ts'
-import { featureLevel } from '../core/state/feature-level.ts'
+import { featureLevel, lowestLevel, stripeUnitsLevel } from '../core/state/feature-level.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { ClientBalancer } from '../service/balance/client-balancer.ts'
 import { identifyServers } from './absent-servers.ts'
@@ -284,6 +284,9 @@ export class ClusterNode {
         const { openSegment } = membership
         return findApplier({ openSegment, metaStore, positions }, id, position)
       },
+      // A new log starts at the level of the nodes that are up.
+      allowsStripeUnits: index =>
+        (index === 0 ? lowestLevel(members()) : directory.level()) >= stripeUnitsLevel,
       sealProblem: () => sealProblem(membership),
       sequencerState: (id, node) =>
         segmentIdOf(id) === membership.openSegment?.id

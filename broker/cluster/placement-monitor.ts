@@ -24,6 +24,7 @@ import {
   type PlacementView,
   possibleLiveServers,
   possibleServers,
+  shortStripeUnits,
   unevenRacks,
 } from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
@@ -111,7 +112,8 @@ function findProblem(options: PlacementMonitorOptions): PlacementProblem | undef
     changedWidth(options, last) ??
     drainingNodes(options, last) ??
     lostLabel(options, last) ??
-    unusableReplicas(options, last)
+    unusableReplicas(options, last) ??
+    shortStripeUnits(options, last)
   return reason === undefined ? poorSpread(options, last) : { segment: last, reason }
 }
 

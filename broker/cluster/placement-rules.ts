@@ -31,6 +31,14 @@ export function possibleServers(
   return placeAgain(place, segment).map(({ servers }) => servers.length)
 }
 
+/** Reports a striped segment from before the feature level of stripe units, on which small writes conflict. */
+export function shortStripeUnits(view: LiveView, segment: Segment): string | undefined {
+  const [leaf, other] = nativeLeaves(segment)
+  if (other === undefined || leaf?.stripeUnit !== 1) return undefined
+  const { stripeUnit = 1 } = placeAgain(view.place, segment)[0] ?? {}
+  return stripeUnit > 1 ? `segment ${segment.index} has the stripes of an older release` : undefined
+}
+
 /** The number of live servers in each leaf of a new loglet. An isolated one counts only if the segment has it. */
 export function possibleLiveServers(view: LiveView, segment: Segment): readonly number[] {
   const placed = serverNodes(nativeLeaves(segment))

@@ -55,9 +55,9 @@ export const appendRules: Rules = rule => {
 
   rule('accepts concurrent entries of 1 MiB', async loglet => {
     const whole = range(0, 3).map(n => bytesOf(n, 1 << 20))
-    await Promise.all(whole.map(bytes => loglet.append([bytes])))
-    for (const n of range(0, 3)) {
-      const [item] = await loglet.readNext(position(n), position(n + 1), 4 << 20)
+    const positions = await Promise.all(whole.map(bytes => loglet.append([bytes])))
+    for (const [n, at] of positions.entries()) {
+      const [item] = await loglet.readNext(at, position(at + 1), 4 << 20)
       assert.ok(item?.kind === 'entry' && Buffer.compare(item.bytes, whole[n] as Uint8Array) === 0)
     }
   })

@@ -52,9 +52,11 @@ export const readRules: Rules = rule => {
 
   rule('reads entries of very different sizes', async loglet => {
     const sizes = range(0, 40).map(n => (n % 5 === 0 ? 200_000 : 8 + n))
-    await Promise.all(sizes.map((size, n) => loglet.append(entryOf(n, size))))
-    const items = await readAll(loglet, 0, 40, 64 << 10)
-    items.forEach((item, n) => {
+    const positions = await Promise.all(sizes.map((size, n) => loglet.append(entryOf(n, size))))
+    const items = await readAll(loglet, 0, Math.max(...positions) + 1, 64 << 10)
+    const entries = items.filter(item => item.kind === 'entry' || item.gap !== 'filler')
+    assert.equal(entries.length, sizes.length)
+    entries.forEach((item, n) => {
       assert.ok(item.kind === 'entry' && Buffer.compare(item.bytes, bytesOf(n, sizes[n])) === 0)
     })
   })
@@ -105,10 +107,10 @@ export const readRules: Rules = rule => {
     'returns thousands of adjacent, scattered and overlapping slices, sorted or not',
     async loglet => {
       const sizes = range(0, 24).map(n => (n % 8 === 3 ? 150_000 : 2000 + n))
-      await Promise.all(sizes.map((size, n) => loglet.append(entryOf(n, size))))
-      const entries = sizes.map((size, n) => bytesOf(n, size))
+      const positions = await Promise.all(sizes.map((size, n) => loglet.append(entryOf(n, size))))
+      const entries = new Map(positions.map((at, n) => [at, bytesOf(n, sizes[n])]))
       const every = (stride: number, length: number): Slice[] =>
-        sizes.flatMap((size, at) =>
+        [...entries].flatMap(([at, { length: size }]) =>
           range(0, Math.floor((size - length) / stride) + 1).map(n =>
             slice(at, n * stride, length),
           ),
@@ -120,7 +122,7 @@ export const readRules: Rules = rule => {
         assert.equal(results.length, requested.length)
         requested.forEach(({ position: at, start, length }, i) => {
           const result = results[i]
-          const expected = (entries[at] as Uint8Array).subarray(start, start + length)
+          const expected = (entries.get(at) as Uint8Array).subarray(start, start + length)
           assert.ok(
             result instanceof Uint8Array && Buffer.compare(result, expected) === 0,
             `slice ${i}`,

@@ -51,7 +51,7 @@ async function adoptSegment(segment: Segment, { dirs, server }: AdoptOptions): P
   const spec = parseSpec(segment.spec)
   const { options } = leafOf(spec)
   const sequencer = { node: server.node, incarnation }
-  const placement = encodePlacement({ sequencer, servers: [server] })
+  const placement = encodePlacement({ sequencer, servers: [server], stripeUnit: 1 })
   const ids = leafIdsOf(segment.id, segment.spec, segment.placement ?? [dataDirId])
   const adopt = (id: string, leaf: number): Promise<void> =>
     dirs.adopt(id, segment.placement?.[leaf] ?? dataDirId, { placement, options })

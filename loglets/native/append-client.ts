@@ -21,7 +21,7 @@ import { type LogletContext, stallTimeoutMs } from './quorum.ts'
 import { type SentEntries, SentEntryTracker } from './sent-entries.ts'
 import type { Sequencer } from './sequencer.ts'
 import { decodeAppendError } from './sequencers.ts'
-import { type AppendMessage, decodeResults, encodeAppend } from './stream-messages.ts'
+import { type Append, type AppendMessage, decodeResults, encodeAppend } from './stream-messages.ts'
 
 export interface AppendClientOptions {
   readonly context: LogletContext
@@ -33,6 +33,8 @@ export interface AppendClientOptions {
   readonly client: string
   /** Called before the append resolves. */
   readonly onAppended: (at: Position, entry: Entry) => void
+  /** Called for the padding before such an entry, so that the writer can follow the log without reading it. */
+  readonly onPadding: (at: Position) => void
   /** Called with the tail that came with results, after those. */
   readonly onTail: (tail: number) => void
 }
@@ -71,7 +73,8 @@ export class AppendClient {
     this.sent = options.sentEntries && new SentEntryTracker(options.sentEntries)
   }
 
-  append(entry: Entry, limit: Position | undefined): Promise<Position | Conflict> {
+  append(append: Append): Promise<Position | Conflict> {
+    const { entry } = append
     return new Promise((resolve, reject) => {
       const { context, sequencer, sentEntries } = this.options
       const request = sentEntries?.nextRequest() ?? this.nextRequest
@@ -80,10 +83,10 @@ export class AppendClient {
       // Only with nothing in flight, because the stream could overtake requests.
       if (this.inFlight.size === 0 && sequencer === undefined) this.stream ??= this.openStream()
       this.inFlight.set(request, { entry, sentAt, resolve, reject })
-      const message = { request, limit, entry }
+      const message = { request, ...append }
       if (this.stream === undefined) {
         const settle = (outcome: Position | Conflict | Error): void => this.settle(request, outcome)
-        ;(sequencer?.append(entry, limit) ?? this.sendRequest(message)).then(settle, settle)
+        ;(sequencer?.append(append) ?? this.sendRequest(message)).then(settle, settle)
       } else if (this.stream.send(encodeAppend(message))) {
         this.sent?.onSent(request, entry)
       } else {
@@ -129,8 +132,10 @@ export class AppendClient {
       const { knownTail, results } = decodeResults(bytes)
       this.observeTail(knownTail)
       for (const { request, outcome } of results) {
-        const isError = outcome instanceof NativeError
-        this.settle(request, isError ? decodeAppendError(outcome.code, outcome.message) : outcome)
+        if (outcome instanceof NativeError)
+          this.settle(request, decodeAppendError(outcome.code, outcome.message))
+        else if (typeof outcome === 'number' || 'next' in outcome) this.settle(request, outcome)
+        else this.settle(request, this.skipPadding(outcome.paddedFrom))
       }
       this.options.onTail(knownTail)
     }
@@ -139,6 +144,14 @@ export class AppendClient {
     const stream = net.openStream(node, verbs.append, fields, { onMessage, onEnd })
     if (stream !== undefined) this.closeWhenIdle()
     return stream
+  }
+
+  /** @returns the position of the entry after the padding */
+  private skipPadding(from: Position): Position {
+    const { context, onPadding } = this.options
+    let at = from
+    for (; (at + 1) % context.placement.stripeUnit > 0; at++) onPadding(at)
+    return at
   }
 
   private closeStream(): void {

@@ -15,6 +15,7 @@ import {
   LogletSealedError,
   LogletUnavailableError,
   type Position,
+  padding,
   position,
   type Slice,
   type SliceResult,
@@ -100,14 +101,18 @@ export class NativeLoglet implements Loglet {
     // One listener per request.
     setMaxListeners(0, closing)
     this.localStore = options.placement.servers.find(({ node }) => node === options.net.self)?.store
+    const cache = (at: Position, entry: Entry): void => {
+      if (this.followed === undefined) this.heads?.add(at, entry)
+    }
     this.appends = new AppendClient({
       ...options,
       context: this.context,
       sentEntries: this.localStore === undefined ? undefined : options.localServer?.sentEntries,
       onAppended: (at, entry) => {
-        if (this.followed === undefined) this.heads?.add(at, entry)
+        cache(at, entry)
         this.commit(at + 1)
       },
+      onPadding: at => cache(at, padding),
       onTail: tail => {
         this.commit(tail)
         // The sequencer sends this node no commit notice for it.
@@ -124,17 +129,21 @@ export class NativeLoglet implements Loglet {
     return this.options.sequencer !== undefined
   }
 
-  append(entry: Entry): Promise<Position> {
-    return this.appendBelow(entry, undefined) as Promise<Position>
+  get stripeUnit(): number {
+    return this.options.placement.stripeUnit
   }
 
-  appendBelow(entry: Entry, limit: Position | undefined): Promise<Position | Conflict> {
+  append(entry: Entry): Promise<Position> {
+    return this.appendBelow(entry, position(Infinity)) as Promise<Position>
+  }
+
+  appendBelow(entry: Entry, limit: Position, endsUnit?: boolean): Promise<Position | Conflict> {
     if (this.closed !== undefined) return Promise.reject(this.closedError('refused'))
     const sizeError = entrySizeError(entryBytes(entry))
     if (sizeError !== undefined) return Promise.reject(sizeError)
     if (this.watch.sealed)
       return Promise.reject(new LogletSealedError(`loglet ${this.context.id} is sealed`, 'refused'))
-    return this.appends.append(entry, limit)
+    return this.appends.append({ entry, limit: limit < Infinity ? limit : undefined, endsUnit })
   }
 
   async checkTail(signal?: AbortSignal): Promise<TailState> {

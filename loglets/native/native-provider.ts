@@ -87,12 +87,16 @@ export interface NativeProviderOptions extends RestoreChecks {
   readonly serversCounted?: () => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
+  /** Whether all nodes that will open the segment with this index know stripe units. Default true. */
+  readonly allowsStripeUnits?: (index: number) => boolean
   /** See `LogletContext`. */
   readonly sequencerState?: (id: string, node: NodeId) => SequencerState
 }
 
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
 const rotatingReplicas = defaultReplicasMin
+/** A longer unit has fewer conflicts of small appends at its end, and more padding for each large entry. */
+const stripeUnitPositions = 16
 const createTimeoutMs = 3000
 const removeTimeoutMs = 2000
 const removeGraceMs = 500
@@ -142,7 +146,10 @@ export class NativeLogletProvider implements LogletProvider {
    * penalties, and then to absent ones (replica-sets.ts). With `on=LABEL`, the nodes without that label are ignored.
    * So are the servers with faulty disks, if others can replace them.
    */
-  place(params: LogletParams, { leaf, leaves, servers, sequencer: first }: PlaceRequest): string {
+  place(params: LogletParams, request: PlaceRequest): string {
+    const { leaf, leaves, servers, sequencer: first, stripeOf } = request
+    const hasUnits = stripeOf !== undefined && (this.options.allowsStripeUnits?.(stripeOf) ?? true)
+    const stripeUnit = hasUnits ? stripeUnitPositions : 1
     const { on: label } = params.options
     const live = this.eligibleMembers(params, first)
     const hosts = live.filter(isServer).sort((a, b) => (a.penalty ?? 0) - (b.penalty ?? 0))
@@ -165,7 +172,11 @@ export class NativeLogletProvider implements LogletProvider {
     if (servers === 'rotating') {
       const ordered = rotateByPenalty(usable, leaf)
       const candidates = { live: ordered, absent: rotate(absent, leaf) }
-      return placementOf(ordered[0] as ClusterMember, chooseReplicas(candidates, policy))
+      return placementOf(
+        ordered[0] as ClusterMember,
+        chooseReplicas(candidates, policy),
+        stripeUnit,
+      )
     }
     if (hosts.length < groups)
       throw new LogletUnavailableError(
@@ -179,7 +190,7 @@ export class NativeLogletProvider implements LogletProvider {
     const chosenHosts = chosen.flatMap(({ node }) => hosts.find(host => host.node === node) ?? [])
     const sequencers = preferHealthyDisks(preferHealthy(groups > 1 ? chosenHosts : live))
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
-    return placementOf(sequencer, chosen)
+    return placementOf(sequencer, chosen, stripeUnit)
   }
 
   /** The live nodes that the spec may use. All nodes choose the same order apart from its start. */
@@ -319,8 +330,9 @@ export class NativeLogletProvider implements LogletProvider {
 function placementOf(
   { node, incarnation }: ClusterMember,
   servers: readonly LogServerId[],
+  stripeUnit: number,
 ): string {
-  return encodePlacement({ sequencer: { node, incarnation }, servers })
+  return encodePlacement({ sequencer: { node, incarnation }, servers, stripeUnit })
 }
 
 /** The replicas of a leaf with these options, if the cluster has enough log servers. */

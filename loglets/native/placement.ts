@@ -25,6 +25,8 @@ export interface SequencerId {
 export interface NativePlacement {
   readonly sequencer: SequencerId
   readonly servers: readonly LogServerId[]
+  /** See `Loglet.stripeUnit`. It decides where a striped loglet's positions are, so a new placement MUST keep it. */
+  readonly stripeUnit: number
 }
 
 export const replicasMax = 9
@@ -32,21 +34,23 @@ export const replicasMax = 9
 export const defaultReplicasMin = 3
 const tokenPattern = /^[A-Za-z0-9_-]{1,64}$/
 
-/** `sequencer@incarnation;server@store,server@store` */
-export function encodePlacement({ sequencer, servers }: NativePlacement): string {
+/** `sequencer@incarnation;server@store,server@store`, and then `;unit=N` for a stripe unit above 1. */
+export function encodePlacement({ sequencer, servers, stripeUnit }: NativePlacement): string {
   const list = servers.map(({ node, store }) => `${node}@${store}`).join(',')
-  return `${sequencer.node}@${sequencer.incarnation};${list}`
+  const unit = stripeUnit > 1 ? `;unit=${stripeUnit}` : ''
+  return `${sequencer.node}@${sequencer.incarnation};${list}${unit}`
 }
 
 /** @throws {LogletSpecError} */
 export function decodePlacement(text: string | undefined): NativePlacement {
-  const [first = '', rest = '', ...more] = (text ?? '').split(';')
+  const [first = '', rest = '', unit = 'unit=1', ...more] = (text ?? '').split(';')
   const sequencer = decodePair(first)
   const servers = rest.split(',').map(decodePair)
   const distinct = new Set(servers.map(s => s?.[0])).size
   if (
     sequencer === undefined ||
     more.length > 0 ||
+    !/^unit=[1-9]\d{0,3}$/.test(unit) ||
     servers.length > replicasMax ||
     distinct !== servers.length ||
     !servers.every(s => s !== undefined)
@@ -58,6 +62,7 @@ export function decodePlacement(text: string | undefined): NativePlacement {
   return {
     sequencer: { node: sequencer[0], incarnation: sequencer[1] },
     servers: servers.map(([node, store]) => ({ node, store })),
+    stripeUnit: Number(unit.slice('unit='.length)),
   }
 }
 

@@ -14,6 +14,7 @@ import {
   LogletRefusedError,
   LogletSealedError,
   type Position,
+  padding,
   position,
 } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
@@ -25,7 +26,7 @@ import { type CancelTimer, runAfter, runSoon } from '../ports/timers.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { Origin } from './replica-link.ts'
 import { ServerStream, type ServerStreamPorts, type StreamSource } from './server-stream.ts'
-import { storeEntriesMax } from './stream-messages.ts'
+import { type Append, storeEntriesMax } from './stream-messages.ts'
 
 export interface SequencerOptions extends ServerStreamPorts {
   readonly id: string
@@ -64,11 +65,15 @@ const leadWindows = 2
 /** The longest wait for a lagging replica between two commits. */
 const backpressureMsMax = 500
 
+/** Padding counts as no bytes, so that it shares the message and the sync of the entry after it. */
+const paddingFields = { entry: padding, bytes: 0, origin: undefined, resolve() {}, reject() {} }
+
 export class Sequencer implements StreamSource {
   readonly id: string
   readonly incarnation: string
   base = 0
   private readonly quorum: number
+  private readonly stripeUnit: number
   private readonly streams: readonly ServerStream[]
   readonly create: (server: LogServerId) => Promise<void>
   /** Retained entries, starting at position `base`. */
@@ -97,6 +102,7 @@ export class Sequencer implements StreamSource {
     this.onReplicated = onReplicated
     this.incarnation = placement.sequencer.incarnation
     this.quorum = majority(placement.servers.length)
+    this.stripeUnit = placement.stripeUnit
     this.create = create
     this.streams = placement.servers.map(server => new ServerStream(server, this, ports))
   }
@@ -117,10 +123,8 @@ export class Sequencer implements StreamSource {
     )
   }
 
-  /**
-   * See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends.
-   */
-  append(entry: Entry, limit: number | undefined, origin?: Origin): Promise<Position | Conflict> {
+  /** `origin` is absent for this process's appends. */
+  append({ entry, limit, endsUnit }: Append, origin?: Origin): Promise<Position | Conflict> {
     if (this.ended !== undefined) return Promise.reject(this.ended)
     if (limit !== undefined && this.next >= limit)
       return Promise.resolve({ next: position(this.next) })
@@ -141,8 +145,9 @@ export class Sequencer implements StreamSource {
       )
     return new Promise((resolve, reject) => {
       const offset = this.appendedBytes
-      this.retained.push({
-        arrivedAt: this.clock.now(),
+      const arrivedAt = this.clock.now()
+      const retained = {
+        arrivedAt,
         committedAt: undefined,
         offset,
         origin,
@@ -150,7 +155,9 @@ export class Sequencer implements StreamSource {
         bytes,
         resolve,
         reject,
-      })
+      }
+      if (endsUnit === true) this.padUnit({ ...retained, ...paddingFields })
+      this.retained.push(retained)
       this.appendedBytes += bytes - entryOverheadBytes
       this.waitingBytes += bytes
       if (origin === undefined) this.sendAfterTick()
@@ -179,7 +186,7 @@ export class Sequencer implements StreamSource {
       i++
     ) {
       const retained = this.retained[i] as RetainedEntry
-      if (entries.length > 0 && bytes + retained.bytes > bytesMax) break
+      if (bytes > 0 && bytes + retained.bytes > bytesMax) break
       entries.push(retained.entry)
       bytes += retained.bytes
     }
@@ -227,6 +234,11 @@ export class Sequencer implements StreamSource {
     this.base = this.committed
   }
 
+  /** Leaves only the last position of the current stripe unit free. */
+  private padUnit(retained: RetainedEntry): void {
+    while ((this.next + 1) % this.stripeUnit > 0) this.retained.push(retained)
+  }
+
   /** Batches the appends of one tick into one message. The proposer has already batched an event loop iteration. */
   private sendAfterTick(): void {
     if (this.isSendQueued) return
@@ -254,7 +266,7 @@ export class Sequencer implements StreamSource {
     this.committedAt = now
     for (let at = from; at < reached; at++) {
       const retained = this.retained[at - this.base] as RetainedEntry
-      this.onReplicated?.(now - retained.arrivedAt)
+      if (retained.entry !== padding) this.onReplicated?.(now - retained.arrivedAt)
       retained.committedAt = now
       this.waitingBytes -= retained.bytes
       this.retainedBytes += retained.bytes

@@ -15,6 +15,7 @@ import {
   LogletSealedError,
   LogletUnavailableError,
   type Position,
+  position,
 } from '../contract.ts'
 import type { Message, MessageValue, Net, NodeId, Stream, StreamListener } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
@@ -195,8 +196,9 @@ export class Sequencers {
       settled: countField(request, 'settled'),
     }
     const limit = request.limit === undefined ? undefined : countField(request, 'limit')
+    const endsUnit = request.endsUnit === true
     const origin = { node: from, request: number }
-    const append = (entry: Entry) => running.sequencer.append(entry, limit, origin)
+    const append = (entry: Entry) => running.sequencer.append({ entry, limit, endsUnit }, origin)
     const done = running.requests.run(numbered, () =>
       appendForPeer({ append }, parseEntry(request.entry)),
     )
@@ -229,9 +231,14 @@ function serveAppends(
     if (results.push(result) === 1) queueMicrotask(flush)
   }
   const onChunks = (chunks: readonly Buffer[]): void => {
-    const { request, limit, entry } = decodeAppend(chunks)
-    sequencer.append(entry, limit, { node: from, incarnation, request }).then(
-      outcome => respond({ request, outcome }),
+    const append = decodeAppend(chunks)
+    const { request } = append
+    const paddedFrom = position(sequencer.next)
+    sequencer.append(append, { node: from, incarnation, request }).then(
+      result => {
+        const isPadded = typeof result === 'number' && result > paddedFrom
+        respond({ request, outcome: isPadded ? { paddedFrom } : result })
+      },
       (error: LogletError) => respond({ request, outcome: encodeAppendError(error) }),
     )
   }

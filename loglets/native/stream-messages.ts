@@ -11,8 +11,10 @@
 // its entries for references:
 //
 //   append   u48 request   u48 limit + 1, or 0 without a limit   the entry …
+//              With bit 47 of the limit set, the entry ends its stripe unit
 //   results  u48 knownTail, then for each result: u48 request   u8 kind   and by kind
 //              0 committed: u48 position    1 conflict: u48 next    2 error: u16 length, `CODE message` in UTF-8
+//              3 committed after padding: u48 the first position of the padding. The entry ends that stripe unit
 //
 // A store without entries is a commit notice. Entries are encoded without a copy, and decoded as views.
 
@@ -35,15 +37,25 @@ export interface StoreMessage<T = Entry> {
   readonly entries: readonly T[]
 }
 
-export interface AppendMessage {
-  readonly request: number
-  readonly limit: number | undefined
+/** See the contract's `appendBelow`. Without a limit it is `append`. */
+export interface Append {
   readonly entry: Entry
+  readonly limit?: number | undefined
+  readonly endsUnit?: boolean | undefined
+}
+
+export interface AppendMessage extends Append {
+  readonly request: number
 }
 
 export interface AppendResult {
   readonly request: number
-  readonly outcome: Position | Conflict | NativeError
+  readonly outcome: Position | Padded | Conflict | NativeError
+}
+
+/** The entry has the last position of the stripe unit, after padding from this position on. */
+export interface Padded {
+  readonly paddedFrom: Position
 }
 
 export interface ResultsMessage {
@@ -56,7 +68,8 @@ const errorCharsMax = 1000
 const u48 = 6
 const storeHeaderBytes = 2 * u48 + 4
 const referenceBit = 2 ** 31
-const resultKinds = { committed: 0, conflict: 1, error: 2 } as const
+const endsUnitBit = 2 ** 47
+const resultKinds = { committed: 0, conflict: 1, error: 2, padded: 3 } as const
 
 export function isReference(entry: Entry | EntryReference): entry is EntryReference {
   return !Array.isArray(entry)
@@ -122,10 +135,11 @@ export function decodeAck(bytes: Buffer): number {
   return readUint(bytes, 0, u48)
 }
 
-export function encodeAppend({ request, limit, entry }: AppendMessage): readonly Uint8Array[] {
+export function encodeAppend(message: AppendMessage): readonly Uint8Array[] {
+  const { request, limit = -1, endsUnit, entry } = message
   const header = Buffer.allocUnsafe(2 * u48)
   header.writeUIntBE(request, 0, u48)
-  header.writeUIntBE(limit === undefined ? 0 : limit + 1, u48, u48)
+  header.writeUIntBE(limit + 1 + (endsUnit ? endsUnitBit : 0), u48, u48)
   return [header, ...entry]
 }
 
@@ -134,10 +148,12 @@ export function decodeAppend(chunks: readonly Buffer[]): AppendMessage {
   const input = new ChunkReader(chunks)
   if (input.remaining <= 2 * u48) throw malformed('an entry is empty')
   const request = input.uint(u48)
-  const limit = input.uint(u48)
+  const condition = input.uint(u48)
+  const limit = condition % endsUnitBit
   return {
     request,
     limit: limit === 0 ? undefined : limit - 1,
+    endsUnit: condition >= endsUnitBit,
     entry: input.views(input.remaining),
   }
 }
@@ -159,6 +175,9 @@ function encodeResult({ request, outcome }: AppendResult): Buffer {
   } else if (typeof outcome === 'number') {
     bytes[u48] = resultKinds.committed
     bytes.writeUIntBE(outcome, u48 + 1, u48)
+  } else if ('paddedFrom' in outcome) {
+    bytes[u48] = resultKinds.padded
+    bytes.writeUIntBE(outcome.paddedFrom, u48 + 1, u48)
   } else {
     bytes[u48] = resultKinds.conflict
     bytes.writeUIntBE((outcome as Conflict).next, u48 + 1, u48)
@@ -186,6 +205,8 @@ export function decodeResults(bytes: Buffer): ResultsMessage {
     if (kind === resultKinds.conflict) results.push({ request, outcome: { next: at } })
     else if (kind === resultKinds.committed && at < knownTail)
       results.push({ request, outcome: at })
+    else if (kind === resultKinds.padded && at < knownTail)
+      results.push({ request, outcome: { paddedFrom: at } })
     else throw malformed(`result ${kind} at position ${at} is invalid at the tail ${knownTail}`)
     offset += u48
   }

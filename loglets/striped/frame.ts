@@ -5,17 +5,16 @@
 // Stripes refuse empty entries, so a filler needs one byte. The prefix also makes nesting work: a filler of the outer
 // loglet is data to the inner one.
 
-import type { Entry } from '../contract.ts'
+import { type Entry, padding } from '../contract.ts'
 
 export const prefixBytes = 1
 
 const data = Uint8Array.of(1)
-const filler: Entry = [Uint8Array.of(0)]
 
 /** The buffers are not copied. */
 export const dataFrame = (entry: Entry): Entry => [data, ...entry]
 
-export const fillerFrame = (): Entry => filler
+export const fillerFrame = (): Entry => padding
 
 /** `corrupt`: not written by a striped loglet. */
 export function frameKind(frame: Uint8Array): 'data' | 'filler' | 'corrupt' {

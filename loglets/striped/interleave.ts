@@ -2,26 +2,26 @@
 
 import { type GapKind, type LogItem, position } from '../contract.ts'
 import { frameKind, prefixBytes } from './frame.ts'
-import { localOf, stripeOf } from './stripe-map.ts'
+import type { StripeMap } from './stripe-map.ts'
 
 /**
  * Items of `[from, to)`, up to the point where one stripe runs out of items. `read[i]` starts at stripe i's first
  * position at or after `from`.
  */
 export function interleave(
+  map: StripeMap,
   read: readonly (readonly LogItem[])[],
   from: number,
   to: number,
 ): readonly LogItem[] {
-  const stripes = read.length
   const cursors = read.map(() => 0)
   const items: LogItem[] = []
   for (let at = from; at < to; at++) {
-    const stripe = stripeOf(at, stripes)
+    const stripe = map.stripeOf(at)
     const item = (read[stripe] as readonly LogItem[])[cursors[stripe] as number]
     if (item === undefined) break
     if (item.kind === 'gap') {
-      if (localOf(at, stripes) + 1 >= item.to) (cursors[stripe] as number)++
+      if (map.localOf(at) + 1 >= item.to) (cursors[stripe] as number)++
       addGap(items, item.gap, at)
       continue
     }

@@ -3,7 +3,7 @@
 import { type Loglet, position, type Slice, type SliceResult } from '../contract.ts'
 import { emptyResults } from '../slices.ts'
 import { frameKind, prefixBytes } from './frame.ts'
-import { localOf, stripeOf } from './stripe-map.ts'
+import type { StripeMap } from './stripe-map.ts'
 
 /** The slices of one stripe, in its own positions and offsets, and their indexes in the call. */
 interface StripeSlices {
@@ -12,13 +12,14 @@ interface StripeSlices {
 }
 
 export async function readStripedSlices(
+  map: StripeMap,
   stripes: readonly Loglet[],
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
   const results = emptyResults(slices.length)
   await Promise.all(
-    splitByStripe(slices, stripes.length).map(async ({ slices: local, indexes }, stripe) => {
+    splitByStripe(map, slices).map(async ({ slices: local, indexes }, stripe) => {
       const found = await readStripe(stripes[stripe] as Loglet, local, signal)
       indexes.forEach((index, i) => {
         results[index] = found[i] as SliceResult
@@ -28,16 +29,19 @@ export async function readStripedSlices(
   return results
 }
 
-function splitByStripe(slices: readonly Slice[], count: number): readonly StripeSlices[] {
-  const groups = Array.from({ length: count }, (): StripeSlices => ({ slices: [], indexes: [] }))
+function splitByStripe(map: StripeMap, slices: readonly Slice[]): readonly StripeSlices[] {
+  const groups = Array.from(
+    { length: map.stripes },
+    (): StripeSlices => ({ slices: [], indexes: [] }),
+  )
   let group: StripeSlices | undefined
   let previous = -1
   let local = position(0)
   for (let i = 0; i < slices.length; i++) {
     const { position: at, start, length } = slices[i] as Slice
     if (at !== previous) {
-      group = groups[stripeOf(at, count)]
-      local = position(localOf(at, count))
+      group = groups[map.stripeOf(at)]
+      local = position(map.localOf(at))
       previous = at
     }
     if (group === undefined || start < 0 || length < 0)

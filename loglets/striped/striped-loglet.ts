@@ -4,13 +4,17 @@
 //   stripe 0   | 0 | 2 | 4 |           tails 3, 1  →  open tail min(3*2+0, 1*2+1) = 3
 //   stripe 1   | 1 |                   position 4 is durable and waits for 3
 //
-// It meets the Loglet contract if its stripes do, and is available while every stripe is. Appends go to the stripe
-// whose next position is lowest, so a single writer leaves no holes. Holes left by failed appends or other writers are
-// filled by the handle that waits on them.
+// It meets the Loglet contract if its stripes do, and is available while every stripe is. Appends go to the first free
+// position, so a single writer leaves no holes. Holes left by failed appends or other writers are filled by the handle
+// that waits on them.
 //
-// Two writers may aim at the same position, and the second would land S positions later, after S - 1 holes. On stripes
-// that have `appendBelow`, a lone small append is therefore conditional, and moves on to the next position if its own
-// is taken. Fillers are conditional too, so that a hole is filled once, however many writers wait for it.
+// Stripes with several writers have units of several positions (stripe-map.ts). Small entries share a unit, and so its
+// messages and syncs, as on a single loglet. Each is conditional on the end of its unit, and moves on if that is full,
+// so they leave no holes either. A large entry ends its unit, so that the next one goes to another stripe. Fillers are
+// conditional too, so that a hole is filled once, however many writers wait for it.
+//
+// Only `seal` and `checkTail` seal the stripes. A writer or reader that meets a sealed stripe just reports it, because
+// the handle that sealed it is sealing the others, and more seals and repairs would compete with that.
 
 import { setMaxListeners } from 'node:events'
 import { assert } from '../../wire/assert.ts'
@@ -34,6 +38,7 @@ import {
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
+import { Knob } from '../knob.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { readEntries } from '../read-entries.ts'
 import { TailWatch } from '../tail-watch.ts'
@@ -42,7 +47,7 @@ import { endOf, interleave } from './interleave.ts'
 import { type Caller, PendingAcks } from './pending-acks.ts'
 import { stripedRunReads } from './read-runs.ts'
 import { readStripedSlices } from './read-slices.ts'
-import { globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
+import { StripeMap } from './stripe-map.ts'
 import { StripeTails } from './stripe-tails.ts'
 
 export interface StripedPorts {
@@ -64,7 +69,9 @@ const fillRoundsMax = 24
 /** Attempts that rely on `appendBelow` and `waitTail` alone, without a tail check: about 250 ms, or 1 s. */
 const uncheckedRoundsMax = { usual: 12, bulk: 18 }
 /** A larger entry is never conditional, because sending it again would cost more than the fillers. */
-const conditionalBytesMax = 16 << 10
+const smallBytesMax = new Knob('striped.smallBytes', 16 << 10)
+/** A small entry that has found this many units full is appended unconditionally, so that it cannot starve. */
+const conflictsMax = 3
 /** Under bulk load, a hole gets up to the time of an append: another writer is about to fill it, or already has. */
 const bulkFillDelayMsMax = { unassigned: 30, unknown: 1000 }
 const fillersPerRoundMax = 1024
@@ -81,9 +88,10 @@ interface Append {
   readonly frame: Entry
   /** Absent for a filler, which no caller waits for. */
   readonly caller?: Caller
-  /** Makes it conditional: the local position at and after which it must not land. */
-  readonly limit?: number
-  /** How often its position was taken. */
+  /** The local position at and after which it must not land. Infinite unless it is conditional. */
+  readonly limit: number
+  readonly endsUnit: boolean
+  /** How often its unit was full. */
   readonly conflicts?: number
 }
 
@@ -94,6 +102,7 @@ export class StripedLoglet implements Loglet {
   readonly stripeCount: number
   readonly runs: RunReads | undefined
   private readonly stripes: readonly Loglet[]
+  private readonly map: StripeMap
   private readonly ports: StripedPorts
   private readonly tails: StripeTails
   private readonly pending = new PendingAcks()
@@ -108,13 +117,11 @@ export class StripedLoglet implements Loglet {
   /** The latency of the last append on its stripe; 0 unless the load is bulk. */
   private bulkAppendMs = 0
   private sealing: Promise<TailState> | undefined
-  /** One stripe is sealed, so the whole loglet is about to be. */
-  private sealSeen = false
+  /** Set once all stripes are sealed. `watch` counts as sealed from the first one on. */
+  private sealed: TailState | undefined
   private closed: Promise<void> | undefined
   /** Set by a failed assertion. */
   private failure: LogletFailedError | undefined
-  /** The first position at which a stripe lost acked entries. Later entries on other stripes are unusable. */
-  private lostFrom: Position | undefined
   /** Number of positions that the next read covers; grows while reads use all of it. */
   private window = windowMin
 
@@ -125,16 +132,22 @@ export class StripedLoglet implements Loglet {
   ) {
     this.stripes = stripes
     this.ports = ports
-    this.runs = stripedRunReads(stripes.map(({ runs }) => runs))
+    this.map = new StripeMap(stripes.length, stripes[0]?.stripeUnit)
+    this.runs = stripedRunReads(
+      this.map,
+      stripes.map(({ runs }) => runs),
+    )
     this.copyBytes = stripes.reduce((sum, { copyBytes = 0 }) => sum + copyBytes, 0)
     this.blockBytes = stripes.reduce((sum, { blockBytes = 0 }) => sum + blockBytes, 0)
     this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
-    this.tails = new StripeTails(states.map(committedTail), ports.expectsWriters === true)
+    this.tails = new StripeTails(this.map, states.map(committedTail), ports.expectsWriters === true)
     this.watching = stripes.map(() => undefined)
-    this.watch = new TailWatch(this.tails.tail)
-    this.sealSeen = states.some(s => s.sealed)
+    this.watch = new TailWatch(
+      this.tails.tail,
+      states.some(({ sealed }) => sealed),
+    )
   }
 
   /** Combines open stripes into one loglet; closing it closes them. */
@@ -151,20 +164,27 @@ export class StripedLoglet implements Loglet {
     // The frame would make an empty entry acceptable to the stripe.
     const error = this.refusal() ?? entrySizeError(bytes)
     if (error !== undefined) return Promise.reject(error)
-    const stripe = this.tails.choose(this.stripes, bytes > conditionalBytesMax)
-    const isLone = this.tails.isIdle && bytes <= conditionalBytesMax
+    const { tails } = this
+    const frame = dataFrame(entry)
+    // Where a unit has a single position, each entry takes a whole one, and pipelined ones would keep conflicting.
+    const isSmall = !smallBytesMax.isExceededBy(bytes) && (this.map.unit > 1 || tails.isIdle)
+    tails.observeHints(this.stripes)
     return new Promise((resolve, reject) => {
-      const append = { frame: dataFrame(entry), caller: { resolve, reject } }
-      this.send(stripe, isLone ? { ...append, limit: this.tails.nextOn(stripe) + 1 } : append)
+      const caller = { resolve, reject }
+      if (isSmall) return this.sendSmall(frame, caller, 0)
+      this.send(tails.chooseForUnit(this.stripes), {
+        frame,
+        caller,
+        limit: Infinity,
+        endsUnit: true,
+      })
     })
   }
 
   async checkTail(signal?: AbortSignal): Promise<TailState> {
-    if (this.watch.sealed) {
-      this.throwIfClosed()
-      return this.sealedState
-    }
-    if (await this.checkStripes(signal)) return abortable(this.sealOnce(), signal)
+    this.throwIfClosed()
+    if (this.watch.sealed || (await this.checkStripes(signal)) || this.watch.sealed)
+      return abortable(this.sealOnce(), signal)
     return this.watch.state
   }
 
@@ -194,28 +214,27 @@ export class StripedLoglet implements Loglet {
     headOffset: number | undefined,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
-    const { stripes } = this
-    const count = stripes.length
+    const { map, stripes } = this
     const limit = Math.min(to, from + this.window)
-    const bytes = Math.max(1, Math.ceil(maxBytes / count))
+    const units = map.unitsBelow(limit - 1) + 1 - map.unitsBelow(from)
+    const bytes = Math.max(1, Math.ceil(maxBytes / Math.min(units, stripes.length)))
     const read = await Promise.all(
       stripes.map(async (loglet, i) => {
-        const first = localBelow(i, from, count)
-        const end = localBelow(i, limit, count)
+        const first = map.localBelow(i, from)
+        const end = map.localBelow(i, limit)
         if (first >= end) return []
         return readEntries(loglet, position(first), position(end), bytes, headOffset, signal)
       }),
     )
-    const items = interleave(read, from, limit)
+    const items = interleave(map, read, from, limit)
     const used = endOf(items, from) - from
     this.window = Math.min(windowMax, Math.max(windowMin, used * 2))
     return items
   }
 
   peekHead(at: Position, offset: number): Uint8Array | 'filler' | undefined {
-    const count = this.stripes.length
-    const loglet = this.stripes[stripeOf(at, count)] as Loglet
-    const frame = loglet.peekHead?.(position(localOf(at, count)), offset + prefixBytes)
+    const loglet = this.stripes[this.map.stripeOf(at)] as Loglet
+    const frame = loglet.peekHead?.(position(this.map.localOf(at)), offset + prefixBytes)
     if (frame === undefined || frame === 'filler') return frame
     const kind = frameKind(frame)
     if (kind === 'corrupt') return undefined
@@ -223,7 +242,7 @@ export class StripedLoglet implements Loglet {
   }
 
   readSlices(slices: readonly Slice[], signal?: AbortSignal): Promise<readonly SliceResult[]> {
-    return readStripedSlices(this.stripes, slices, signal)
+    return readStripedSlices(this.map, this.stripes, slices, signal)
   }
 
   async sync(): Promise<void> {
@@ -241,12 +260,11 @@ export class StripedLoglet implements Loglet {
   async prefixTrim(before: Position): Promise<Position> {
     // A query for the trim point needs no tail, which may be unknown while a stripe is unavailable.
     if (before > this.watch.tail && (await this.checkStripes())) await this.sealOnce()
-    const count = this.stripes.length
     const limit = Math.min(before, this.watch.tail)
     const trims = await Promise.all(
-      this.stripes.map((loglet, i) => loglet.prefixTrim(position(localBelow(i, limit, count)))),
+      this.stripes.map((loglet, i) => loglet.prefixTrim(position(this.map.localBelow(i, limit)))),
     )
-    return position(openTail(trims))
+    return position(this.map.openTail(trims))
   }
 
   async countBlocks(): Promise<number> {
@@ -255,8 +273,8 @@ export class StripedLoglet implements Loglet {
   }
 
   async seal(): Promise<void> {
-    if (this.watch.sealed) this.throwIfClosed()
-    else await this.sealOnce()
+    this.throwIfClosed()
+    await this.sealOnce()
   }
 
   close(): Promise<void> {
@@ -280,21 +298,26 @@ export class StripedLoglet implements Loglet {
   private refusal(): LogletError | undefined {
     if (this.closed !== undefined) return closedError('refused')
     if (this.failure !== undefined) return this.failure
-    if (this.sealSeen) {
-      this.sealInBackground()
-      return new LogletSealedError('this striped loglet is sealed', 'refused')
-    }
+    if (this.watch.sealed) return new LogletSealedError('this striped loglet is sealed', 'refused')
     return undefined
+  }
+
+  private sendSmall(frame: Entry, caller: Caller, conflicts: number): void {
+    const { map } = this
+    const at = conflicts > 0 ? this.tails.frontier : this.tails.firstFree
+    const limit = conflicts < conflictsMax ? map.unitEnd(map.localOf(at)) : Infinity
+    this.send(map.stripeOf(at), { frame, caller, limit, endsUnit: false, conflicts })
   }
 
   private send(stripe: number, append: Append): void {
     const loglet = this.stripes[stripe] as Loglet
-    const { frame, limit, caller } = append
+    const { frame, limit, endsUnit, caller } = append
     const committed = this.tails.committedOn(stripe)
     const sentAt = this.now()
-    this.tails.onSent(stripe)
+    this.tails.onSent(stripe, endsUnit)
+    const pads = endsUnit && this.map.unit > 1
     const conditional =
-      limit === undefined ? undefined : loglet.appendBelow?.(frame, position(limit))
+      pads || limit < Infinity ? loglet.appendBelow?.(frame, position(limit), pads) : undefined
     void (conditional ?? loglet.append(frame)).then(
       result => {
         try {
@@ -305,11 +328,11 @@ export class StripedLoglet implements Loglet {
         } catch (error) {
           this.fail(error, caller)
         }
-        this.onAppendSettled(stripe)
+        this.onAppendSettled(stripe, endsUnit)
       },
       error => {
-        this.onAppendFailed(stripe, error, caller)
-        this.onAppendSettled(stripe)
+        this.onAppendFailed(error, caller)
+        this.onAppendSettled(stripe, endsUnit)
       },
     )
   }
@@ -320,7 +343,7 @@ export class StripedLoglet implements Loglet {
     caller: Caller | undefined,
     sentAt: number,
   ): void {
-    const at = globalOf(stripe, local, this.stripes.length)
+    const at = this.map.globalOf(stripe, local)
     const now = this.now()
     if (caller !== undefined) {
       this.bulkAppendMs = this.tails.isBulk ? now - sentAt : 0
@@ -331,28 +354,21 @@ export class StripedLoglet implements Loglet {
     this.observeTail(stripe, local + 1)
   }
 
-  /** Another writer took the position. A filler is then needless, and an entry tries the position after it. */
-  private onConflict(stripe: number, next: number, append: Append): void {
-    const { frame, caller, limit, conflicts = 0 } = append
-    this.tails.onFailed(stripe, true)
+  /** Other writers have filled the unit. A filler is then needless, and an entry tries again. */
+  private onConflict(stripe: number, next: number, { frame, caller, conflicts = 0 }: Append): void {
     this.tails.observeAssigned(stripe, next)
+    this.tails.observeHints(this.stripes)
     if (caller === undefined) return
     const error = this.refusal()
-    if (error !== undefined) return caller.reject(error)
-    const count = this.stripes.length
-    const at = globalOf(stripe, next - 1, count) + 1
-    // If the stripe is further ahead, the log is busy: the entry would keep losing, and others will fill the holes.
-    const isQuiet = next === limit && conflicts + 1 < count
-    const condition = isQuiet ? { limit: localOf(at, count) + 1, conflicts: conflicts + 1 } : {}
-    this.send(stripeOf(at, count), { frame, caller, ...condition })
+    if (error !== undefined) caller.reject(error)
+    else this.sendSmall(frame, caller, conflicts + 1)
   }
 
-  private onAppendFailed(stripe: number, error: unknown, caller: Caller | undefined): void {
-    this.tails.onFailed(stripe, error instanceof LogletError && error.outcome === 'refused')
+  private onAppendFailed(error: unknown, caller: Caller | undefined): void {
     caller?.reject(asError(error))
     // Nobody waits for a filler, so the appends behind its hole report that the stripe is unavailable.
     const isUnfillable = caller === undefined && error instanceof LogletUnavailableError
-    if (error instanceof LogletSealedError) this.sealInBackground()
+    if (error instanceof LogletSealedError) this.onStripeSealed()
     else if (
       isUnfillable ||
       error instanceof LogletFailedError ||
@@ -362,18 +378,19 @@ export class StripedLoglet implements Loglet {
   }
 
   /** After each append to a stripe: acks what is complete, and starts filling holes. */
-  private onAppendSettled(stripe: number): void {
-    this.tails.onSettled(stripe)
+  private onAppendSettled(stripe: number, endsUnit: boolean): void {
+    this.tails.onSettled(stripe, endsUnit)
     const { ackableTail, isIdle } = this.tails
     const { tail, sealed } = this.watch
     try {
-      assert(!sealed, 'appends settle before the sealed tail is published', tail)
+      assert(this.sealed === undefined, 'appends settle before the sealed tail is published', tail)
       assert(ackableTail <= tail, 'acks do not pass the published tail', tail)
       assert(!isIdle || ackableTail === tail, 'only appends in flight delay acks', tail)
       this.pending.ackBelow(ackableTail)
     } catch (error) {
       this.fail(error)
     }
+    if (sealed && isIdle) this.pending.rejectAll(sealedError())
     if (isIdle) for (const wake of this.drained.splice(0)) wake()
     if (this.filling === undefined && this.isBlocked) this.filling = this.fill()
   }
@@ -391,7 +408,7 @@ export class StripedLoglet implements Loglet {
     this.pending.ackBelow(this.tails.ackableTail)
     const { tail } = this.tails
     // Entries past the sealed tail are zombies.
-    if (tail <= this.watch.tail || this.watch.sealed) return
+    if (tail <= this.watch.tail || this.sealed !== undefined) return
     this.fillRounds = 0
     this.watch.merge(tail, false)
   }
@@ -405,7 +422,7 @@ export class StripedLoglet implements Loglet {
 
   /** True when an append waits for a position that none of this handle's appends will fill. */
   private get isBlocked(): boolean {
-    if (this.pending.size === 0 || this.sealSeen) return false
+    if (this.pending.size === 0 || this.watch.sealed) return false
     return this.stripes.some((_, i) => this.tails.holes(i, this.pending.highest) > 0)
   }
 
@@ -431,7 +448,7 @@ export class StripedLoglet implements Loglet {
         const { usual, bulk } = uncheckedRoundsMax
         const needsCheck = !isConditional || this.fillRounds > (this.tails.isBulk ? bulk : usual)
         if (needsCheck && (await this.checkStripes(signal))) {
-          this.sealInBackground()
+          this.onStripeSealed()
           break
         }
         this.sendFillers()
@@ -450,15 +467,17 @@ export class StripedLoglet implements Loglet {
     const due = this.pending.highestDue(this.now())
     for (let i = 0; i < this.stripes.length; i++) {
       const below = this.stripes[i]?.assignedTail === undefined ? due : this.pending.highest
-      const filler = { frame: fillerFrame(), limit: localBelow(i, below, this.stripes.length) }
+      const filler = { frame: fillerFrame(), limit: this.map.localBelow(i, below), endsUnit: true }
       const count = Math.min(this.tails.unassignedHoles(i, below), fillersPerRoundMax)
       for (let n = 0; n < count; n++) this.send(i, filler)
     }
   }
 
-  /** Calls `sealOnce` without waiting, after an append or a reader found a sealed stripe. */
-  private sealInBackground(): void {
-    this.sealOnce().catch(() => {})
+  /** The whole loglet is about to be sealed, so only own appends in flight can still fill a hole. */
+  private onStripeSealed(): void {
+    this.watch.merge(0, true)
+    if (this.tails.isIdle) this.pending.rejectAll(sealedError())
+    for (const each of this.watching) each?.abort()
   }
 
   private sealOnce(): Promise<TailState> {
@@ -478,7 +497,7 @@ export class StripedLoglet implements Loglet {
     await Promise.all(
       this.stripes.map(async loglet => {
         await loglet.seal()
-        this.sealSeen = true
+        this.onStripeSealed()
       }),
     )
     let states: readonly TailState[]
@@ -487,15 +506,10 @@ export class StripedLoglet implements Loglet {
     while (!this.tails.isIdle) await new Promise<void>(resolve => this.drained.push(resolve))
     // Provisional, like each stripe's own "sealed at": another client may find a lower tail, and the chain decides. So
     // nothing is acked because of it.
-    this.lostFrom = firstLost(states)
-    this.watch.merge(openTail(states.map(state => state.tail)), true)
-    this.pending.rejectAll(sealedError('unknown'))
-    return this.sealedState
-  }
-
-  private get sealedState(): TailState {
-    const { lostFrom, watch } = this
-    return lostFrom === undefined ? watch.state : { ...watch.state, lostFrom }
+    const lostFrom = firstLost(this.map, states)
+    this.watch.merge(this.map.openTail(states.map(state => state.tail)), true)
+    this.sealed = lostFrom === undefined ? this.watch.state : { ...this.watch.state, lostFrom }
+    return this.sealed
   }
 
   private watchUntil(waiting: Promise<TailState>): Promise<TailState> {
@@ -528,9 +542,7 @@ export class StripedLoglet implements Loglet {
         const state = await (loglet.followTail?.(tail => this.observeTail(i, tail), signal) ??
           loglet.waitTail(position(this.tails.committedOn(i)), signal))
         this.observeTail(i, committedTail(state))
-        if (!state.sealed) continue
-        await this.sealOnce()
-        break
+        if (state.sealed) this.onStripeSealed()
       }
     } catch (error) {
       if (!signal.aborted) this.watch.fail(asError(error))
@@ -559,9 +571,9 @@ function committedTail({ tail, sealed }: TailState): number {
   return sealed ? 0 : tail
 }
 
-function firstLost(states: readonly TailState[]): Position | undefined {
+function firstLost(map: StripeMap, states: readonly TailState[]): Position | undefined {
   const lost = states.flatMap(({ lostFrom }, i) =>
-    lostFrom === undefined ? [] : [globalOf(i, lostFrom, states.length)],
+    lostFrom === undefined ? [] : [map.globalOf(i, lostFrom)],
   )
   return lost.length === 0 ? undefined : position(Math.min(...lost))
 }
@@ -570,10 +582,10 @@ function closedError(outcome: 'refused' | 'unknown'): LogletClosedError {
   return new LogletClosedError('this striped loglet is closed', outcome)
 }
 
-function sealedError(outcome: 'refused' | 'unknown'): LogletSealedError {
+function sealedError(): LogletSealedError {
   return new LogletSealedError(
     'this striped loglet was sealed before the append was acked',
-    outcome,
+    'unknown',
   )
 }
 

@@ -44,6 +44,11 @@ export class Follower {
     return this.following.done
   }
 
+  /** Whether the segment was found sealed, and its successor is awaited. */
+  isFollowing(index: number): boolean {
+    return this.following?.index === index
+  }
+
   /** Resolves once no follower is running. */
   async idle(): Promise<void> {
     await this.following?.done.catch(() => {})

@@ -215,7 +215,8 @@ export class LogletLifecycle {
     const known = chain === undefined ? [] : [...logletsOf(chain), ...(chain.notes ?? [])]
     if (this.busy.has(id) || [...listed, ...known].some(other => other.id === id)) return undefined
     const hasNotes = chain !== undefined && (this.view.mayStartNotes || chain.notes !== undefined)
-    const placement = registry.placeAt(spec, sequencer)
+    const opens = expectation.expectedIndex === undefined ? undefined : index
+    const placement = registry.placeAt(spec, sequencer, opens)
     const source = sourceOf({ id, spec, ...(placement === undefined ? {} : { placement }) })
     this.busy.add(id)
     try {
@@ -227,7 +228,7 @@ export class LogletLifecycle {
         this.hasRoomFor(spec, expectation.expectedIndex)
       )
         await this.reserve(source, expectation.expectedIndex)
-      const ports = { clock, random, expectsWriters: expectation.expectedIndex !== undefined }
+      const ports = { clock, random, expectsWriters: opens !== undefined }
       const loglet = await registry.create(id, spec, ports, placement)
       this.view.prepare(id, loglet)
       return { source, loglet }

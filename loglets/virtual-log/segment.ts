@@ -190,7 +190,7 @@ export class SegmentReader {
     const { loglet, segment } = this
     if (loglet?.runs === undefined || segment.isTrimmed === true) return noRuns(slices)
     const { start: first, holes, trimmedTo, missing, discarded } = segment
-    const inner = first === 0 ? slices : toInnerSlices(slices, { first })
+    const inner = first === 0 ? slices : toInnerSlices(slices, at => at - first)
     const runs = await loglet.runs.readRuns(inner, undefined, allocate)
     if ((holes ?? trimmedTo ?? missing ?? discarded) === undefined) return runs
     const offsets = runs.offsets.map((offset, i) => {

@@ -200,7 +200,10 @@ export class VirtualLog {
   async checkTail(signal?: AbortSignal): Promise<Lsn> {
     for (;;) {
       const reader = this.view.last
-      const state = await this.queryLast(reader, r => r.checkTail(this.logletOf(r), signal), signal)
+      // Checking a sealed loglet would repeat the work of the process that is sealing it.
+      const state = this.follower.isFollowing(reader.segment.index)
+        ? undefined
+        : await this.queryLast(reader, r => r.checkTail(this.logletOf(r), signal), signal)
       // An unsealed tail proves that no successor existed, so the cached chain was current.
       if (state !== undefined && !state.sealed) return state.tail
       await this.waitWritable(reader.segment.index, signal)

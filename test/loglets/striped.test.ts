@@ -11,12 +11,7 @@ import {
   position,
 } from '../../loglets/contract.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
-import {
-  firstOpenStripe,
-  globalOf,
-  localBelow,
-  openTail,
-} from '../../loglets/striped/stripe-map.ts'
+import { StripeMap } from '../../loglets/striped/stripe-map.ts'
 import { StripedLoglet } from '../../loglets/striped/striped-loglet.ts'
 import { ports } from '../support/loglets/fixture.ts'
 import { type Gate, gated, turn } from './slow-loglet.ts'
@@ -62,27 +57,33 @@ async function readAll(loglet: Loglet): Promise<LogItem[]> {
 }
 
 describe('the stripe map', () => {
-  it('is invertible, and counts the positions below a bound', async () => {
-    await fc.assert(
-      fc.property(fc.integer({ min: 1, max: 64 }), fc.nat(5000), (stripes, at) => {
-        const stripe = at % stripes
-        expect(globalOf(stripe, Math.floor(at / stripes), stripes)).toBe(at)
-        let sum = 0
-        for (let i = 0; i < stripes; i++) sum += localBelow(i, at, stripes)
-        expect(sum).toBe(at)
+  const units = fc.constantFrom(1, 2, 16)
+
+  it('equals dealing out the positions, a unit at a time', () => {
+    fc.assert(
+      fc.property(fc.integer({ min: 1, max: 9 }), units, (stripes, unit) => {
+        const map = new StripeMap(stripes, unit)
+        const counts = Array<number>(stripes).fill(0)
+        for (let at = 0, stripe = 0; at < 3 * stripes * unit; at++) {
+          const local = counts[stripe] as number
+          expect(counts.map((_, i) => map.localBelow(i, at))).toEqual(counts)
+          expect([map.stripeOf(at), map.localOf(at)]).toEqual([stripe, local])
+          expect(map.globalOf(stripe, local)).toBe(at)
+          counts[stripe] = local + 1
+          if ((local + 1) % unit === 0) stripe = (stripe + 1) % stripes
+        }
       }),
+      { numRuns: 20 },
     )
   })
 
-  it('finds the first position that is not filled on every stripe', async () => {
-    await fc.assert(
-      fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 8 }), tails => {
-        const filled = (at: number): boolean =>
-          Math.floor(at / tails.length) < (tails[at % tails.length] as number)
+  it('finds the first position that is not filled on every stripe', () => {
+    fc.assert(
+      fc.property(fc.array(fc.nat(40), { minLength: 1, maxLength: 8 }), units, (tails, unit) => {
+        const map = new StripeMap(tails.length, unit)
         let tail = 0
-        while (filled(tail)) tail++
-        expect(openTail(tails)).toBe(tail)
-        expect(firstOpenStripe(tails)).toBe(tail % tails.length)
+        while (map.localOf(tail) < (tails[map.stripeOf(tail)] as number)) tail++
+        expect(map.openTail(tails)).toBe(tail)
       }),
     )
   })
@@ -253,14 +254,20 @@ describe('a striped loglet', () => {
     expect(await (await again()).checkTail()).toEqual({ tail: 5, sealed: true })
   })
 
-  it('finishes a partial seal for a reader and for a tail check, without any writer', async () => {
-    for (const check of ['waitTail', 'checkTail'] as const) {
-      const { inner, striped } = await stripesOf(4)
-      const result = check === 'waitTail' ? striped.waitTail(position(9)) : undefined
-      await inner[3]?.seal()
-      expect(await (result ?? striped.checkTail())).toEqual({ tail: 0, sealed: true })
-      for (const loglet of inner) expect((await loglet.checkTail()).sealed).toBe(true)
-    }
+  it('reports a partial seal to readers and writers, and finishes it only for a tail check', async () => {
+    const { inner, striped } = await stripesOf(4)
+    const sealedStripes = (): Promise<boolean[]> =>
+      Promise.all(inner.map(async loglet => (await loglet.checkTail()).sealed))
+    const waiting = striped.waitTail(position(9))
+    await inner[3]?.seal()
+    expect(await waiting).toEqual({ tail: 0, sealed: true })
+    await expect(striped.append([bytes(1)])).rejects.toMatchObject({
+      code: 'LOGLET_SEALED',
+      outcome: 'refused',
+    })
+    expect(await sealedStripes()).toEqual([false, false, false, true])
+    expect(await striped.checkTail()).toEqual({ tail: 0, sealed: true })
+    expect(await sealedStripes()).toEqual([true, true, true, true])
   })
 
   it('waits for appends in flight before reporting the seal, and acks none past it', async () => {

@@ -64,6 +64,7 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   },
   'streams.count': { values: [3, 4], reachedIn: 'streams', only: ['streams'] },
   'streams.ids': { values: [4, 8], reachedIn: 'streams', only: ['streams'] },
+  'striped.smallBytes': { values: [4, 150], reachedIn: 'cluster' },
   'transactions.compacted': { values: [0, 2], reachedIn: 'kafka' },
   'trim.batches': { values: [1, 4], reachedIn: 'brokers' },
   'zookeeper.positions': { values: [20, 60], reachedIn: 'zookeeper' },

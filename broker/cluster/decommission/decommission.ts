@@ -296,10 +296,10 @@ export class Decommission {
     )
     if (affected.length === 0 || !other) return true
     const placements = affected.map(segment => {
-      const placement = nativeLeaves(segment).map(({ sequencer, servers }) => {
-        const rest = servers.filter(each => each.node !== node && peers.all.has(each.node))
+      const placement = nativeLeaves(segment).map(leaf => {
+        const rest = leaf.servers.filter(each => each.node !== node && peers.all.has(each.node))
         // A placement cannot be empty. A server without the loglet reports its positions as lost.
-        return encodePlacement({ sequencer, servers: rest.length > 0 ? rest : [other] })
+        return encodePlacement({ ...leaf, servers: rest.length > 0 ? rest : [other] })
       })
       return [segment.id, placement] as const
     })

@@ -5,7 +5,7 @@ import { type NativePlacement, nativePlacements } from '../../../loglets/native/
 import { labelOf } from '../../../loglets/native/topology.ts'
 import { leafIdsOf } from '../../../loglets/registry.ts'
 import { isStriped, parseSpec, withLeaves } from '../../../loglets/spec.ts'
-import { globalOf, localBelow } from '../../../loglets/striped/stripe-map.ts'
+import { StripeMap } from '../../../loglets/striped/stripe-map.ts'
 
 export interface Leaf extends NativePlacement {
   readonly segment: Segment
@@ -42,16 +42,18 @@ function findLeaves(segment: Segment): readonly Leaf[] {
   for (let at = withLeaves(parseSpec(spec), placement.length); isStriped(at); at = at.inner)
     widths.push(at.stripes)
   return leafIdsOf(segment.id, spec, placement).map((id, leaf) => {
+    const leafPlacement = placements[leaf] as NativePlacement
+    const map = new StripeMap(placement.length, leafPlacement.stripeUnit)
     // Nested stripes interleave like the stripes of a single level, in another order.
     const path = id.split('.').slice(1).map(Number)
     const stripe = path.reduceRight(
-      (inner, i, depth) => globalOf(i, inner, widths[depth] as number),
+      (inner, i, depth) => new StripeMap(widths[depth] as number).globalOf(i, inner),
       0,
     )
     const toPosition = (lsn: number): number =>
-      localBelow(stripe, Math.min(lsn, end ?? lsn) - start, placement.length)
+      map.localBelow(stripe, Math.min(lsn, end ?? lsn) - start)
     return {
-      ...(placements[leaf] as NativePlacement),
+      ...leafPlacement,
       segment,
       leaf,
       id,
@@ -59,7 +61,7 @@ function findLeaves(segment: Segment): readonly Leaf[] {
       from: toPosition((segment.isTrimmed === true ? end : segment.trimmedTo) ?? start),
       to: end === undefined ? undefined : toPosition(lostTailStart(segment) ?? end),
       end: end === undefined ? undefined : toPosition(end),
-      toLsn: position => start + globalOf(stripe, position, placement.length),
+      toLsn: position => start + map.globalOf(stripe, position),
       toPosition,
     }
   })

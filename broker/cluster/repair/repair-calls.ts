@@ -48,7 +48,7 @@ export class RepairCalls {
     }
     const sources = replicas.flatMap(each => ((each.held?.length ?? 0) > 0 ? [each.server] : []))
     const servers = sources.length > 0 ? sources.sort((a, b) => cost(a) - cost(b)) : [server]
-    const placement = encodePlacement({ sequencer, servers })
+    const placement = encodePlacement({ ...leaf, servers })
     const request: BackfillRequest = {
       ...fields,
       id,

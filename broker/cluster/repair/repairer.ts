@@ -140,9 +140,9 @@ export class Repairer {
     const placements = new Map<string, readonly string[]>()
     const batch = ready.slice(0, changesMax.clamp(ready.length))
     await forEachConcurrent(batch, concurrency, async plan => {
-      const { segment, leaf, sequencer } = plan.leaf
+      const { segment, leaf } = plan.leaf
       if (log.chain.version !== chain.version || !(await this.confirm(plan, chain.version))) return
-      const placement = encodePlacement({ sequencer, servers: plan.change?.servers ?? [] })
+      const placement = encodePlacement({ ...plan.leaf, servers: plan.change?.servers ?? [] })
       placements.set(
         segment.id,
         (placements.get(segment.id) ?? segment.placement ?? []).with(leaf, placement),

@@ -72,7 +72,8 @@ export class Replication {
   private readonly tracker = new ReplicaTracker()
   private readonly polls = new SerialQueue()
   private log: VirtualLog | undefined
-  readonly place: PlacementMonitorOptions['place'] = spec => this.log?.registry.place(spec)
+  readonly place: PlacementMonitorOptions['place'] = spec =>
+    this.log?.registry.placeAt(spec, undefined, lastSegment(this.log.chain).index + 1)
   private last: Observation | undefined
   private cached: { readonly summary: ReplicaSummary; readonly until: number } | undefined
   private refreshing: Promise<boolean> | undefined

@@ -16,6 +16,8 @@ export { featureLevel, minimumLevel }
 export const safeDefaultsLevel = 35
 /** Restores that the broker runs, in place (docs/internals/design/restore.md). */
 export const undoInPlaceLevel = 36
+/** Striped `native` segments with a stripe unit above 1. */
+export const stripeUnitsLevel = 37
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

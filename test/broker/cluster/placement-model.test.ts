@@ -328,7 +328,9 @@ describe('the repair of a sealed segment', () => {
     full: readonly string[] = [],
   ): LeafPlan | undefined {
     const servers = placed.map(node => ({ node, store: 's' }))
-    const placement = [encodePlacement({ sequencer: { node: 'n1', incarnation: 'i' }, servers })]
+    const placement = [
+      encodePlacement({ sequencer: { node: 'n1', incarnation: 'i' }, servers, stripeUnit: 1 }),
+    ]
     const [leaf] = nativeLeaves({
       index: 0,
       id: '0-a',

@@ -20,6 +20,7 @@ async function actionsOf(
   up: string,
   all: string,
   partitioned = '',
+  newUnit = '',
 ): Promise<readonly string[]> {
   const spec = 'striped:auto:native'
   const placement = rotation(placed.split(''))
@@ -27,7 +28,7 @@ async function actionsOf(
     { index: 0, id: 's0', spec, placement, end: 1 },
     { index: 1, id: 's1', spec, placement },
   ]
-  const place = (): readonly string[] => rotation(up.split(''))
+  const place = (): readonly string[] => rotation(up.split('')).map(leaf => leaf + newUnit)
   const actions: string[] = []
   const act = (verb: string) => async (index: number) => {
     actions.push(`${verb} ${index}`)
@@ -69,6 +70,10 @@ it.each([
   ['the third of three nodes returns', 'ab', 'abc', 'abc', ['reconfigure 1']],
 ])('acts at most once on each striped:auto segment if %s', async (_, placed, up, all, actions) => {
   expect(await actionsOf(placed, up, all)).toEqual(actions)
+})
+
+it('replaces an open segment with short stripe units once longer ones are allowed', async () => {
+  expect(await actionsOf('abcde', 'abcde', 'abcde', '', ';unit=16')).toEqual(['reconfigure 1'])
 })
 
 it('leaves the placement to a broker that reaches all nodes', async () => {

@@ -8,8 +8,18 @@ import type { Placement } from '../../../loglets/registry.ts'
 import { ports } from '../../support/loglets/fixture.ts'
 import { TestCluster } from './cluster.ts'
 
+interface Case {
+  readonly name: string
+  readonly spec: string
+  readonly nodes: number
+  readonly user: number
+  readonly hasStreams?: boolean
+  /** The stripes of an open segment have units of several positions. */
+  readonly opens?: number
+}
+
 /** Loglets of `spec`, created by node 0 and used through node `user`. */
-function fixtureOf(spec: string, nodes: number, user: number, hasStreams: boolean): LogletFixture {
+function fixtureOf({ spec, nodes, user, hasStreams = true, opens }: Case): LogletFixture {
   return async () => {
     const cluster = await TestCluster.of(nodes)
     cluster.net.hasStreams = hasStreams
@@ -29,7 +39,7 @@ function fixtureOf(spec: string, nodes: number, user: number, hasStreams: boolea
       durable: true,
       create: async (id = `00000${opened.length}-abcdef`) => {
         const { registry } = cluster.at(0)
-        const placement = registry.place(spec) as Placement
+        const placement = registry.placeAt(spec, undefined, opens) as Placement
         const made = await registry.create(id, spec, ports, placement)
         await made.close()
         return open({ id, placement })
@@ -55,7 +65,7 @@ function fixtureOf(spec: string, nodes: number, user: number, hasStreams: boolea
   }
 }
 
-const cases = [
+const cases: readonly Case[] = [
   { name: 'native on one node', spec: 'native,replicas=1', nodes: 1, user: 0 },
   { name: 'native, beside its sequencer', spec: 'native', nodes: 3, user: 0 },
   { name: 'native, through another node', spec: 'native', nodes: 3, user: 1 },
@@ -70,7 +80,7 @@ const cases = [
     user: 5,
   },
   { name: 'stripes on rotating servers', spec: 'striped:auto:native', nodes: 4, user: 2 },
+  { name: 'stripe units', spec: 'striped:auto:native', nodes: 4, user: 2, opens: 1 },
 ]
 
-for (const { name, spec, nodes, user, hasStreams = true } of cases)
-  runLogletConformance(name, fixtureOf(spec, nodes, user, hasStreams), { describe, it })
+for (const each of cases) runLogletConformance(each.name, fixtureOf(each), { describe, it })

@@ -309,7 +309,10 @@ describe('a native loglet on three log servers', () => {
     const following = client(clients, 0).waitTail(position(1))
     await client(clients, 1).seal()
     expect((await following).sealed).toBe(true)
-    const append = cluster.at(0).sequencers.find(id)?.append(entry(1), undefined)
+    const append = cluster
+      .at(0)
+      .sequencers.find(id)
+      ?.append({ entry: entry(1) })
     await expect(append).rejects.toMatchObject({ code: 'LOGLET_SEALED', outcome: 'refused' })
     await cluster.close()
   })

@@ -68,6 +68,7 @@ export function sequencerOf(replicas: readonly ModeledReplica[]): Sequencer {
     placement: {
       sequencer: { node: 'n1', incarnation: 'a' },
       servers: replicas.map((_, i) => ({ node: 'n1', store: String(i) })),
+      stripeUnit: 1,
     },
     net: new LocalNet().endpoint('n1'),
     clock: nodeClock,

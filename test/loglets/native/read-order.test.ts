@@ -9,6 +9,7 @@ const members = ['a1', 'b1', 'c1', 'a2', 'b2', 'c2'].map(node => ({
 const placement = {
   sequencer: { node: 'a1', incarnation: 'i' },
   servers: ['a1', 'b1', 'c1'].map(node => ({ node, store: node })),
+  stripeUnit: 1,
 }
 
 it.each(['a', 'b', 'c'])(

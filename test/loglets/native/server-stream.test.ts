@@ -44,7 +44,7 @@ function saturate(...paths: Path[]) {
     append()
   }
   const append = (): void =>
-    void sequencer.append(entry, undefined).then(onAck, (error: unknown) => {
+    void sequencer.append({ entry }).then(onAck, (error: unknown) => {
       if (!(error instanceof LogletClosedError)) throw error
     })
   for (let i = 0; i < 320; i++) append()
@@ -131,7 +131,7 @@ async function replicate(count: number, size: number, path: Path): Promise<reado
   const replica = new ModeledReplica(path)
   const sequencer = sequencerOf([replica])
   const entry = [new Uint8Array(size)]
-  const appends = Array.from({ length: count }, () => sequencer.append(entry, undefined))
+  const appends = Array.from({ length: count }, () => sequencer.append({ entry }))
   await vi.runAllTimersAsync()
   await Promise.all(appends)
   return replica.sizes

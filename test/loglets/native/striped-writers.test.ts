@@ -4,20 +4,20 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Loglet, position } from '../../../loglets/contract.ts'
 import { NativeLoglet } from '../../../loglets/native/native-loglet.ts'
 import type { StripedPorts } from '../../../loglets/striped/striped-loglet.ts'
-import { Process, World } from '../../simulation/world.ts'
 import { ports } from '../../support/loglets/fixture.ts'
 import { TestCluster } from './cluster.ts'
 
 const nodes = 5
+const unit = 16
 const spec = 'striped:auto:native'
 const id = '000001-abcdef'
 
 /** A handle on each node. */
 async function writersOn(
   cluster: TestCluster,
-  writerPorts: StripedPorts = ports,
+  { writerPorts = ports as StripedPorts, hasUnits = true } = {},
 ): Promise<readonly Loglet[]> {
-  const placement = cluster.at(0).registry.place(spec)
+  const placement = cluster.at(0).registry.placeAt(spec, undefined, hasUnits ? 1 : undefined)
   await (await cluster.at(0).registry.create(id, spec, ports, placement)).close()
   const writers = await Promise.all(
     cluster.nodes.map(({ registry }) => registry.open(id, spec, writerPorts, placement)),
@@ -43,14 +43,38 @@ async function contentOf(loglet: Loglet): Promise<readonly (number | string)[]> 
   return content
 }
 
+const unitsOf = (positions: readonly number[]): number[] =>
+  positions.map(at => Math.floor(at / unit))
+
 describe('writers on the same stripes', () => {
-  it('need no filler for small appends that aim at the same position', async () => {
+  it('share a unit for small appends, and need no filler at its end', async () => {
     const writers = await writersOn(await TestCluster.of(nodes))
-    const positions = await Promise.all(writers.map((writer, i) => writer.append(entryOf(100, i))))
-    expect(sorted(positions)).toEqual([0, 1, 2, 3, 4])
+    const marks = Array.from({ length: 2 * unit }, (_, i) => i)
+    const positions = await Promise.all(
+      marks.map(mark => (writers[mark % nodes] as Loglet).append(entryOf(100, mark))),
+    )
+    expect(sorted(positions)).toEqual(marks)
     const content = await contentOf(writers[0] as Loglet)
-    expect(positions.map(at => content[at])).toEqual([0, 1, 2, 3, 4])
-    expect(content).toHaveLength(nodes)
+    expect(positions.map(at => content[at])).toEqual(marks)
+  })
+
+  it.each([true, false])('end a unit with a large entry; streams: %s', async hasStreams => {
+    const cluster = await TestCluster.of(nodes)
+    cluster.net.hasStreams = hasStreams
+    const writer = (await writersOn(cluster))[3] as Loglet
+    const sizes = [100, 100, 20_000, 20_000, 100]
+    const positions = await Promise.all(sizes.map((bytes, i) => writer.append(entryOf(bytes, i))))
+    expect(positions).toEqual([0, 1, unit - 1, 2 * unit - 1, 2 * unit])
+    const fillers = (count: number): string[] => Array(count).fill('filler')
+    expect(await contentOf(writer)).toEqual([
+      0,
+      1,
+      ...fillers(unit - 3),
+      2,
+      ...fillers(unit - 1),
+      3,
+      4,
+    ])
   })
 
   it('fill each hole once when large appends collide', async () => {
@@ -58,17 +82,20 @@ describe('writers on the same stripes', () => {
     const positions = await Promise.all(
       writers.map((writer, i) => writer.append(entryOf(20_000, i))),
     )
-    expect(sorted(positions)).toEqual([0, 5, 10, 15, 20])
-    // A duplicate filler would have taken one of these positions.
-    const last = writers[positions.indexOf(position(20))] as Loglet
-    for (const at of [21, 22, 23, 24]) expect(await last.append(entryOf(20_000, 9))).toBe(at)
+    expect(sorted(unitsOf(positions))).toEqual([0, 5, 10, 15, 20])
+    // A duplicate filler would have taken one of these units.
+    const last = writers[unitsOf(positions).indexOf(20)] as Loglet
+    for (const next of [21, 22, 23, 24])
+      expect(unitsOf([await last.append(entryOf(20_000, 9))])).toEqual([next])
   })
 
   it('keep large entries on their own stripes from the start, and a lone writer spreads them', async () => {
-    const writers = await writersOn(await TestCluster.of(nodes), { ...ports, expectsWriters: true })
+    const writers = await writersOn(await TestCluster.of(nodes), {
+      writerPorts: { ...ports, expectsWriters: true },
+    })
     const stripesOf = async (writer: Loglet): Promise<number[]> => {
       const appends = Array.from({ length: 2 * nodes }, () => writer.append(entryOf(20_000, 1)))
-      return sorted([...new Set((await Promise.all(appends)).map(at => at % nodes))])
+      return sorted([...new Set(unitsOf(await Promise.all(appends)).map(each => each % nodes))])
     }
     expect(await Promise.all(writers.map(stripesOf))).toEqual([[0], [1], [2], [3], [4]])
     for (let i = 0; i < 5; i++) await stripesOf(writers[0] as Loglet)
@@ -83,38 +110,12 @@ describe('writers on the same stripes', () => {
       net.call = (to, verb, request, options) =>
         call(to, verb, { ...request, limit: undefined }, options)
     }
-    const writers = await writersOn(cluster)
+    const writers = await writersOn(cluster, { hasUnits: false })
     const positions = await Promise.all(writers.map((writer, i) => writer.append(entryOf(100, i))))
     const content = await contentOf(writers[0] as Loglet)
     expect(positions.map(at => content[at])).toEqual([0, 1, 2, 3, 4])
     expect(content).toContain('filler')
     expect(content.filter(item => item !== 'filler')).toHaveLength(nodes)
-  })
-
-  it('spread a sustained load evenly, with few fillers', async () => {
-    // The number of fillers depends on the timing, and without any latency on the order of microtasks.
-    const world = new World(1)
-    const simulated = { clock: new Process(world), random: world.rng }
-    const cluster = await TestCluster.of(nodes)
-    const writers = await writersOn(cluster, simulated)
-    let sent = 0
-    // The second term keeps simultaneous requests in order.
-    cluster.net.latency = () => simulated.clock.sleep(0.4 + 1e-9 * sent++)
-    const [pipelined, rounds] = [8, 10]
-    const lanes = writers.flatMap(writer =>
-      Array.from({ length: pipelined }, async () => {
-        for (let n = 0; n < rounds; n++) await writer.append(entryOf(100, 1))
-      }),
-    )
-    await world.run(async () => {
-      await Promise.all(lanes)
-      cluster.net.latency = undefined
-      await simulated.clock.sleep(1)
-    }, 60_000)
-    const content = await contentOf(writers[0] as Loglet)
-    const entries = nodes * pipelined * rounds
-    expect(content.filter(item => item === 1)).toHaveLength(entries)
-    expect(content.length).toBeLessThan(1.2 * entries)
   })
 })
 

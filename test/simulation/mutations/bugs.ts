@@ -160,6 +160,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'log',
   },
   {
+    name: 'striped: a repair forgets the stripe unit',
+    file: 'broker/cluster/repair/repairer.ts',
+    find: `encodePlacement({ ...plan.leaf,`,
+    replace: `encodePlacement({ ...plan.leaf, stripeUnit: 1,`,
+    scenario: 'operator',
+  },
+  {
     name: 'striped: acks without waiting for earlier positions',
     file: 'loglets/striped/striped-loglet.ts',
     find: `this.pending.add(at, caller, now + Math.min(bulkFillDelayMsMax.unknown, this.bulkAppendMs))`,
@@ -172,7 +179,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `await Promise.all(
       this.stripes.map(async loglet => {
         await loglet.seal()
-        this.sealSeen = true
+        this.onStripeSealed()
       }),
     )
     let states: readonly TailState[]
@@ -180,7 +187,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     while (!states.every(state => state.sealed))`,
     replace: `const states = await Promise.all(this.stripes.map(loglet => loglet.checkTail()))
     await Promise.all(this.stripes.map(loglet => loglet.seal()))
-    this.sealSeen = true`,
+    this.onStripeSealed()`,
     scenario: 'log',
   },
   {
@@ -189,14 +196,14 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `await Promise.all(
       this.stripes.map(async loglet => {
         await loglet.seal()
-        this.sealSeen = true
+        this.onStripeSealed()
       }),
     )
     let states: readonly TailState[]
     do states = await Promise.all(this.stripes.map(loglet => loglet.checkTail()))
     while (!states.every(state => state.sealed))`,
     replace: `await (this.stripes[0] as Loglet).seal()
-    this.sealSeen = true
+    this.onStripeSealed()
     const states = await Promise.all(this.stripes.map(loglet => loglet.checkTail()))`,
     scenario: 'log',
   },

@@ -40,7 +40,9 @@ function native(spec: string, ...replicas: readonly number[]): PlacedSpec {
     Array.from({ length }, (_, i) => ({ node: `n${i}`, store: 'bb' }))
   return {
     spec,
-    placement: replicas.map(n => encodePlacement({ sequencer, servers: serversOf(n) })),
+    placement: replicas.map(n =>
+      encodePlacement({ sequencer, servers: serversOf(n), stripeUnit: 1 }),
+    ),
   }
 }
 
