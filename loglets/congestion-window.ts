@@ -25,7 +25,7 @@ const changeFactor = 2
 /** No probe is needed below this share of the window or of the target latency. */
 const fullShare = 0.6
 /** If probes do include the queues of other senders, these limits keep them from raising each other's windows. */
-const shared = { targetMsMax: 2000, bytesMin: 256 << 10 }
+const shared = { targetMsMax: 1000, totalBytesMin: 768 << 10 }
 
 export interface Transmission {
   readonly sentAt: number
@@ -34,6 +34,12 @@ export interface Transmission {
   readonly inFlightBytes: number
   /** The window when it was sent. */
   readonly windowBytes: number
+}
+
+/** What all senders to the same receiver have delivered during a transmission. */
+export interface SharedDelivery {
+  readonly bytes: number
+  readonly senders: number
 }
 
 export class CongestionWindow {
@@ -70,15 +76,12 @@ export class CongestionWindow {
     return Math.max(targetMsMin, latencyGain * this.baseLatencyMs)
   }
 
-  /**
-   * `totalBytes`: what all senders to the same receiver have delivered since `sent`. It gives them equal windows, where
-   * their own rates would preserve an unfair division.
-   */
-  onAck(sent: Transmission, totalBytes = 0): void {
+  /** Senders get equal shares of the `total` rate, where their own rates would preserve an unfair division. */
+  onAck(sent: Transmission, total: SharedDelivery = { bytes: 0, senders: 1 }): void {
     const now = this.clock.now()
     const latencyMs = Math.max(1, now - sent.sentAt)
     this.updateBaseLatency(sent, latencyMs)
-    const bytes = this.justifiedBytes(sent.inFlightBytes, totalBytes, latencyMs)
+    const bytes = this.justifiedBytes(sent.inFlightBytes, total, latencyMs)
     this.limit = Math.max(this.limit, Math.min(bytes, growthMax * sent.inFlightBytes))
     this.isStarting &&= latencyMs <= this.targetMs
     if (this.isStarting && now - this.ackedAt < 1 && latencyMs <= latencyGain * this.baseLatencyMs)
@@ -117,14 +120,14 @@ export class CongestionWindow {
     this.checkedAt = wall
   }
 
-  private justifiedBytes(ownBytes: number, totalBytes: number, latencyMs: number): number {
+  private justifiedBytes(ownBytes: number, total: SharedDelivery, latencyMs: number): number {
     const bytesPerMs = ownBytes / latencyMs
     const bytesMax =
-      totalBytes > 2 * ownBytes
-        ? Math.max(shared.bytesMin, bytesPerMs * shared.targetMsMax)
+      total.bytes > 2 * ownBytes
+        ? Math.max(shared.totalBytesMin / total.senders, bytesPerMs * shared.targetMsMax)
         : Infinity
     return Math.max(
-      (totalBytes / latencyMs) * targetMsMin,
+      (total.bytes / total.senders / latencyMs) * targetMsMin,
       Math.min(bytesMax, bytesPerMs * this.targetMs),
     )
   }

@@ -111,7 +111,9 @@ async function runStage(lab: Lab, stage: Stage, idleCommandMs?: number): Promise
     const keepsUp = isKeepingUp(rates, stage.replicas)
     const seconds = elapsedMs / 1000
     if (!(keepsUp && healthyAfterMs !== undefined) && seconds < run.stageSecondsMax) continue
-    const gaps = load.longestGaps(commandAt)
+    const steadyFrom = from + run.warmSeconds * 1000
+    const steadyGapMs = load.longestGaps(steadyFrom).gapMs
+    const gaps = { ...load.longestGaps(commandAt, steadyFrom), steadyGapMs }
     await requireSpec(lab, stage.spec, switched?.error)
     return {
       ...stage,

@@ -58,10 +58,12 @@ export interface StageResult extends Stage, Rates {
   readonly isKeepingUp: boolean
   /** Absent from the first stage. */
   readonly switch?: SwitchResult | undefined
-  /** The longest time without an ack for any producer, from the command's start to the stage's end. */
+  /** The longest time without an ack for any producer, from the command's start to the warm-up's end. */
   readonly gapMs: number
   /** The same for the producer that waited longest. */
   readonly producerGapMs: number
+  /** The longest time without an ack for any producer, in the rest of the stage. */
+  readonly steadyGapMs: number
   /** From the command's end until all nodes stay `ok`. Absent if they are not at the stage's end. */
   readonly healthyAfterMs?: number | undefined
 }

@@ -88,7 +88,8 @@ function section({ runs }: Result, p: Params): Section {
       links. The figure for \`native\` is the better of its two stages.`,
       throughputTable(runs, p),
       `**The switch**, in seconds. The time of \`logloom log switch\` includes starting its process and connecting over
-      the first node's link. The gaps between acks are the longest from the command's start to the stage's end. Health
+      the first node's link. The gaps between acks are the longest from the command's start until ${p.warmSeconds} s
+      after its end. The gap without a switch is the longest in the rest of the stages before and after it. Health
       counts from the command's end until all nodes stay \`ok\`, and is checked every 2 s.`,
       switchTable(runs),
       checksText(runs, p),
@@ -130,23 +131,34 @@ function switchTable(runs: readonly LinkResult[]): string {
       'nodes',
       'switch to',
       'command',
-      'command when idle',
+      'when idle',
       'gap, all producers',
+      'without a switch',
       'gap, one producer',
       'health `ok`',
     ],
     runs.flatMap(run =>
       run.stages
         .slice(1)
-        .map(({ spec, switch: command, gapMs, producerGapMs, healthyAfterMs }) => [
+        .map(({ spec, switch: command, gapMs, producerGapMs, healthyAfterMs }, i) => [
           run.nodes,
           `\`${spec}\``,
-          ...[command?.commandMs, command?.idleCommandMs, gapMs, producerGapMs, healthyAfterMs].map(
-            secondsText,
-          ),
+          ...[
+            command?.commandMs,
+            command?.idleCommandMs,
+            gapMs,
+            steadyGapMs(run, i),
+            producerGapMs,
+            healthyAfterMs,
+          ].map(secondsText),
         ]),
     ),
   )
+}
+
+/** Of the stages before and after a switch, which are counted from 0. */
+function steadyGapMs({ stages }: LinkResult, index: number): number {
+  return Math.max(...stages.slice(index, index + 2).map(stage => stage.steadyGapMs))
 }
 
 function goalsTable(runs: readonly LinkResult[], p: Params): string {
@@ -156,7 +168,7 @@ function goalsTable(runs: readonly LinkResult[], p: Params): string {
     ...runs.map(run => ({
       label: `share of the limit, ${run.nodes} nodes`,
       value: summarize(run, p).share,
-      min: 0.85,
+      min: run.nodes < 9 ? 0.88 : 0.85,
     })),
     { label: 'gain, 9 nodes', value: nine && summarize(nine, p).gain, min: 4 },
     {
@@ -165,9 +177,13 @@ function goalsTable(runs: readonly LinkResult[], p: Params): string {
       max: 2000,
     },
     {
-      label: 'gap between acks, ms',
-      value: Math.max(...switched.map(stage => stage.gapMs)),
-      max: 1000,
+      label: 'what a switch adds to the gap between acks, ms',
+      value: Math.max(
+        ...runs.flatMap(run =>
+          run.stages.slice(1).map(({ gapMs }, i) => gapMs - steadyGapMs(run, i)),
+        ),
+      ),
+      max: 100,
     },
   ])
 }

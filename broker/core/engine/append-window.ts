@@ -27,6 +27,8 @@ export interface AppendLoad {
   readonly windowBytes: number
   /** Proposals that are in no entry yet. */
   readonly queueBytes: number
+  /** The first of those. */
+  readonly nextBytes: number
   /** All proposals that are not applied yet. */
   readonly backlogBytes: number
   /** The latency of the last append. */
@@ -66,8 +68,12 @@ export function isPaced(limits: AppendLimits, load: AppendLoad): boolean {
   return (load.appending < limits.appendsInFlightMax && !isCongested(load)) || canExtend(load)
 }
 
-function isCongested({ appendingBytes, windowBytes, copyBytes }: AppendLoad): boolean {
-  return copyBytes === 0 && appendingBytes >= windowBytes
+/** The next proposal does not fit into the congestion window. One always fits into an empty window. */
+export function isCongested(
+  load: Pick<AppendLoad, 'appendingBytes' | 'nextBytes' | 'windowBytes' | 'copyBytes'>,
+): boolean {
+  const { appendingBytes, nextBytes, windowBytes, copyBytes } = load
+  return copyBytes === 0 && appendingBytes > 0 && appendingBytes + nextBytes > windowBytes
 }
 
 function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {

@@ -8,7 +8,6 @@
 // bytes. Sequence numbers are never skipped: a refused one is reused if no later one was sent, and is otherwise filled
 // with a `void` entry before its proposals are rejected.
 
-import { CongestionWindow } from '../../../loglets/congestion-window.ts'
 import {
   LogletFailedError,
   LogletRefusedError,
@@ -19,6 +18,7 @@ import { AppendError, type VirtualLog } from '../../../loglets/virtual-log/virtu
 import { assert } from '../../../wire/assert.ts'
 import { InFlightMap } from '../../../wire/async/in-flight-map.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { sumBy } from '../../../wire/statistics.ts'
 import type { Command, Decision } from '../state/commands.ts'
 import { commandBytes, rowsOf } from '../state/entry/command-writer.ts'
 import {
@@ -30,13 +30,20 @@ import {
 import { featureLevel } from '../state/feature-level.ts'
 import { defersRebalances } from '../state/groups/deferred-rebalance.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
-import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
+import {
+  type AppendLimits,
+  isCongested,
+  isPaced,
+  nextEntryBytes,
+  pacingMs,
+} from './append-window.ts'
+import { BrokerWindow, type BrokerWindowOptions } from './broker-window.ts'
 import { isUnavailable } from './healer.ts'
 import { type OnOutcomes, Proposal, ProposalGroup, type ProposalResult } from './proposal.ts'
 import { ResultQueue } from './result-queue.ts'
 import { isBacklog } from './unavailable.ts'
 
-export interface ProposerOptions extends AppendLimits {
+export interface ProposerOptions extends AppendLimits, BrokerWindowOptions {
   readonly log: VirtualLog
   readonly clock: Clock
   /** Runs a function in the next event loop iteration. */
@@ -44,8 +51,6 @@ export interface ProposerOptions extends AppendLimits {
   readonly node: string
   readonly incarnation: string
   readonly backlogBytesMax: number
-  /** The size of all entries that were applied, from all brokers. */
-  readonly appliedBytes: () => number
   /** The timestamp for a new entry, protected against clock jumps, ms. */
   readonly stamp: () => number
   /** Whether entries get heads, so that other brokers can apply them without reading the records. */
@@ -78,6 +83,7 @@ interface InFlightEntry {
   encoded: EncodedEntry
   /** Set if the loglet refused the append. The proposals are rejected with it once the sequence is settled. */
   rejection?: Error
+  isAppending: boolean
   applied: boolean
   /** Number of its proposals that count toward latency metrics. */
   readonly produces: number
@@ -113,10 +119,9 @@ export class Proposer {
   private readonly entries = new InFlightMap<InFlightEntry>()
   private appending = 0
   private appendingBytes = 0
-  private readonly window: CongestionWindow
+  private readonly window: BrokerWindow
   /** The latency of the last append; before the first, the stripes count as slow. */
   private appendMs = Number.POSITIVE_INFINITY
-  private ownShare = 1
   private sentAt = Number.NEGATIVE_INFINITY
   /** When apply last made progress that the pending proposals wait for. */
   private progressAt = Number.NEGATIVE_INFINITY
@@ -137,13 +142,14 @@ export class Proposer {
   private lastFull: { readonly bytes: number; readonly at: number } | undefined
   private opening: Promise<void> | undefined
   private opened: { readonly resolve: () => void; readonly reject: (e: Error) => void } | undefined
+  private readonly retryWaiters: (() => void)[] = []
   private idleWaiters: (() => void)[] = []
   private lastSeal: Seal | undefined
   private readonly results: ResultQueue<ProposalResult>
 
   constructor(options: ProposerOptions) {
     this.options = options
-    this.window = new CongestionWindow(options.clock)
+    this.window = new BrokerWindow(options)
     this.results = new ResultQueue(options.defer, () => this.wakeIdle())
   }
 
@@ -211,6 +217,7 @@ export class Proposer {
 
   /** Called by apply when an entry takes effect. Settles its proposals. */
   onApplied(applied: AppliedEntry): void {
+    this.window.onApplied(applied.session)
     const isOwn = applied.session === this.session
     if (isOwn || (this.appending === 0 && this.entries.size > 0))
       this.progressAt = this.options.clock.now()
@@ -346,9 +353,10 @@ export class Proposer {
         appendingBytes: this.appendingBytes,
         windowBytes: this.window.bytes,
         queueBytes,
+        nextBytes: (this.queue[0] as Proposal).bytes,
         backlogBytes,
         appendMs,
-        ownShare: this.ownShare,
+        ownShare: this.window.ownShare,
         copyBytes: options.log.copyBytes,
         sinceSentMs: options.clock.now() - this.sentAt,
       }
@@ -402,6 +410,7 @@ export class Proposer {
       produces: this.measureQueue(proposals, sentAt),
       sentAt,
       committedAt: undefined,
+      isAppending: false,
       applied: false,
       uncertain: false,
       seal: this.sealSince((proposals[0] as Proposal).at),
@@ -442,25 +451,26 @@ export class Proposer {
 
   /** Appends one entry to the log, retrying across segments as needed. Never rejects. */
   private async append(entry: InFlightEntry): Promise<void> {
-    const { log, clock, appliedBytes } = this.options
+    const { log, clock } = this.options
     const { session, window } = this
     const { bytes } = entry.encoded
+    entry.isAppending = true
     this.appending++
     this.appendingBytes += bytes
-    const inFlightBytes = this.appendingBytes
     try {
-      while (!entry.applied && this.session === session && this.ended === undefined) {
-        const sent = { sentAt: clock.now(), bytes, inFlightBytes, windowBytes: window.bytes }
-        const appliedBefore = appliedBytes()
+      for (
+        let inFlightBytes = this.appendingBytes;
+        !entry.applied && this.session === session && this.ended === undefined;
+        inFlightBytes = bytes + (await this.awaitWindow(entry))
+      ) {
+        const sent = window.onSent(bytes, inFlightBytes)
         try {
           const { lsn, segmentIndex } = await log.append(entry.encoded.buffers)
           entry.committedAt = clock.now()
           this.measure(entry, 'append', entry.committedAt - entry.sentAt)
           this.lastFull = undefined
           this.appendMs = entry.committedAt - sent.sentAt
-          const totalBytes = appliedBytes() - appliedBefore
-          this.ownShare = inFlightBytes / Math.max(inFlightBytes, totalBytes)
-          window.onAck(sent, totalBytes)
+          window.onAck(sent)
           this.options.onCommitted(lsn, entry.encoded, this.appendMs, segmentIndex)
           return
         } catch (error) {
@@ -470,11 +480,31 @@ export class Proposer {
     } catch (error) {
       this.options.onFatal(error as Error)
     } finally {
+      entry.isAppending = false
       this.appending--
       this.appendingBytes -= bytes
       // Another append that is still being refused will set it again.
       this.rejectingWith = undefined
-      this.flush(this.settling)
+      // Retries go first, and their own ends flush the queue.
+      if (this.retryWaiters.length === 0) this.flush(this.settling)
+      for (const wake of this.retryWaiters.splice(0)) wake()
+    }
+  }
+
+  /** Retries go through the window in order, because a new segment may be slower. @returns the bytes ahead */
+  private async awaitWindow({ sequence, encoded }: InFlightEntry): Promise<number> {
+    for (;;) {
+      const ahead = this.entries
+        .values()
+        .filter(each => each.isAppending && each.sequence < sequence)
+      const load = {
+        appendingBytes: sumBy(ahead, each => each.encoded.bytes),
+        nextBytes: encoded.bytes,
+        windowBytes: this.window.bytes,
+        copyBytes: this.options.log.copyBytes,
+      }
+      if (!isCongested(load)) return load.appendingBytes
+      await new Promise<void>(resolve => this.retryWaiters.push(resolve))
     }
   }
 

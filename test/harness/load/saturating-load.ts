@@ -61,9 +61,11 @@ export class SaturatingLoad {
     await this.running
   }
 
-  /** The longest times without an ack since `from`: for all producers together, and for a single one. */
-  longestGaps(from: number): { readonly gapMs: number; readonly producerGapMs: number } {
-    const to = performance.now()
+  /** The longest times without an ack in a period: for all producers together, and for a single one. */
+  longestGaps(
+    from: number,
+    to = performance.now(),
+  ): { readonly gapMs: number; readonly producerGapMs: number } {
     const longest = (writers: readonly Writer[]): number =>
       Writer.jointGapsMs(writers, from, to).reduce((a, b) => Math.max(a, b))
     return {

@@ -3,12 +3,13 @@
 import { describe, expect, it } from 'vitest'
 import { nextEntryBytes, pacingMs } from '../../../../broker/core/engine/append-window.ts'
 import { defaultBrokerSettings } from '../../../../broker/core/engine/broker-options.ts'
+import { BrokerWindow } from '../../../../broker/core/engine/broker-window.ts'
 import { proposeOne } from '../../../../broker/core/engine/proposal.ts'
 import { Proposer } from '../../../../broker/core/engine/proposer.ts'
-import type { Entry } from '../../../../loglets/contract.ts'
+import { type Entry, LogletSealedError } from '../../../../loglets/contract.ts'
 import { entryBytes } from '../../../../loglets/entry-size.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
-import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
+import { AppendError, type VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { turn } from '../../../loglets/slow-loglet.ts'
 
@@ -17,8 +18,18 @@ function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () =
   let now = 0
   const sizes: number[] = []
   const acks: (() => void)[] = []
+  const rejects: ((error: Error) => void)[] = []
+  const chain = { segments: [{ index: 0 }] }
+  const waitWritable = async (): Promise<void> => {}
+  /** Ends the segment, with all appends in flight. */
+  const seal = (): void => {
+    chain.segments.push({ index: 1 })
+    const error = new AppendError(0, new LogletSealedError('sealed', 'unknown'))
+    for (const reject of rejects) reject(error)
+  }
   const append = (entry: Entry) =>
-    new Promise(resolve => {
+    new Promise((resolve, reject) => {
+      rejects.push(reject)
       const lsn = sizes.push(entryBytes(entry)) - 1
       acks.push(() => {
         now += ackMs(entryBytes(entry))
@@ -27,17 +38,17 @@ function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () =
     })
   const proposer: Proposer = new Proposer({
     ...defaultBrokerSettings,
-    log: { stripeCount, append, copyBytes: 0 } as unknown as VirtualLog,
+    log: { stripeCount, append, chain, waitWritable, copyBytes: 0 } as unknown as VirtualLog,
     clock: { ...nodeClock, now: () => now, wall: () => now },
     defer: fn => fn(),
     node: 'n',
     incarnation: 'i',
     stamp: () => 0,
     appliedBytes: () => 0,
-    onCommitted: (sequence, { parsed }) =>
+    onCommitted: (_, { parsed }) =>
       proposer.onApplied({
         session: 0,
-        sequence,
+        sequence: parsed.header.sequence,
         decisions: parsed.commands.map(() => ({ ok: true })),
       } as never),
     onFatal: error => expect.unreachable(error.message),
@@ -49,7 +60,7 @@ function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () =
     const header = readBatchHeader(batch)
     return proposeOne(proposer, { type: 'produce', topicId: 1, partition: 0, batch, header })
   }
-  return { sizes, acks, produce }
+  return { sizes, acks, produce, seal }
 }
 
 /** Runs a closed loop of producers with the given batch sizes; returns the sizes of the entries. */
@@ -85,6 +96,7 @@ describe("the proposer's window", () => {
       const load = {
         stripes,
         queueBytes: 2e6,
+        nextBytes: 1000,
         backlogBytes: 1e7,
         appendMs: 100,
         ownShare: 1,
@@ -119,6 +131,43 @@ describe("the proposer's window", () => {
     expect(Math.max(...inFlightMs)).toBeLessThan(250)
   })
 
+  it('starts again in a new segment, and paces the entries that the seal returned', async () => {
+    const { sizes, acks, produce, seal } = proposerOn(1, bytes => bytes / 5000)
+    for (let i = 0; i < 400; i++) void produce(20_000)
+    for (let acked = 0; acked < 20; acked++) {
+      acks[acked]?.()
+      await turn()
+    }
+    const sealed = sizes.slice(20)
+    expect(sealed.length).toBeGreaterThan(3)
+    const resent = sizes.length
+    seal()
+    await turn()
+    expect(sizes.slice(resent)).toEqual(sealed.slice(0, 1))
+    for (let acked = resent; acked < resent + sealed.length; acked++) {
+      acks[acked]?.()
+      await turn()
+    }
+    expect(sizes.slice(resent, resent + sealed.length)).toEqual(sealed)
+  })
+
+  it.each([1, 3, 9])("is 150 ms of the log's rate for %i writers together", writers => {
+    const [bytesPerMs, latencyMs] = [20_000, 10]
+    let now = 0
+    const window = new BrokerWindow({
+      log: { chain: { segments: [{ index: 0 }] } } as unknown as VirtualLog,
+      clock: { ...nodeClock, now: () => now, wall: () => now },
+      appliedBytes: () => now * bytesPerMs,
+    })
+    for (let round = 0; round < 100; round++) {
+      const sent = window.onSent(1000, window.bytes)
+      now += Math.max(latencyMs, (writers * window.bytes) / bytesPerMs)
+      for (let session = 0; session < writers; session++) window.onApplied(session)
+      window.onAck(sent)
+    }
+    expect((writers * window.bytes) / bytesPerMs).toBeCloseTo(150, -1)
+  })
+
   it('batches small proposals for stripes until the previous entry is acked', async () => {
     const { sizes, acks, produce } = proposerOn(9)
     for (let i = 0; i < 100; i++) void produce(100)
@@ -133,6 +182,7 @@ describe("the proposer's window", () => {
     const load = {
       stripes: 9,
       queueBytes: 100,
+      nextBytes: 100,
       backlogBytes: 900,
       appendMs: 100,
       ownShare: 1,
