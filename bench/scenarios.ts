@@ -22,6 +22,7 @@ import { undo } from './scale/undo.ts'
 import type { Scenario } from './scenario.ts'
 import { sdk } from './sdk/scenario.ts'
 import { storage } from './storage/scenario.ts'
+import { stripeCosts } from './stripes/scenario.ts'
 import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
 import { producerSettings } from './workloads/producer-settings.ts'
@@ -45,6 +46,7 @@ export const scenarios: readonly Scenario[] = [
   jobCosts,
   nodeScaling,
   nodeCosts,
+  stripeCosts,
   topics,
   logLength,
   retainedBatches,

@@ -2,8 +2,8 @@
 // and the CPU none. Each node has a writer that appends at random times, and reads the heads of all entries, as a
 // broker does.
 
-import type { AppendCase, AppendCosts } from '../../../bench/stripes/result.ts'
 import { type Lsn, lsn } from '../../../loglets/contract.ts'
+import { writeHeadPrefix } from '../../../loglets/entry-head.ts'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
 import { LogServer } from '../../../loglets/native/log-server.ts'
@@ -11,6 +11,7 @@ import { NativeLogletProvider } from '../../../loglets/native/native-provider.ts
 import { Sequencers } from '../../../loglets/native/sequencers.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import type { AppendCase, AppendCosts } from '../../harness/append-costs.ts'
 import { SimDevice } from '../sim-device.ts'
 import { SimDisk } from '../sim-disk.ts'
 import { SimNet } from '../sim-net.ts'
@@ -19,6 +20,9 @@ import { Process, World } from '../world.ts'
 const hopMs = 1
 const syncMs = 1
 const warmUpRecords = 100
+const smallEntry = [new Uint8Array(200).fill(255)]
+const largeEntry = [new Uint8Array(200), new Uint8Array((17 << 10) - 200)] as const
+writeHeadPrefix(largeEntry[0])
 
 export async function measureAppends(appendCase: AppendCase): Promise<AppendCosts> {
   const world = new World(1)
@@ -47,11 +51,11 @@ export async function measureAppends(appendCase: AppendCase): Promise<AppendCost
 async function writeRecords(
   world: World,
   readers: readonly TailReader[],
-  { rate, entryBytes, records }: AppendCase,
+  { rate, largeShare, records }: AppendCase,
 ): Promise<number[]> {
   const clock = new Process(world)
-  const entry = [new Uint8Array(entryBytes).fill(255)]
   const write = async (reader: TailReader): Promise<number> => {
+    const entry = largeShare > 0 && world.rng.chance(largeShare) ? largeEntry : smallEntry
     const startedAt = world.now
     await reader.readPast((await reader.log.append(entry)).lsn)
     return world.now - startedAt
@@ -79,9 +83,11 @@ class TimedCluster {
     return this.devices.reduce((sum, { syncs }) => sum + syncs, 0)
   }
 
-  async start({ nodes, spec }: AppendCase): Promise<readonly VirtualLog[]> {
+  async start({ nodes, spec, hasShortUnits = false }: AppendCase): Promise<readonly VirtualLog[]> {
     const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`)
-    const registries = await Promise.all(names.map(name => this.startNode(name, names)))
+    const registries = await Promise.all(
+      names.map(name => this.startNode(name, names, hasShortUnits)),
+    )
     const { metaStore, world } = this
     const options = { metaStore, clock: new Process(world), random: world.rng, initialSpec: spec }
     const logs: VirtualLog[] = []
@@ -89,13 +95,20 @@ class TimedCluster {
     return logs
   }
 
-  private async startNode(name: string, names: readonly string[]): Promise<LogletRegistry> {
+  private async startNode(
+    name: string,
+    names: readonly string[],
+    hasShortUnits: boolean,
+  ): Promise<LogletRegistry> {
     const { world } = this
     const clock = new Process(world)
     const net = this.net.endpoint(name, clock, true)
     const device = Object.assign(new SimDevice(world), { syncMs })
     this.devices.push(device)
-    const disk = device.limit(clock.disk(new SimDisk(), () => 0), clock)
+    const disk = device.limit(
+      clock.disk(new SimDisk(), () => 0),
+      clock,
+    )
     const root = 'loglets'
     await disk.mkdir(root)
     const files = new FileLogletProvider({ disk, root, clock })
@@ -108,6 +121,7 @@ class TimedCluster {
       sequencers: new Sequencers(net, clock, incarnation, { localServer }),
       members: () => names.map(node => ({ node, incarnation, store: 'disk' })),
       serversTotal: () => names.length,
+      allowsStripeUnits: () => !hasShortUnits,
     })
     return new LogletRegistry([provider])
   }

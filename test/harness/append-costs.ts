@@ -5,8 +5,11 @@ export interface AppendCase {
   readonly spec: string
   /** Records per second, of all writers together. Each is one entry. */
   readonly rate: number
-  readonly entryBytes: number
+  /** The share of the records that have 17 KiB. The others have 200 bytes. */
+  readonly largeShare: number
   readonly records: number
+  /** Stripe units have a single position, as in a segment from before feature level 37. */
+  readonly hasShortUnits?: boolean
 }
 
 /** The counts are per record. A latency lasts until the writer's own node has read the record. */
