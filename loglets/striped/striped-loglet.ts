@@ -75,7 +75,7 @@ const conflictsMax = 3
 /** Under bulk load, a hole gets up to the time of an append: another writer is about to fill it, or already has. */
 const bulkFillDelayMsMax = { unassigned: 30, unknown: 1000 }
 const fillersPerRoundMax = 1024
-const windowMin = 256
+const firstWindow = 256
 const windowMax = 1 << 20
 
 const noDelayPorts: StripedPorts = {
@@ -123,7 +123,7 @@ export class StripedLoglet implements Loglet {
   /** Set by a failed assertion. */
   private failure: LogletFailedError | undefined
   /** Number of positions that the next read covers; grows while reads use all of it. */
-  private window = windowMin
+  private window = firstWindow
 
   private constructor(
     stripes: readonly Loglet[],
@@ -215,7 +215,7 @@ export class StripedLoglet implements Loglet {
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
     const { map, stripes } = this
-    const limit = Math.min(to, from + this.window)
+    const limit = Math.min(to, map.unitEnd(from + this.window - 1))
     const units = map.unitsBelow(limit - 1) + 1 - map.unitsBelow(from)
     const bytes = Math.max(1, Math.ceil(maxBytes / Math.min(units, stripes.length)))
     const read = await Promise.all(
@@ -228,6 +228,8 @@ export class StripedLoglet implements Loglet {
     )
     const items = interleave(map, read, from, limit)
     const used = endOf(items, from) - from
+    // What the other stripes returned beyond the end of the items is wasted.
+    const windowMin = from + used < limit ? 1 : this.window
     this.window = Math.min(windowMax, Math.max(windowMin, used * 2))
     return items
   }
