@@ -310,16 +310,19 @@ export class ClusterRun<N extends LogNode> {
     await this.strict.call('seal', [...chainChangeErrors, 'LOGLET_CLOSED'], () => loglet.seal())
   }
 
+  /** The nodes work at the same time, because the writers continue, and a slow reader would leave the next one more. */
   private async progress(): Promise<void> {
+    await Promise.all(this.cluster.nodes.map(node => this.appendAndRead(node)))
+  }
+
+  private async appendAndRead(node: N): Promise<void> {
     const { driver } = this
-    for (const node of this.cluster.nodes) {
-      for (let done = 0; done < 3; ) {
-        if (node.log !== undefined && (await this.append(node, node.log, `p${this.payloads++}`, 4)))
-          done++
-        else await driver.sleep(10)
-      }
-      while (!(await this.readAll(node))) await driver.sleep(10)
+    for (let done = 0; done < 3; ) {
+      if (node.log !== undefined && (await this.append(node, node.log, `p${this.payloads++}`, 4)))
+        done++
+      else await driver.sleep(10)
     }
+    while (!(await this.readAll(node))) await driver.sleep(10)
   }
 
   /**
