@@ -270,6 +270,15 @@ describe('a striped loglet', () => {
     expect(await sealedStripes()).toEqual([true, true, true, true])
   })
 
+  it("shows a reader nothing because of a sealed stripe's tail, which the chain may not record", async () => {
+    const { inner, striped } = await stripesOf(2)
+    await inner[0]?.append([Uint8Array.of(1), bytes(77)])
+    await inner[0]?.seal()
+    const tails: number[] = []
+    await striped.followTail(tail => tails.push(tail), new AbortController().signal)
+    expect(tails).toEqual([0])
+  })
+
   it('waits for appends in flight before reporting the seal, and acks none past it', async () => {
     await fc.assert(
       fc.property(

@@ -369,6 +369,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `return sealed ? 0 : tail`,
     replace: `return sealed || tail >= 0 ? tail : 0`,
     scenario: 'cluster',
+    test: 'test/loglets/striped.test.ts',
   },
   {
     name: 'native: a duplicate is acked before the seal is checked',
