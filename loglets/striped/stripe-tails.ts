@@ -31,7 +31,7 @@ export class StripeTails {
   /** Those in flight that end their stripe unit. */
   private readonly unitsInFlight: number[]
   private inFlightTotal = 0
-  /** The units that other writers took while this handle appended, since its last large entry. */
+  /** The units that other writers took while this handle appended, since it sent its last entry. */
   private concurrent = 0
   /** The moving average of `concurrent`. */
   private contention = 0
@@ -119,6 +119,7 @@ export class StripeTails {
   onSent(stripe: number, endsUnit: boolean): void {
     const next = this.next[stripe] as number
     this.next[stripe] = endsUnit ? this.map.unitEnd(next) : next + 1
+    if (!endsUnit) this.concurrent = 0
     this.countInFlight(stripe, endsUnit, 1)
   }
 

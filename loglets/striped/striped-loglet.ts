@@ -25,7 +25,7 @@ import {
   type LogItem,
   type Loglet,
   LogletClosedError,
-  LogletError,
+  type LogletError,
   LogletFailedError,
   LogletSealedError,
   LogletUnavailableError,
@@ -42,6 +42,7 @@ import { Knob } from '../knob.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { readEntries } from '../read-entries.ts'
 import { TailWatch } from '../tail-watch.ts'
+import { asError, blockedError, closedError, sealedError, stalledError } from './errors.ts'
 import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { type Caller, PendingAcks } from './pending-acks.ts'
@@ -55,11 +56,6 @@ export interface StripedPorts {
   readonly random: Pick<Random, 'next'>
   /** Other processes may append, so the first large entries need not get consecutive positions. Default false. */
   readonly expectsWriters?: boolean
-}
-
-/** A hole on one stripe could not be filled: appends after it are durable, but were not acked. Outcome `unknown`. */
-export class LogletStalledError extends LogletError {
-  readonly code = 'LOGLET_STALLED'
 }
 
 /** Delay before a hole is filled: doubled every second round, with ±50% of jitter. */
@@ -170,22 +166,15 @@ export class StripedLoglet implements Loglet {
     const isSmall = !smallBytesMax.isExceededBy(bytes) && (this.map.unit > 1 || tails.isIdle)
     tails.observeHints(this.stripes)
     return new Promise((resolve, reject) => {
-      const caller = { resolve, reject }
-      if (isSmall) return this.sendSmall(frame, caller, 0)
-      this.send(tails.chooseForUnit(this.stripes), {
-        frame,
-        caller,
-        limit: Infinity,
-        endsUnit: true,
-      })
+      if (isSmall) this.sendSmall(frame, { resolve, reject }, 0)
+      else this.sendLarge(frame, { resolve, reject })
     })
   }
 
   async checkTail(signal?: AbortSignal): Promise<TailState> {
     this.throwIfClosed()
-    if (this.watch.sealed || (await this.checkStripes(signal)) || this.watch.sealed)
-      return abortable(this.sealOnce(), signal)
-    return this.watch.state
+    if (!this.watch.sealed && (await this.checkStripes(signal))) this.onStripeSealed()
+    return this.watch.sealed ? abortable(this.sealOnce(), signal) : this.watch.state
   }
 
   readNext(
@@ -309,6 +298,11 @@ export class StripedLoglet implements Loglet {
     const at = conflicts > 0 ? this.tails.frontier : this.tails.firstFree
     const limit = conflicts < conflictsMax ? map.unitEnd(map.localOf(at)) : Infinity
     this.send(map.stripeOf(at), { frame, caller, limit, endsUnit: false, conflicts })
+  }
+
+  private sendLarge(frame: Entry, caller: Caller): void {
+    const stripe = this.tails.chooseForUnit(this.stripes)
+    this.send(stripe, { frame, caller, limit: Infinity, endsUnit: true })
   }
 
   private send(stripe: number, append: Append): void {
@@ -578,37 +572,4 @@ function firstLost(map: StripeMap, states: readonly TailState[]): Position | und
     lostFrom === undefined ? [] : [map.globalOf(i, lostFrom)],
   )
   return lost.length === 0 ? undefined : position(Math.min(...lost))
-}
-
-function closedError(outcome: 'refused' | 'unknown'): LogletClosedError {
-  return new LogletClosedError('this striped loglet is closed', outcome)
-}
-
-function sealedError(): LogletSealedError {
-  return new LogletSealedError(
-    'this striped loglet was sealed before the append was acked',
-    'unknown',
-  )
-}
-
-function stalledError(): LogletStalledError {
-  return new LogletStalledError(
-    'an earlier position on another stripe cannot be filled: check whether that stripe has space',
-    'unknown',
-  )
-}
-
-/** The error for appends that are durable, but come after a position that will not be filled. */
-function blockedError(cause: unknown): LogletError {
-  if (cause instanceof LogletClosedError) return closedError('unknown')
-  const message = 'a stripe failed before earlier positions were filled'
-  // Only a storage failure on a stripe is fatal for the whole loglet. Other failures, such as a seal on a full disk,
-  // can be retried.
-  return cause instanceof LogletFailedError
-    ? new LogletFailedError(message, 'unknown', cause)
-    : new LogletStalledError(message, 'unknown', cause)
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new LogletFailedError(String(error), 'unknown')
 }

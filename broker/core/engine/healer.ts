@@ -8,7 +8,7 @@
 import { lastSegment, type Segment } from '../../../loglets/chain.ts'
 import { LogletLostError, LogletUnavailableError } from '../../../loglets/contract.ts'
 import type { Clock, Random } from '../../../loglets/ports/ports.ts'
-import { LogletStalledError } from '../../../loglets/striped/striped-loglet.ts'
+import { LogletStalledError } from '../../../loglets/striped/errors.ts'
 import { AppendError, type VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
