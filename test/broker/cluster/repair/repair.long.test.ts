@@ -310,18 +310,19 @@ it('deletes an unused copy only for a chain that is newer than its confirmation'
 
 describe('a log directory', () => {
   const options = { spec: 'striped:2:native', dirs: ['a'] }
+  const unit = 16
 
   it.each(['data', 'a'])('is drained without a copy on other nodes: %s', dir =>
     withCluster(options, async cluster => {
       await cluster.seal()
-      await cluster.append(20)
+      await cluster.append(2 * unit)
       await cluster.untilRepaired()
       const before = cluster.copiedBytes('n3')
       ;(cluster.on('n3').dirs.get(dir) as LogDir).isCordoned = true
       await cluster.seal()
       await cluster.on().replication.moveOut(cluster.chain.segments[1]?.id ?? '', 'n3', dir)
       expect(cluster.files('n3', 1, dir)).toEqual([])
-      expect(Math.round((cluster.copiedBytes('n3') - before) / 300)).toBe(10)
+      expect(Math.round((cluster.copiedBytes('n3') - before) / 300)).toBe(unit)
       expect(await cluster.missing()).toEqual([])
       cluster.crash('n3')
       await cluster.start('n3')
@@ -333,7 +334,7 @@ describe('a log directory', () => {
     withCluster({ ...options, nodes: 4, diskBytes: 4 << 20 }, async cluster => {
       await cluster.seal()
       // Larger entries would start on the writer's own stripe, and make the replicas unequal.
-      await cluster.append(40, 10_000)
+      await cluster.append(2 * unit, 12_500)
       await cluster.seal()
       await cluster.untilRepaired()
       cluster.crash('n3')
@@ -347,12 +348,12 @@ describe('a log directory', () => {
   it('that is lost has its replicas restored in another one', () =>
     withCluster(options, async cluster => {
       await cluster.seal()
-      await cluster.append(20)
+      await cluster.append(2 * unit)
       await cluster.untilRepaired()
       cluster.crash('n3')
       cluster.nodes.get('n3')?.disks.delete('a')
       await cluster.start('n3')
       await cluster.untilRepaired()
-      expect(Math.round(cluster.copiedBytes('n3') / 300)).toBe(10)
+      expect(Math.round(cluster.copiedBytes('n3') / 300)).toBe(unit)
     }))
 })
