@@ -1,5 +1,6 @@
 // Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
 
+import { readsTopic } from './state/groups/read-topics.ts'
 import { missingEndOf } from '../../loglets/chain.ts'
 import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
 import { expiredRecords, expiredUnread, lagRecords, oldestUnread } from './engine/group-lag.ts'
@@ -449,13 +450,18 @@ export class StateView {
     return isInactiveIn(this.machine.topics, group, topicId)
   }
 
-  /** The consumer groups with active offsets or partitions of the topic, and the share groups that read it. */
+  /** Whether the group's offsets or partitions in the topic count for its lag. See {@link readsTopic}. */
+  readsTopic(group: Group | ShareGroup, topicId: number): boolean {
+    return readsTopic(this.machine.topics, group, topicId)
+  }
+
+  /** The consumer groups and share groups that read the topic. */
   groupsOn(topic: TopicState): {
     readonly groups: readonly Group[]
     readonly shareGroups: readonly ShareGroup[]
   } {
     const { groups, shares } = this.machine
-    const isActive = (group: Group | ShareGroup): boolean => !this.isInactiveIn(group, topic.id)
+    const isActive = (group: Group | ShareGroup): boolean => this.readsTopic(group, topic.id)
     return {
       groups: groups.registry.onTopic(topic).filter(isActive),
       shareGroups: shares.registry.onTopic(topic.id).filter(isActive),

@@ -1,6 +1,7 @@
 // The broker's client listener: one HTTP server for WebSocket upgrades, the HTTP API, /health, /metrics and the console
 // (protocol.md 1.3). It also owns the state that all connections share.
 
+import { leftTopicsTask } from '../service/groups/left-topics.ts'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock, Disk } from '../../loglets/ports/ports.ts'
@@ -344,7 +345,7 @@ export class Gateway {
 
   /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
-    for (const task of [...this.services.tasks, this.keyIndexes.task, this.restores.task])
+    for (const task of [...this.services.tasks, this.keyIndexes.task, this.restores.task, leftTopicsTask(this.context)])
       this.options.broker.startTask(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     const check = (): void => this.checkConnections()

@@ -42,6 +42,8 @@ export class KafkaCaller implements Caller {
   isClosingSession = false
   /** True once the connection has sent a Fetch or ShareFetch request. */
   hasFetched = false
+  /** The group whose offsets the connection has last fetched for named partitions, as a consumer does. */
+  resumedGroup: string | undefined
   /** Set while a fetch waits. */
   wakeFetch: (() => void) | undefined
   readonly firstBatches = new FirstBatches()

@@ -17,7 +17,7 @@ import { type Families, type MetricSources, uncounted } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import {
   bothExist,
-  committedOffsets,
+  positions,
   exportedGroups,
   exportedShareGroups,
   groupTopics,
@@ -155,12 +155,14 @@ function* topicLag(
     const label = groupLabel(group.name)
     const replayTopics = broker.replayTopics(group.name)
     let others: number | undefined
-    for (const { id, name } of groupTopics(broker, group)) {
+    for (const [{ id, name }, partitions] of groupTopics(broker, group)) {
       const topic = topicLabel(name)
+      // The lag of a consumer that has neither committed nor started is unknown.
+      if (partitions.length === 0 && !replayTopics.has(name)) continue
       let lag = topic === overflowLabel ? (others ?? 0) : 0
       const replayId = replayTopics.get(name)?.id
       for (const each of replayId === undefined ? [id] : [id, replayId]) {
-        for (const [partition, { offset }] of committedOffsets(broker, group, each)) {
+        for (const [partition, { offset }] of positions(broker, group, each, each === id ? partitions : undefined)) {
           if (unit === 'records') lag += broker.lagRecords(each, partition, offset)
           else lag = Math.max(lag, broker.lagMs(each, partition, offset) / 1000)
           yield
@@ -183,9 +185,9 @@ function* partitionLag(
   const topicLabel = labelCap(gateway.topicsMax)
   for (const group of groups) {
     const label = groupLabel(group.name)
-    for (const { id, name: topic } of groupTopics(broker, group)) {
+    for (const [{ id, name: topic }, partitions] of groupTopics(broker, group)) {
       if (topicLabel(topic) !== topic) continue
-      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
+      for (const [partition, { offset }] of positions(broker, group, id, partitions)) {
         const lag = broker.lagRecords(id, partition, offset)
         yield [{ group: label, topic, partition: String(partition) }, lag]
         yield
@@ -217,9 +219,9 @@ function* countStalled(broker: BrokerCore, group: Group): Steps<number> {
     classic ??= classicOwners(broker, group)
     return classic.get(key)?.member.id
   }
-  for (const { id } of groupTopics(broker, group)) {
-    for (const [partition, { offset, committedAt }] of committedOffsets(broker, group, id)) {
-      const isIdle = Math.abs(broker.now - committedAt) >= stalledAfterMs
+  for (const [{ id }, partitions] of groupTopics(broker, group)) {
+    for (const [partition, { offset, since }] of positions(broker, group, id, partitions)) {
+      const isIdle = Math.abs(broker.now - since) >= stalledAfterMs
       if (isIdle && broker.lagRecords(id, partition, offset) > 0) {
         const owner = connectedOwner(claimKey(id, partition))
         const isCandidate = owner !== undefined && !stalled.has(owner)
@@ -233,8 +235,8 @@ function* countStalled(broker: BrokerCore, group: Group): Steps<number> {
 
 function* countExpired(broker: BrokerCore, group: Group): Steps<number> {
   let sum = 0
-  for (const { id } of groupTopics(broker, group)) {
-    for (const [partition] of committedOffsets(broker, group, id)) {
+  for (const [{ id }, partitions] of groupTopics(broker, group)) {
+    for (const [partition] of positions(broker, group, id, partitions)) {
       sum += broker.expiredUnread(group, id, partition)
       yield
     }
@@ -253,7 +255,7 @@ function* countHolders(broker: BrokerCore, group: ShareGroup): Steps<number> {
 function* sumCounter(broker: BrokerCore, group: ShareGroup, counter: ShareCounter): Steps<number> {
   let sum = 0
   yield* forEachPartition(broker, group, partition => {
-    sum += counter === 'expired' ? expiredRecords(broker, partition) : partition[counter]
+    sum += counter === 'expired' ? expiredRecords(broker, group, partition) : partition[counter]
   })
   return sum
 }
@@ -267,6 +269,7 @@ function* sumByTopic(
   for (const group of groups) {
     const sums = new Map<number, number>()
     yield* forEachPartition(broker, group, partition => {
+      if (!broker.readsTopic(group, partition.topicId)) return
       const name = broker.deliveredTopic(partition.topicId)?.name
       const topicId =
         name === undefined ? undefined : broker.topicByName(replayedTopicName(name))?.id

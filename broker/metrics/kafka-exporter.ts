@@ -1,6 +1,7 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
+import { committed } from '../core/state/groups/group.ts'
 import { memberCount } from '../core/state/groups/classic.ts'
 import type { Steps } from '../core/state/steps.ts'
 import { labelCap, overflowLabel } from '../core/stats/metric-registry.ts'
@@ -9,7 +10,7 @@ import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'
 import {
   bothExist,
-  committedOffsets,
+  positions,
   exportedGroups,
   exportedTopics,
   groupTopics,
@@ -91,14 +92,14 @@ function* groupGauges(sources: MetricSources): Steps<readonly Gauge[]> {
     const consumergroup = groupLabel(group.name)
     members.add(formatLabels({ consumergroup }), memberCount(group))
     let others: number | undefined
-    for (const { id, name } of groupTopics(broker, group)) {
+    for (const [{ id, name }, partitions] of groupTopics(broker, group)) {
       const topic = topicLabel(name)
       let sum: number | undefined
-      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
+      for (const [partition, { offset }] of positions(broker, group, id, partitions)) {
         const lag = broker.lagRecords(id, partition, offset)
         if (topic !== overflowLabel) {
           const labels = formatLabels({ consumergroup, topic, partition })
-          offsets.add(labels, offset)
+          if (committed(group, id, partition) !== undefined) offsets.add(labels, offset)
           lags.add(labels, lag)
         }
         sum = (sum ?? 0) + lag

@@ -4,12 +4,13 @@
 // and skip what no longer exists when it is reached. An item is valid until the caller's next pause.
 
 import type { BrokerCore } from '../core/api.ts'
-import { type CommittedOffset, committed, type Group } from '../core/state/groups/group.ts'
+import type { Group } from '../core/state/groups/group.ts'
+import { type GroupPosition, positionedPartitions, positionOf } from '../core/state/groups/read-topics.ts'
 import type { ShareGroup } from '../core/state/share/share-group.ts'
 import type { TopicState } from '../core/state/topics/topics.ts'
 import type { MetricSources } from './families.ts'
 
-type Topics = Pick<BrokerCore, 'isInactiveIn' | 'topicById'>
+type Topics = Pick<BrokerCore, 'readsTopic' | 'topicById'>
 
 export function exportedTopics(sources: MetricSources): Iterable<TopicState> {
   const { broker } = sources
@@ -26,27 +27,28 @@ export function exportedShareGroups(sources: MetricSources): Iterable<ShareGroup
   return exported(sources, broker.shareGroups(), name => broker.shareGroup(name))
 }
 
-/** The topics in which the group has a claim or an active offset. */
-export function* groupTopics(broker: Topics, group: Group): Generator<TopicState> {
-  const ids = new Set<number>()
-  for (const { topicId } of group.claims.values()) ids.add(topicId)
-  for (const topicId of group.offsets.keys()) ids.add(topicId)
-  for (const id of ids) {
+/** The topics that the group reads, each with the partitions to pass to {@link positions}. */
+export function* groupTopics(
+  broker: Topics,
+  group: Group,
+): Generator<readonly [topic: TopicState, partitions: readonly number[]]> {
+  for (const [id, partitions] of positionedPartitions(group)) {
     const topic = broker.topicById(id)
-    if (topic !== undefined && !broker.isInactiveIn(group, id)) yield topic
+    if (topic !== undefined && broker.readsTopic(group, id)) yield [topic, partitions]
   }
 }
 
 /** Ends early if the topic is deleted. */
-export function* committedOffsets(
+export function* positions(
   broker: Pick<BrokerCore, 'deliveredTopic'>,
   group: Group,
   topicId: number,
-): Generator<readonly [partition: number, commit: CommittedOffset]> {
-  for (const partition of Array.from(group.offsets.get(topicId)?.keys() ?? [])) {
+  partitions: readonly number[] = [...(group.offsets.get(topicId)?.keys() ?? [])],
+): Generator<readonly [partition: number, position: GroupPosition]> {
+  for (const partition of partitions) {
     if (broker.deliveredTopic(topicId) === undefined) return
-    const commit = committed(group, topicId, partition)
-    if (commit !== undefined) yield [partition, commit]
+    const position = positionOf(group, topicId, partition)
+    if (position !== undefined) yield [partition, position]
   }
 }
 

@@ -36,6 +36,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['deleteRecords', fields('topic', 'partition', 'before')],
   ['resetOffsets', fields('group', 'topics', 'to', 'dryRun')],
   ['deleteGroup', fields('group')],
+  ['deleteOffsets', fields('group', 'topics', 'dryRun')],
   ['alterGroupConfig', fields('group', 'config', 'remove', 'dryRun')],
   ['deleteShareOffsets', fields('group', 'topics')],
   ['openSnapshot', fields('security')],

@@ -1,6 +1,7 @@
 // The table of service operations, with the authorization rule and handler of each. The protocol adapters map their
 // requests to these; protocol.md describes them.
 
+import { deleteOffsets } from './groups/delete-offsets.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Api } from '../core/load/apis.ts'
 import type { AclOperation } from '../core/security/grant.ts'
@@ -29,6 +30,7 @@ import {
   mayAcknowledge,
   mayAlterTopic,
   mayCommit,
+  mayDeleteOffsets,
   mayFetch,
   mayJoin,
   mayPublish,
@@ -179,6 +181,10 @@ export const operations: Operations = {
     admin(mayReset, resetOffsets),
   ),
   deleteGroup: admin(group('delete'), groups.deleteGroup),
+  deleteOffsets: listing(
+    (context, { topics }) => rows.sumRows(new Set(topics), name => rows.partitionRows(context, name)),
+    admin(mayDeleteOffsets, deleteOffsets),
+  ),
   describeLog: clusterAdmin('describe', logAdmin.describeLog),
   // Returns only a position. Reading at that position requires permissions on the topic.
   snapshot: { api: 'fetch', rule: anyPrincipal, handle: logAdmin.snapshot },

@@ -16,6 +16,7 @@ import type {
   JoinGroupRequest,
   PublishRequest,
   ReadRequest,
+  Requests,
   ResetOffsetsRequest,
 } from './requests.ts'
 
@@ -93,6 +94,12 @@ export const mayReset: Rule<ResetOffsetsRequest> = (access, { group: name, topic
   access.require('group', name, 'alter')
   for (const each of topics)
     access.require('topic', typeof each === 'string' ? each : each.topic, 'read')
+}
+
+/** As Kafka's OffsetDelete. */
+export const mayDeleteOffsets: Rule<Requests['deleteOffsets']> = (access, { group: name, topics }) => {
+  access.require('group', name, 'delete')
+  for (const each of topics) access.require('topic', each, 'read')
 }
 
 /** The handler checks the keys in the batch. */

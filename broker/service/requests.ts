@@ -312,6 +312,10 @@ export interface Requests {
   readonly describeFailures: GroupRef
   readonly resetOffsets: ResetOffsetsRequest
   readonly deleteGroup: GroupRef
+  readonly deleteOffsets: GroupRef & {
+    readonly topics: readonly string[]
+    readonly dryRun?: boolean | undefined
+  }
   readonly describeLog: NoParams
   readonly snapshot: NoParams
   readonly openSnapshot: {

@@ -59,6 +59,7 @@ export const adminOptions = {
   deleteTopic: { names: dryRun },
   deleteRecords: { names: dryRun },
   deleteGroup: { names: dryRun },
+  deleteOffsets: { names: { topics: true, ...dryRun } },
   revokeToken: { names: dryRun },
   deleteScramCredential: { names: dryRun },
   setQuota: { names: dryRun },

@@ -4,6 +4,7 @@
 // idempotent requests are retried until the timeout. A log switch or seal is sent only once, and an unknown outcome is
 // reported as such. Responses are passed through uninterpreted.
 
+import type { PartitionOffset } from '../../wire/responses/positions.ts'
 import type { LogAdvice } from '../../wire/bottleneck.ts'
 import type { DeadLetter } from '../../wire/dead-letters.ts'
 import {
@@ -582,6 +583,23 @@ export class Admin {
     await (options.dryRun
       ? dryDeleteGroup(this.#sender.reads(common), group)
       : this.#sender.sendOnce('deleteGroup', { group }, common))
+  }
+
+  /**
+   * Deletes the offsets of a group or a queue in topics that it no longer reads. It may keep running on its others.
+   * @returns the deleted offsets
+   * @throws GROUP_NOT_EMPTY if a member reads one of the topics; UNKNOWN_GROUP, UNKNOWN_TOPIC
+   */
+  async deleteOffsets(
+    group: string,
+    options: DestructiveOptions & { readonly topics: readonly TopicOrName[] },
+  ): Promise<{ readonly offsets: readonly PartitionOffset[] }> {
+    const common = commonOptions('deleteOffsets', options)
+    const request = { group, topics: unwrapEach(options.topics, unwrapTopic<string>) }
+    const { offsets } = await (options.dryRun
+      ? this.#sender.query('deleteOffsets', { ...request, dryRun: true }, common)
+      : this.#sender.sendOnce('deleteOffsets', request, common))
+    return { offsets }
   }
 
   /**

@@ -37,7 +37,10 @@ export interface GroupPartition extends TopicPartition {
   readonly offset: Offset | null
   readonly startOffset: Offset
   readonly endOffset: Offset
+  /** Before the first commit, it counts from where the consumer has started. Null if that is unknown. */
   readonly lag: number | null
+  /** Set if the group no longer reads the topic. It then has no lag there, and its offset will expire. */
+  readonly hasLeft?: true
   /** The replayed dead letters that the group has not committed, if any. They are included in `lag`. */
   readonly replaying?: number
   /** Age of the first uncommitted record, from its append time, in ms. */
@@ -74,6 +77,8 @@ export interface SharePartitionDescription extends TopicPartition {
   readonly waiting: number
   /** Records that are not yet acknowledged or archived. */
   readonly lag: number
+  /** Set if the workers no longer read the topic. The group then has no lag there, and its offsets will expire. */
+  readonly hasLeft?: true
   /** The replayed dead letters that are not finished, if any. They are included in `lag`. */
   readonly replaying?: number
   readonly delivered: number

@@ -114,6 +114,7 @@ export interface Responses {
   describeFailures: { failures: readonly GroupFailure[] }
   resetOffsets: { group: string; offsets: readonly OffsetReset[] }
   deleteGroup: { group: string }
+  deleteOffsets: { group: string; offsets: readonly PartitionOffset[] }
 
   describeLog: LogDescription
   switchLog: LogSwitch

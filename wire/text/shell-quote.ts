@@ -11,3 +11,6 @@ function quoted(text: string): string {
 /** The command that moves a consumer group past its deleted records, and moves no other offset. */
 export const skipExpiredCommand = (group: string): string =>
   shellCommand(['logloom', 'group', 'reset', group, '--to', 'shift:0'])
+
+export const deleteOffsetsCommand = (group: string, topics: readonly string[]): string =>
+  shellCommand(['logloom', 'group', 'delete-offsets', group, '--topic', topics.join()])

@@ -16,9 +16,10 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import {
   committedPartitions,
   previewGroupDeletion,
+  previewOffsetDeletion,
   previewReset,
 } from '../../../wire/text/previews/group-previews.ts'
-import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
+import { deleteOffsetsCommand, skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -79,6 +80,13 @@ export function addGroupCommand(program: Command): void {
   withGuardFlags(
     add('delete <group>', 'delete an empty group and its offsets', 'delete billing'),
   ).action((name: string, _, command: Command) => remove(name, command.optsWithGlobals()))
+  withGuardFlags(
+    add(
+      'delete-offsets <group>',
+      "delete a group's offsets in topics that it no longer reads",
+      'delete-offsets billing --topic orders-v1',
+    ).requiredOption('--topic <names>', 'comma-separated topics', names),
+  ).action((name: string, _, command: Command) => deleteOffsets(name, command.optsWithGlobals()))
 }
 
 function list({ url, format }: GlobalOptions): Promise<void> {
@@ -99,7 +107,7 @@ function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
       .then(({ failures }) => failures)
     if (format === 'json') return writeJson({ ...group, failures })
     const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
-    return writeText([text, ...formatFailures(failures), ...formatExpired(group)].join('\n'))
+    return writeText([text, ...formatFailures(failures), ...formatExpired(group), ...formatLeft(group)].join('\n'))
   })
 }
 
@@ -133,6 +141,16 @@ function formatExpired(group: GroupDescription | ShareGroupDescription): readonl
   ]
 }
 
+function formatLeft(group: GroupDescription | ShareGroupDescription): readonly string[] {
+  const topics = [...new Set(group.partitions.filter(p => p.hasLeft).map(p => p.topic))]
+  if (topics.length === 0) return []
+  const command = printableLine(deleteOffsetsCommand(group.group, topics))
+  return [
+    `The group no longer reads ${formatList(topics)}, so it has no lag there, and those offsets will expire.\n` +
+      `To delete them now, run: ${command}\n`,
+  ]
+}
+
 async function describeAny(
   client: Client,
   name: string,
@@ -153,7 +171,7 @@ function formatShareGroup(group: ShareGroupDescription): string {
     p.startOffset,
     p.nextOffset,
     p.endOffset,
-    p.lag,
+    p.hasLeft ? null : p.lag,
     p.held,
     p.waiting,
     p.redelivered,
@@ -295,6 +313,25 @@ function remove(name: string, o: GuardOptions): Promise<void> {
     return writeText(
       `${verb} group ${printableLine(name)} and its offsets for ${pluralize(offsets, 'partition')}\n`,
     )
+  })
+}
+
+function deleteOffsets(
+  name: string,
+  o: GuardOptions & { readonly topic: readonly string[] },
+): Promise<void> {
+  const { url, format, topic: topics, dryRun = false } = o
+  return withBroker(url, async (client, connection) => {
+    const admin = client.admin()
+    const preview = await admin.deleteOffsets(name, { topics, dryRun: true })
+    await confirmOnTerminal(connection, o, {
+      question: `Delete these offsets of ${name}?`,
+      preview: () => previewOffsetDeletion(name, preview.offsets),
+    })
+    const { offsets } = dryRun ? preview : await admin.deleteOffsets(name, { topics })
+    if (format === 'json') return writeJson({ group: name, offsets, dryRun })
+    const what = `the offsets of group ${printableLine(name)} for ${pluralize(offsets.length, 'partition')}`
+    return writeText(`${dryRun ? 'would delete' : 'deleted'} ${what}\n`)
   })
 }
 

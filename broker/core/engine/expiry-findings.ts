@@ -7,7 +7,7 @@ import type { Group } from '../state/groups/group.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
-import { isInactiveIn } from '../state/topics/copies.ts'
+import { readsTopic } from '../state/groups/read-topics.ts'
 import { expiredUnread } from './group-lag.ts'
 
 const groupsShownMax = 10
@@ -45,7 +45,7 @@ export function* findExpired(machine: StateMachine, now: () => number): Steps<re
 function* lossesOfGroup({ topics }: StateMachine, group: Group, now: number): Steps<Loss[]> {
   const losses: Loss[] = []
   for (const [topicId, offsets] of group.offsets) {
-    if (isInactiveIn(topics, group, topicId)) continue
+    if (!readsTopic(topics, group, topicId)) continue
     for (const [partition, { offset }] of offsets) {
       const topic = topics.byId.get(topicId)
       const state = topic?.partitions[partition]
@@ -66,7 +66,7 @@ function* lossesOfQueue({ topics }: StateMachine, group: ShareGroup): Steps<Loss
     const topic = topics.byId.get(topicId)
     const state = topic?.partitions[partition]
     const range = state && share.expiredBelow(state.start, topics.jumpsOf(state))
-    if (topic !== undefined && range !== undefined && !isInactiveIn(topics, group, topicId))
+    if (topic !== undefined && range !== undefined && readsTopic(topics, group, topicId))
       losses.push({ topic: topic.name, partition, offset: range[0], records: range[2] })
     yield
   }

@@ -24,6 +24,9 @@ const localCommands: ReadonlySet<Command['type']> = new Set([
   'acknowledgeRecords',
   'releaseRecords',
   'sweepShareGroups',
+  'markLeftTopics',
+  'recordGroupStarts',
+  'recordGroupError',
   // Consumers number their commits with a producer id.
   'initProducer',
   'holdSnapshot',

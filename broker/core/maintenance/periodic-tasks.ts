@@ -6,6 +6,7 @@ import { sweepRestoresOnce } from './abandoned-restores.ts'
 import {
   abortOverdueOnce,
   type GroupSweepOptions,
+  sweepGroupStatusOnce,
   sweepGroupsOnce,
   sweepProducersOnce,
   sweepShareGroupsOnce,
@@ -36,6 +37,7 @@ export async function runPeriodicTasks(
     tasks.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)
+      await sweepGroupStatusOnce(options)
       return idleIf(machine.groups.registry.byName.size + machine.shares.registry.byName.size === 0)
     }),
     tasks.every('restore-sweep', restoreCheckMs, async () => {

@@ -1,6 +1,7 @@
 // Finds expired parts of the state, and proposes their removal. Each function runs one sweep, and returns the number of
 // items that it proposed.
 
+import { expiredTopics, hasOutdatedError } from '../state/groups/status-machine.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { memberCount } from '../state/groups/classic.ts'
@@ -59,6 +60,30 @@ export function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<number
       !(sparesUnread && queueSparedBy(machine.topics, group) !== undefined),
     limit: shareGroupsPerSweepMax,
   })
+}
+
+/** Finds groups and queues with offsets in topics that they left long ago, or with an outdated error. */
+export async function sweepGroupStatusOnce(options: GroupSweepOptions): Promise<number> {
+  const { clock, isLeader, machine, now, propose } = options
+  if (!isLeader()) return 0
+  const time = now()
+  const retentionMs = effectiveRetention(options, time)
+  const due: string[] = []
+  const slicer = new TimeSlicer(clock, scanLimits)
+  for (const { registry } of [machine.groups, machine.shares])
+    for (const group of registry.byName.values()) {
+      if (slicer.step(1 + (group.leftAt?.size ?? 0))) await slicer.next()
+      const isDue =
+        expiredTopics(group, time, retentionMs).length > 0 ||
+        hasOutdatedError(machine.topics, group, time, retentionMs)
+      if (isDue && due.length < shareGroupsPerSweepMax) due.push(group.name)
+    }
+  const command = {
+    type: 'sweepGroupStatus',
+    retentionMs: effectiveRetention(options, now()),
+  } as const
+  await Promise.all(due.map(group => propose({ ...command, group })))
+  return due.length
 }
 
 /** Removes API keys some time after they expire, so that short-lived keys do not accumulate, and old revocations. */

@@ -3,7 +3,7 @@
 // Only proposals are checked against these levels. Apply never uses them, so they do not affect replay.
 
 import type { Command } from './commands.ts'
-import { minimumLevel, safeDefaultsLevel, undoInPlaceLevel } from './feature-level.ts'
+import { groupStatusLevel, minimumLevel, safeDefaultsLevel, undoInPlaceLevel } from './feature-level.ts'
 
 const operationCommands: ReadonlySet<Command['type']> = new Set([
   'startRestore',
@@ -15,8 +15,17 @@ const operationCommands: ReadonlySet<Command['type']> = new Set([
   'reserveTrim',
 ])
 
+const groupStatusCommands: ReadonlySet<Command['type']> = new Set([
+  'markLeftTopics',
+  'sweepGroupStatus',
+  'deleteGroupTopics',
+  'recordGroupStarts',
+  'recordGroupError',
+])
+
 /** The level that a broker needs to read the command. Applications state the levels of their own commands. */
 export function levelOf(command: Command): number {
+  if (groupStatusCommands.has(command.type)) return groupStatusLevel
   if (isForUndoInPlace(command)) return undoInPlaceLevel
   const isNew = newFieldsOf(command).some(field => field !== undefined)
   return isNew ? safeDefaultsLevel : minimumLevel

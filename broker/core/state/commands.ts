@@ -4,6 +4,7 @@
 // Commands refer to topics by id, except when they create one. A decision is a value, not an exception. It is recorded,
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
+import type { GroupStatusCommand } from './groups/status-machine.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
@@ -216,6 +217,7 @@ type CommandFields<B extends SummarizedBatch> =
   | CorrectTime
   | ApplicationCommand
   | GroupCommand
+  | GroupStatusCommand
   | AlterGroupConfig
   | ShareCommand
   | SecurityCommand

@@ -18,6 +18,8 @@ export const safeDefaultsLevel = 35
 export const undoInPlaceLevel = 36
 /** Striped `native` segments with a stripe unit above 1. */
 export const stripeUnitsLevel = 37
+/** The status of groups (groups/group-status.ts), and the deletion of their offsets in single topics. */
+export const groupStatusLevel = 37
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

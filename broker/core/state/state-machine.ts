@@ -4,6 +4,7 @@
 //
 // It does no I/O other than store reads. Its clock is log time (time/log-time.ts).
 
+import { applyStatusCommand } from './groups/status-machine.ts'
 import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { lostSpan } from '../../../loglets/chain.ts'
 import { runUnsliced } from '../../../wire/async/time-slice.ts'
@@ -589,6 +590,15 @@ export class StateMachine {
       case 'deleteShareOffsets':
       case 'sweepShareGroups':
         return toDecision(this.applyShareCommand(command), context)
+      case 'markLeftTopics':
+      case 'sweepGroupStatus':
+      case 'deleteGroupTopics':
+      case 'recordGroupStarts':
+      case 'recordGroupError': {
+        const { topics, groups, shares, hash } = this
+        const outcome = applyStatusCommand({ topics, groups, shares, hash }, command, context.time)
+        return toDecision(outcome, context)
+      }
       case 'alterGroupConfig':
         return toDecision(this.groupConfigs.alter(command), context)
       case 'createToken':

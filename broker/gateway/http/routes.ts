@@ -1,5 +1,6 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
+import { invalidRequest } from '../../../wire/errors.ts'
 import { dryDeleteGroup, dryDeleteTopic, type Query } from '../../../wire/dry-runs.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { measureJson } from '../../../wire/text/json-text.ts'
@@ -151,6 +152,20 @@ export const routes: readonly Route[] = [
       const known = ['topic', 'partition', 'offset', 'metadata', 'generation', 'committedAt']
       for (const row of offsets as readonly object[]) rejectUnknownFields(row, known)
       await reply(http, 'commitOffsets', request)
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/groups/{group}/offsets',
+    summary: "Delete a group's offsets in a topic that it no longer reads",
+    parameters: { topic: 'the topic (required)', ...dryRunParameters },
+    responseSchema: 'Object',
+    run: async (http, [group = '']) => {
+      const { topic } = parseQuery(http.query, ['topic', ...Object.keys(dryRunParameters)])
+      if (topic === undefined) throw invalidRequest('name the topic: add ?topic=NAME', { field: 'topic' })
+      const { isDryRun: dryRun } = http
+      const response = await http.call('deleteOffsets', { group, topics: [topic], dryRun })
+      http.json(200, JSON.stringify({ ...response, ...(dryRun && { dryRun }) }))
     },
   },
   objectRoute(

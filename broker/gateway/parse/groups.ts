@@ -71,6 +71,11 @@ export const groupParsers = {
       dryRun: optBool(frame, 'dryRun'),
     }
   },
+  deleteOffsets: frame => ({
+    group: str(frame, 'group'),
+    topics: optStrings(frame, 'topics') ?? [],
+    dryRun: optBool(frame, 'dryRun'),
+  }),
   commitOffsets: commit,
 } satisfies Partial<Parsers>
 

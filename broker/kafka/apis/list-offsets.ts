@@ -1,5 +1,6 @@
 // ListOffsets: the earliest and latest offset of a partition, and the first offset at or after a timestamp.
 
+import { type ListedOffset, observeStarts } from '../groups/observed-starts.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { listOffsets as api } from '../../../wire/kafka/messages/records.ts'
 import { lastStableOffset } from '../../core/state/topics/topics.ts'
@@ -33,11 +34,16 @@ export const listOffsets = defineHandler({
   versions: [1, 11],
   category: 'admin',
   async handle(ctx, { isolationLevel, topics }) {
-    return {
-      topics: await mapPartitionsAsync(topics, (name, each) =>
-        findOffset(ctx, name, each, isolationLevel === 0),
-      ),
-    }
+    const listed: ListedOffset[] = []
+    const results = await mapPartitionsAsync(topics, async (name, each) => {
+      const result = await findOffset(ctx, name, each, isolationLevel === 0)
+      const topicId = ctx.context.broker.topicByName(name)?.id
+      if (topicId !== undefined && result.offset >= 0)
+        listed.push([topicId, each.index, result.offset])
+      return result
+    })
+    observeStarts(ctx, listed)
+    return { topics: results }
   },
   errorResponse: ({ topics }, errorCode) => ({
     topics: mapPartitions(topics, ({ index }) => noOffset(index, errorCode)),

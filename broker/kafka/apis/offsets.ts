@@ -235,6 +235,7 @@ async function offsetsOf(
     const group = broker.group(groupId)
     if (group !== undefined && isConsumerGroup(group))
       checkMember(ctx, group, memberId ?? '', memberEpoch)
+    if (requested !== null) caller.resumedGroup = group?.name
     const topics = requested === null ? committedTopics(ctx, group) : requested
     // A consumer that resumed from an offset with a pending transactional commit would reprocess records.
     const isPending = requireStable ? broker.pendingOffsets(groupId) : () => false

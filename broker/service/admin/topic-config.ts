@@ -56,7 +56,8 @@ export function topicConfigOf(
       continue
     }
     const definition = context.applications.topicSettings[key]
-    if (definition === undefined || (definition.doc === undefined && source === 'native'))
+    if (definition === undefined) throw unknownKey(context, key)
+    if (definition.doc === undefined && source === 'native')
       throw new LogloomError(
         'INVALID_CONFIG',
         `configuration key ${key.slice(0, 100)} has no effect in this version`,
@@ -76,7 +77,7 @@ export function topicConfigOf(
       (source !== 'native' && definition.type === 'long' && isLargeLong(text))
     if (definition.parse !== undefined) config[key] = definition.parse(given)
     else if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
-    else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
+    else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text), source)
   }
   checkMessageBytes(context.settings, config)
   // An older broker would store the setting, but not enforce it. A snapshot's topic must still be restorable.
@@ -99,10 +100,7 @@ export function checkUnset(
 ): void {
   for (const [i, key] of unset.entries()) {
     const details = { key: key.slice(0, 100) }
-    if (context.applications.topicSettings[key] === undefined)
-      throw new LogloomError('INVALID_CONFIG', `${details.key} is not a topic setting`, details, {
-        hint: `use ${suggestKeys(context, key)}`,
-      })
+    if (context.applications.topicSettings[key] === undefined) throw unknownKey(context, key)
     if (key in config || unset.indexOf(key) < i)
       throw new LogloomError('INVALID_CONFIG', `${key} occurs twice in config and unset`, details)
   }
@@ -159,6 +157,16 @@ export function configWarnings(
   return warnings.length === 0 ? undefined : { warnings }
 }
 
+function unknownKey(context: HandlerContext, key: string): LogloomError {
+  const shown = key.slice(0, 100)
+  return new LogloomError(
+    'INVALID_CONFIG',
+    `${shown} is not a topic setting`,
+    { key: shown, known: topicConfigKeys(context) },
+    { hint: `use ${suggestKeys(context, key)}` },
+  )
+}
+
 /** Suggestions: the keys with the same first word as `key`, or all keys if there are none. */
 function suggestKeys(context: HandlerContext, key: string): string {
   const [first = ''] = key.toLowerCase().split(/[._-]/)
@@ -187,7 +195,7 @@ function chosenValue(text: string, { values }: TopicSetting): string {
 }
 
 /** Validates a value and returns its stored form. @throws INVALID_CONFIG */
-function configValue(key: string, { type, min = 0, values }: TopicSetting, value: string): string {
+function configValue(key: string, { type, min = 0, values }: TopicSetting, value: string, source: ConfigSource): string {
   const actual = value.slice(0, 100)
   if (values !== undefined) {
     const name = value.replaceAll(' ', '')
@@ -200,13 +208,21 @@ function configValue(key: string, { type, min = 0, values }: TopicSetting, value
   const number = value === '' ? Number.NaN : Number(value)
   const isValidNumber = isRatio ? Number.isFinite(number) : Number.isSafeInteger(number)
   if (isValidNumber && number >= min && number <= max) return String(number)
-  const measure = measureOf(key)
-  const units = measure === undefined ? '' : `, or a ${measure.name}: ${measure.examples}`
+  const units = unitAdvice(key, source, each => each >= min && each <= max)
   throw new LogloomError(
     'INVALID_CONFIG',
     `${key}=${actual}: use a ${isRatio ? '' : 'whole '}number from ${min} to ${max}${units}`,
     { key, limit: max, actual },
   )
+}
+
+/** Names only what the source may write, and only the examples that the setting allows. */
+function unitAdvice(key: string, source: ConfigSource, allows: (value: number) => boolean): string {
+  const measure = measureOf(key)
+  if (measure === undefined) return ''
+  if (source !== 'native') return `, in ${key.endsWith('.ms') ? 'milliseconds' : 'bytes'} and without a unit`
+  const examples = measure.examples.split(', ').filter(each => allows(measure.parse(each) ?? Number.NaN))
+  return `, or a ${measure.name}: ${examples.join(', ')}`
 }
 
 /** Converts values like `1d` and `10GiB` to the key's unit. Other values are unchanged. */

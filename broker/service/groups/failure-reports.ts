@@ -3,14 +3,13 @@
 // Only members know that a handler has failed, so they report it. A report has no error message, because a message may
 // quote a record that those who describe the group may not read. The broker itself counts what members cannot report.
 
-import { isCopy } from '../../../wire/copies.ts'
 import type { FailureCount, GroupFailure } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
-import { hasSubscriber } from '../../core/state/topics/copies.ts'
+import { hasSubscriber } from '../../core/state/groups/subscribers.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { callBrokers } from '../share/call-brokers.ts'
 import { checkGroupName } from '../validation.ts'
@@ -93,8 +92,8 @@ export function watchSkippedRecords(
 }
 
 /**
- * For the deletion of a topic, which also deletes the offsets in it. It concerns the groups that have members or unread
- * records there. An idle worker is no member, so it reports the deletion itself.
+ * For the deletion of a topic, which also deletes the offsets in it. It concerns the groups that read it, and have
+ * members or unread records there. An idle worker is no member, so it reports the deletion itself.
  * @returns a function to call once the topic is deleted
  */
 export function watchReadersOf(context: Counter, topicId: number): () => void {
@@ -106,10 +105,8 @@ export function watchReadersOf(context: Counter, topicId: number): () => void {
   for (const group of groups) {
     const offsets = [...(group.offsets.get(topicId) ?? [])]
     const behind = offsets.find(([at, { offset }]) => broker.lagRecords(topicId, at, offset) > 0)
-    const hasMembers =
-      hasSubscriber(group, topic) || (!isCopy(topic) && (group.classic?.members.size ?? 0) > 0)
     const [partition = 0, commit] = behind ?? offsets[0] ?? []
-    if (behind !== undefined || hasMembers)
+    if (behind !== undefined || hasSubscriber(group, topic))
       readers.push([group.name, partition, commit?.offset ?? 0])
   }
   for (const group of shareGroups) {

@@ -19,7 +19,8 @@ import {
   partitionsIn,
 } from '../../core/state/groups/group.ts'
 import { topicPartitionKey } from '../../core/state/share/share-group.ts'
-import { hasSubscriber } from '../../core/state/topics/copies.ts'
+import { positionedPartitions, positionOf } from '../../core/state/groups/read-topics.ts'
+import { hasSubscriber } from '../../core/state/groups/subscribers.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
@@ -59,7 +60,7 @@ export const listGroups: OpHandler<'listGroups', GroupContext & ClusterContext> 
   )
   const consumers = await fetchShareConsumers(context)
   const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
-    only !== undefined && (!group.topics.has(only.id) || broker.isInactiveIn(group, only.id))
+    only !== undefined && (!group.topics.has(only.id) || !broker.readsTopic(group, only.id))
       ? []
       : shareListing(context, group, consumers, only?.id),
   )
@@ -219,19 +220,23 @@ function assignorOf({ assignor, classic, generation, members }: Group): string {
   return members.size === 0 && generation === 0 ? '' : assignor
 }
 
-/** Whether the group has active offsets in the topic, or a member that reads it. */
+/** Whether the group has offsets in the topic that count, or a member that reads it. */
 function reads({ broker }: GroupContext, group: Group, topic: TopicState): boolean {
-  const hasOffsets = group.offsets.has(topic.id) && !broker.isInactiveIn(group, topic.id)
+  const hasOffsets = group.offsets.has(topic.id) && broker.readsTopic(group, topic.id)
   return hasOffsets || hasSubscriber(group, topic)
 }
 
 /** Records that the group has not committed, in all topics or in the one with the id `only`. */
 function lagOf({ broker }: GroupContext & ClusterContext, group: Group, only?: number): number {
   let sum = 0
-  for (const [topicId, topicOffsets] of group.offsets)
-    if ((only ?? topicId) === topicId && !broker.isInactiveIn(group, topicId))
-      for (const [partition, { offset }] of topicOffsets)
-        sum += broker.lagRecords(topicId, partition, offset)
+  for (const [topicId, partitions] of positionedPartitions(group)) {
+    if ((only ?? topicId) !== topicId || broker.deliveredTopic(topicId) === undefined) continue
+    if (!broker.readsTopic(group, topicId)) continue
+    for (const partition of partitions) {
+      const offset = positionOf(group, topicId, partition)?.offset
+      if (offset !== undefined) sum += broker.lagRecords(topicId, partition, offset)
+    }
+  }
   return sum
 }
 
@@ -271,16 +276,17 @@ function describePartition(
   if (topic === undefined || state === undefined || broker.isInactiveIn(group, topicId))
     return undefined
   const commit = committed(group, topicId, partition)
-  const offset = commit?.offset
+  const isRead = broker.readsTopic(group, topicId)
+  const offset = isRead ? positionOf(group, topicId, partition)?.offset : undefined
   const claim = group.claims.get(claimKey(topicId, partition))
   const replayId = replayTopics.get(topic.name)?.id ?? -1
-  const replayOffset = committed(group, replayId, partition)?.offset
+  const replayOffset = isRead ? committed(group, replayId, partition)?.offset : undefined
   const replaying =
     replayOffset === undefined ? 0 : broker.lagRecords(replayId, partition, replayOffset)
   return {
     topic: topic.name,
     partition,
-    offset: offset ?? null,
+    offset: commit?.offset ?? null,
     startOffset: state.start,
     endOffset: state.next,
     lag:
@@ -289,7 +295,8 @@ function describePartition(
         : broker.lagRecords(topicId, partition, offset) + replaying,
     ...(replaying > 0 && { replaying }),
     lagMs: offset === undefined ? null : broker.lagMs(topicId, partition, offset),
-    expired: broker.expiredUnread(group, topicId, partition),
+    expired: isRead ? broker.expiredUnread(group, topicId, partition) : 0,
+    ...(!isRead && { hasLeft: true }),
     memberId: claim?.owner ?? owners.get(claimKey(topicId, partition))?.member.id ?? null,
     revoking: claim?.owner !== undefined && claim.owner !== claim.target,
     committedAt: commit?.committedAt ?? null,

@@ -20,7 +20,7 @@ export function shareListing(
   const members = shareMembersOf(group, consumers).length
   let lag = 0
   for (const { topicId, partition } of activePartitions(context.broker, group))
-    if (only === undefined || topicId === only)
+    if ((only ?? topicId) === topicId && context.broker.readsTopic(group, topicId))
       lag += context.broker.shareLag(group, topicId, partition)
   return { group: group.name, type: 'share', state: stateOf(members), members, lag }
 }
@@ -38,7 +38,9 @@ export async function shareDescription(
     const topic = broker.topicById(topicId)
     if (topic === undefined || !isVisible(topic.name)) return undefined
     const { start, end, held, records, delivered, redelivered, acknowledged, archived } = partition
-    const replaying = broker.shareLag(group, replayTopics.get(topic.name)?.id ?? -1, number)
+    const isRead = broker.readsTopic(group, topicId)
+    const lagIn = (id = -1): number => (isRead ? broker.shareLag(group, id, number) : 0)
+    const replaying = lagIn(replayTopics.get(topic.name)?.id)
     return {
       topic: topic.name,
       partition: number,
@@ -47,14 +49,15 @@ export async function shareDescription(
       endOffset: topic.partitions[number]?.next ?? end,
       held,
       waiting: records.size - held,
-      lag: broker.shareLag(group, topicId, number) + replaying,
+      lag: lagIn(topicId) + replaying,
+      ...(!isRead && { hasLeft: true as const }),
       ...(replaying > 0 && { replaying }),
       delivered,
       redelivered,
       acknowledged,
       archived,
       deadLettered: partition.deadLettered,
-      expired: expiredRecords(broker, partition),
+      expired: expiredRecords(broker, group, partition),
     }
   })
   const partitions = found.filter(row => row !== undefined)
@@ -71,8 +74,9 @@ export async function shareDescription(
   }
 }
 
-/** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
-export function expiredRecords(broker: BrokerCore, share: SharePartition): number {
+/** The records that were trimmed before the group finished them, including those that its next fetch will notice. */
+export function expiredRecords(broker: BrokerCore, group: ShareGroup, share: SharePartition): number {
+  if (!broker.readsTopic(group, share.topicId)) return share.expired
   const { start = 0, listedJumps = [] } =
     broker.topicById(share.topicId)?.partitions[share.partition] ?? {}
   const [, , unnoticed = 0] = share.expiredBelow(start, listedJumps) ?? []

@@ -121,6 +121,7 @@ async function poll(
     const group = existingShareGroup(context, name)
     keepAlive(context, group, memberId)
     const readable = topicIdsOf(group)
+    context.shareWorkers.onPoll(lease, readable)
     const allowed = allowedTopics(context, group, readable)
     const { topicIds } = allowed
     const activity = activityOf(context, group, waitMs)

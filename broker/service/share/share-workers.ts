@@ -1,6 +1,6 @@
 // Tracks and counts the workers of share groups. The log records only who has locked records, so it lacks idle workers,
 // and lists crashed ones until their locks are taken over. Each broker therefore tracks the members on its own
-// connections. The counts are for display only.
+// connections. No delivery depends on this.
 
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn } from '../../core/state/share/share-group.ts'
@@ -23,11 +23,14 @@ interface Worker extends WorkerRef {
   isPersistent: boolean
   /** The topics whose replays it takes. */
   replayedTopics?: readonly string[]
+  /** The ids of the topics of its latest fetch. */
+  topicIds?: ReadonlySet<number>
   /** By connection, the monotonic time after which it counts only while it has locked records. */
   readonly idleAt: Map<WorkerCaller, number>
 }
 
-type MembersByGroup = readonly (readonly [group: string, memberIds: readonly string[]])[]
+/** Earlier releases send no `topicIds`. */
+type MembersByGroup = readonly (readonly [group: string, memberIds: readonly string[], topicIds: readonly number[]])[]
 
 interface Dependencies extends Peers {
   readonly broker: Pick<BrokerCore, 'clock' | 'shareGroup'>
@@ -86,6 +89,12 @@ export class ShareWorkers {
     }
   }
 
+  /** Notes the topics of a fetch, after {@link onRequest}. */
+  onPoll({ group, memberId }: WorkerRef, topicIds: ReadonlySet<number>): void {
+    const worker = this.workers.get(memberKey(group, memberId))
+    if (worker !== undefined && topicIds.size > 0) worker.topicIds = topicIds
+  }
+
   onLeave(group: string, memberId: string): void {
     const worker = this.workers.get(memberKey(group, memberId))
     if (worker === undefined) return
@@ -107,17 +116,34 @@ export class ShareWorkers {
    * release does not
    */
   async count(): Promise<(group: string) => number | undefined> {
+    const { groups, isComplete } = await this.allMembers()
+    const members = new Map<string, Set<string>>()
+    for (const [group, memberIds] of groups) {
+      const known = members.getOrInsertComputed(group, () => new Set<string>())
+      for (const memberId of memberIds) known.add(memberId)
+    }
+    return group => members.get(group)?.size ?? (isComplete ? 0 : undefined)
+  }
+
+  /** The ids of the topics that the workers of each group fetch from, on the brokers that have responded. */
+  async polledTopics(): Promise<{
+    readonly byGroup: ReadonlyMap<string, ReadonlySet<number>>
+    readonly isComplete: boolean
+  }> {
+    const { groups, isComplete } = await this.allMembers()
+    const byGroup = new Map<string, ReadonlySet<number>>()
+    for (const [group, , topicIds = []] of groups)
+      byGroup.set(group, new Set([...(byGroup.get(group) ?? []), ...topicIds]))
+    return { byGroup, isComplete }
+  }
+
+  private async allMembers(): Promise<{ groups: MembersByGroup; isComplete: boolean }> {
     const responses = await callBrokers(this.dependencies, verb, {})
     const remote = responses.flatMap(response =>
       response.status === 'fulfilled' ? (response.value?.['groups'] as MembersByGroup) : [],
     )
-    const members = new Map<string, Set<string>>()
-    for (const [group, memberIds] of [...this.localMembers(), ...remote]) {
-      const known = members.getOrInsertComputed(group, () => new Set<string>())
-      for (const memberId of memberIds) known.add(memberId)
-    }
     const isComplete = responses.every(({ status }) => status === 'fulfilled')
-    return group => members.get(group)?.size ?? (isComplete ? 0 : undefined)
+    return { groups: [...this.localMembers(), ...remote], isComplete }
   }
 
   /** Whether a connected worker of the group takes the replays of this topic. */
@@ -160,15 +186,20 @@ export class ShareWorkers {
     const { broker } = this.dependencies
     const now = broker.clock.now()
     const holders = new Map<string, ReadonlyMap<string, number>>()
-    const members = new Map<string, string[]>()
-    for (const { group: name, memberId, idleAt } of this.workers.values()) {
+    const members = new Map<string, Worker[]>()
+    for (const worker of this.workers.values()) {
+      const { group: name, memberId, idleAt } = worker
       const group = broker.shareGroup(name)
       if (group === undefined) continue
       const isActive = [...idleAt.values()].some(time => now < time)
       if (isActive || holders.getOrInsertComputed(name, () => holdersIn(group)).has(memberId)) {
-        members.getOrInsertComputed(name, () => []).push(memberId)
+        members.getOrInsertComputed(name, () => []).push(worker)
       }
     }
-    return [...members]
+    return [...members].map(([name, workers]) => [
+      name,
+      workers.map(({ memberId }) => memberId),
+      [...new Set(workers.values().flatMap(({ topicIds }) => topicIds ?? []))],
+    ])
   }
 }

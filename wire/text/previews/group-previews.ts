@@ -1,5 +1,6 @@
 // Previews of deleting a group and of resetting its offsets.
 
+import type { PartitionOffset } from '../../responses/positions.ts'
 import type {
   GroupDescription,
   OffsetReset,
@@ -55,5 +56,21 @@ export function previewReset(group: string, offsets: readonly OffsetReset[]): Pr
     ],
     recovery: 'event',
     isMinor: moved.length === 0,
+  }
+}
+
+export function previewOffsetDeletion(group: string, offsets: readonly PartitionOffset[]): Preview {
+  const topics = formatList([...new Set(offsets.map(({ topic }) => topic))])
+  return {
+    fields: { group, offsets: offsets.length },
+    effects:
+      offsets.length === 0
+        ? [`Group ${group} has no offsets there.`]
+        : [
+            `This deletes the offsets of group ${group} for ${pluralize(offsets.length, 'partition')} of ${topics}, but no records.`,
+            'If the group subscribes again, it starts as in a topic that is new to it.',
+          ],
+    recovery: 'event',
+    isMinor: offsets.length === 0,
   }
 }

@@ -142,6 +142,7 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
     machine.shares.has(group)
       ? undefined
       : commitGrowth(machine, { group, offsets: offsets.map(row => [...row, ''] as const) }),
+  recordGroupStarts: (_, { starts }) => extended('groups', starts.length * weights.claim),
   alterGroupConfig: ({ groupConfigs }, { group, config }) =>
     groupConfigs.byName.has(group) || Object.keys(config).length === 0
       ? undefined
@@ -223,6 +224,10 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
   deleteOffsets: null,
   sweepShareGroups: null,
   deleteShareOffsets: null,
+  markLeftTopics: null,
+  sweepGroupStatus: null,
+  deleteGroupTopics: null,
+  recordGroupError: null,
   revokeToken: null,
   sweepTokens: null,
   deleteAcls: null,

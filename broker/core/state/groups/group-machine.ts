@@ -4,6 +4,7 @@
 // A partition has one owner at a time. A commit is atomic, and accepted only from the owner in the current generation.
 // A member keeps its partitions while it is disconnected for less than its session timeout.
 
+import { noteCommit } from './group-status.ts'
 import { isCopy } from '../../../../wire/copies.ts'
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
 import type { ApplyFlags } from '../apply-flags.ts'
@@ -407,6 +408,9 @@ export class GroupMachine {
     const ending = this.topicsFinishingEpoch(group, offsets)
     write()
     this.markCopiesUsed(group, offsets)
+    if (group.leftAt?.size || group.starts?.size)
+      for (const [topicId, partition] of offsets)
+        if (noteCommit(group, topicId, partition)) this.registry.changed(group)
     // Finishing a partition epoch makes the next epoch's partitions assignable, and the last one has no claim yet.
     const hasNewPartitions = (topic: TopicState): boolean =>
       !group.claims.has(claimKey(topic.id, readablePartitions(group, topic) - 1))

@@ -1,5 +1,6 @@
 // The state store row of a consumer group, with its members and claims.
 
+import { decodeStatus, encodeStatus, type StatusRow } from './group-status.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { Steps } from '../steps.ts'
 import { listOf, packLongRow } from '../store/long-row.ts'
@@ -23,6 +24,7 @@ export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {
     ...(history && { s: [history.topics, history.patterns, history.excluded] }),
     ...(group.hasOnlyStarts && { o: 1 }),
     ...(group.usedCopies?.size ? { u: [...group.usedCopies] } : {}),
+    ...encodeStatus(group),
   }
   return packLongRow(fields, { m: listOf(members, rowOfMember), c: listOf(claims, rowOfClaim) })
 }
@@ -89,7 +91,7 @@ type MemberRow = readonly [
 type ClassicRow = readonly [string, string, string, readonly ClassicMemberRow[]]
 type ClaimRow = readonly [number, number, string | null, number, string | null, number | null]
 
-interface GroupRow {
+interface GroupRow extends StatusRow {
   id: number
   name: string
   a: Assignor
@@ -171,6 +173,7 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
     history: history && { topics: history[0], patterns: history[1], excluded: history[2] },
     hasOnlyStarts: row.o !== undefined,
     ...(row.u && { usedCopies: new Set(row.u) }),
+    ...decodeStatus(row),
     classic: classic && {
       protocolType: classic[0],
       protocol: classic[1],

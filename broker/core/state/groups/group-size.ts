@@ -26,13 +26,14 @@ export function classicMembersBytes(rows: readonly ClassicMemberRow[]): number {
   return rows.length * heapWeights.member + (rows.length > 0 ? 2 * sizeOf(rows) : 0)
 }
 
-/** A group's assignment and the history of its subscriptions. Its members are in {@link memberBytes}. */
-export function assignmentBytes({ claims, classic, history }: Group): number {
+/** A group's assignment, status and the history of its subscriptions. Its members are in {@link memberBytes}. */
+export function assignmentBytes({ claims, classic, history, starts, lastError }: Group): number {
   const classicBytes =
     classic &&
     sizes.getOrInsertComputed(classic, () =>
       classicMembersBytes([...classic.members.values()].map(rowOf)),
     )
   const historyBytes = history && sizes.getOrInsertComputed(history, () => sizeOf(history))
-  return claims.size * heapWeights.claim + (classicBytes ?? 0) + (historyBytes ?? 0)
+  const statusBytes = (starts?.size ?? 0) * heapWeights.claim + (lastError ? sizeOf(lastError) : 0)
+  return claims.size * heapWeights.claim + statusBytes + (classicBytes ?? 0) + (historyBytes ?? 0)
 }

@@ -4,6 +4,7 @@
 //   group row      members and claims        written when any of them changes
 //   offset row     one partition's commit    written separately, so a commit does not rewrite its group
 
+import { forgetTopic } from './group-status.ts'
 import { heapWeights, reweigh } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
@@ -361,6 +362,7 @@ export class GroupRegistry {
       this.offsetsBytes -= offsetBytes(metadata)
     if (group.offsets.delete(topicId)) this.offsetsBytes -= heapWeights.groupTopic
     group.usedCopies?.delete(topicId)
+    if (forgetTopic(group, topicId)) this.changed(group)
   }
 
   private watchTopics(group: BalancedGroup): void {

@@ -1,12 +1,13 @@
 // The state of a share group: its topics, rules and partitions.
 
+import type { GroupStatus } from '../groups/group-status.ts'
 import type { DeliveryRules } from './delivery.ts'
 import type { SharePartition } from './share-partition.ts'
 
 /** Recent deliveries, the oldest first. */
 export type RateWindow = readonly (readonly [time: number, count: number])[]
 
-export interface ShareGroup extends DeliveryRules {
+export interface ShareGroup extends DeliveryRules, GroupStatus {
   readonly id: number
   readonly name: string
   readonly topics: Set<number>

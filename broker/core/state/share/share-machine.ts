@@ -297,6 +297,7 @@ export class ShareMachine {
 
   /** The caller marks the group as changed. */
   private useTopic(group: ShareGroup, topicId: number): void {
+    group.leftAt?.delete(topicId)
     if (this.flags().isolatesCopies) markCopyUsed(group, this.topics.byId.get(topicId))
   }
 
@@ -385,6 +386,12 @@ export class ShareMachine {
   private dropTopics(group: ShareGroup, topicIds: readonly number[], time: number): Outcome {
     const rejection = this.checkNoLocks(group, time)
     if (rejection !== undefined) return rejection
+    this.unsubscribe(group, topicIds)
+    return done
+  }
+
+  /** Removes the topics with their offsets. The caller checks for locks, and marks the group as changed. */
+  unsubscribe(group: ShareGroup, topicIds: readonly number[]): void {
     for (const id of topicIds) {
       if (!group.topics.has(id)) continue
       const name = this.topics.byId.get(id)?.name
@@ -397,7 +404,6 @@ export class ShareMachine {
     }
     group.resets++
     this.touched.add(group.name)
-    return done
   }
 
   private sweep(

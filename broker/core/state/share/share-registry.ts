@@ -1,5 +1,6 @@
 // All share groups, in memory, backed by one state store row per group and one per partition.
 
+import { decodeStatus, encodeStatus, forgetTopic, type StatusRow } from '../groups/group-status.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
@@ -26,7 +27,7 @@ export const shareGroupsMax = 10_000
 /** A partition with more unfinished records stores them in pages. */
 const unpagedRecordsMax = new Knob('queues.unpagedRecords', recordLocksMax)
 
-interface ShareGroupRow {
+interface ShareGroupRow extends StatusRow {
   id: number
   name: string
   /** The ids of its topics. */
@@ -111,6 +112,7 @@ export class ShareRegistry {
         subscribed: row.s ?? [],
         isKafka: row.f !== undefined,
         usedAt: row.u,
+        ...decodeStatus(row),
         resets: 0,
       }
       if (row.w !== undefined) group.rateWindows = new Map(row.w)
@@ -201,6 +203,7 @@ export class ShareRegistry {
     group.topics.delete(topicId)
     group.rateWindows?.delete(topicId)
     group.usedCopies?.delete(topicId)
+    forgetTopic(group, topicId)
     removeFrom(this.byTopic, topicId, group)
     const wasLastTopic = group.topics.size === 0
     const isStored = this.dirtyPartitions.size === 0 && this.paged.size === 0
@@ -273,6 +276,7 @@ export class ShareRegistry {
         ...(group.subscribed.length > 0 && { s: group.subscribed }),
         ...(group.isKafka && { f: 1 }),
         ...(group.usedCopies?.size ? { c: [...group.usedCopies] } : {}),
+        ...encodeStatus(group),
       })
       ops.push({ type: 'put', key: shareGroupKey(id), value })
       yield

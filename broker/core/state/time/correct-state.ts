@@ -1,6 +1,7 @@
 // Applies a correction of log time to the times that the state keeps in memory, so that nothing expires early because
 // of a step forward, and nothing waits for the previous time after a step back.
 
+import { correctStatusTimes } from '../groups/group-status.ts'
 import { jwtMinter } from '../../security/subject.ts'
 import type { RestoreMachine } from '../restore/restore-machine.ts'
 import type { SecurityMachine } from '../security/security-machine.ts'
@@ -43,10 +44,12 @@ export function correctState(state: TimedState, correction: TimeCorrection, jump
   groups.restartTimeouts(correction.to)
   for (const group of groups.registry.inOrder()) {
     group.emptySince = correct(group.emptySince)
+    correctStatusTimes(group, correct)
     groups.registry.changed(group)
   }
   for (const group of shares.registry.inOrder()) {
     group.usedAt = correct(group.usedAt)
+    correctStatusTimes(group, correct)
     shiftRateWindows(group, stepMs)
     shares.registry.changed(group)
     for (const partition of group.partitions.values()) {

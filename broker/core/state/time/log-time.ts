@@ -24,6 +24,13 @@ const unsetClockBefore = 1_577_836_800_000
 /** Two opposite steps that differ by less cancel each other. */
 const undoMarginMs = 60_000
 
+const deletionsByAge: ReadonlySet<CommandType> = new Set([
+  'retain',
+  'sweepGroups',
+  'sweepShareGroups',
+  'sweepGroupStatus',
+])
+
 export class LogTime {
   /** Milliseconds since the epoch. */
   now = 0
@@ -66,7 +73,7 @@ export class LogTime {
 
   /** Whether the command deletes by age, and its broker proposed it before it knew of a jump. */
   isStaleDeletion(type: CommandType, session: number): boolean {
-    if (type !== 'retain' && type !== 'sweepGroups' && type !== 'sweepShareGroups') return false
+    if (!deletionsByAge.has(type)) return false
     return this.sessions.live.get(session)?.stamp === noStamp && this.wait.kind === 'ahead'
   }
 

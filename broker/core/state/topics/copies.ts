@@ -3,7 +3,7 @@
 
 import { isCopy } from '../../../../wire/copies.ts'
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
-import { readSubscription } from '../groups/consumer-protocol.ts'
+import { hasSubscriber } from '../groups/subscribers.ts'
 import type { Group } from '../groups/group.ts'
 import type { ShareGroup } from '../share/share-group.ts'
 import type { TopicRegistry } from './topic-registry.ts'
@@ -26,13 +26,6 @@ export function isInactiveIn(
     : topic
   if (source === undefined || !isCopy(source) || group.usedCopies?.has(source.id)) return false
   return !('holdings' in group && hasSubscriber(group, source))
-}
-
-/** Whether a member has partitions of the topic, or subscribes to it with Kafka's classic protocol. */
-export function hasSubscriber({ holdings, classic }: Group, { id, name }: TopicState): boolean {
-  if (holdings.hasTopic(id)) return true
-  const members = [...(classic?.members.values() ?? [])]
-  return members.some(({ subscription }) => readSubscription(subscription).includes(name))
 }
 
 /** Activates the group's offsets if the topic is a copy. Runs inside apply. @returns whether the group has changed */
