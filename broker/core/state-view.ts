@@ -1,6 +1,5 @@
 // Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
 
-import { readsTopic } from './state/groups/read-topics.ts'
 import { missingEndOf } from '../../loglets/chain.ts'
 import { deleteBatchesMax } from './engine/checkpoints/log-trimmer.ts'
 import { expiredRecords, expiredUnread, lagRecords, oldestUnread } from './engine/group-lag.ts'
@@ -18,6 +17,7 @@ import type { Claim } from './state/groups/claim.ts'
 import type { Group } from './state/groups/group.ts'
 import type { GroupConfig } from './state/groups/group-configs.ts'
 import { type MemberView, memberViewOf } from './state/groups/member-view.ts'
+import { readsTopic } from './state/groups/read-topics.ts'
 import { findDivergence, findResumePoint, type ResumePoint } from './state/history/divergence.ts'
 import type { History } from './state/history/history.ts'
 import type { TimelineToken } from './state/history/timeline-token.ts'

@@ -1,7 +1,6 @@
 // The broker's client listener: one HTTP server for WebSocket upgrades, the HTTP API, /health, /metrics and the console
 // (protocol.md 1.3). It also owns the state that all connections share.
 
-import { leftTopicsTask } from '../service/groups/left-topics.ts'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock, Disk } from '../../loglets/ports/ports.ts'
@@ -34,6 +33,7 @@ import { CrashLoops } from '../service/groups/crash-loops.ts'
 import { DisconnectedMembers } from '../service/groups/disconnected-members.ts'
 import { serveFailures } from '../service/groups/failure-reports.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
+import { leftTopicsTask } from '../service/groups/left-topics.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { FilteredReads } from '../service/read/filter/filtered-reads.ts'
 import { KeyIndexes } from '../service/read/key-index/key-indexes.ts'
@@ -345,7 +345,12 @@ export class Gateway {
 
   /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
-    for (const task of [...this.services.tasks, this.keyIndexes.task, this.restores.task, leftTopicsTask(this.context)])
+    for (const task of [
+      ...this.services.tasks,
+      this.keyIndexes.task,
+      this.restores.task,
+      leftTopicsTask(this.context),
+    ])
       this.options.broker.startTask(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     const check = (): void => this.checkConnections()

@@ -15,13 +15,7 @@ import { type ClassicOwner, classicOwners } from '../service/groups/classic-grou
 import { expiredRecords } from '../service/share/share-admin.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
 import { groupLabel } from './group-label.ts'
-import {
-  bothExist,
-  positions,
-  exportedGroups,
-  exportedShareGroups,
-  groupTopics,
-} from './scans.ts'
+import { bothExist, exportedGroups, exportedShareGroups, groupTopics, positions } from './scans.ts'
 
 /** A member counts as stalled if it has had unread records for this long without a commit. */
 const stalledAfterMs = 300_000
@@ -162,7 +156,12 @@ function* topicLag(
       let lag = topic === overflowLabel ? (others ?? 0) : 0
       const replayId = replayTopics.get(name)?.id
       for (const each of replayId === undefined ? [id] : [id, replayId]) {
-        for (const [partition, { offset }] of positions(broker, group, each, each === id ? partitions : undefined)) {
+        for (const [partition, { offset }] of positions(
+          broker,
+          group,
+          each,
+          each === id ? partitions : undefined,
+        )) {
           if (unit === 'records') lag += broker.lagRecords(each, partition, offset)
           else lag = Math.max(lag, broker.lagMs(each, partition, offset) / 1000)
           yield

@@ -1,20 +1,14 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
-import { committed } from '../core/state/groups/group.ts'
 import { memberCount } from '../core/state/groups/classic.ts'
+import { committed } from '../core/state/groups/group.ts'
 import type { Steps } from '../core/state/steps.ts'
 import { labelCap, overflowLabel } from '../core/stats/metric-registry.ts'
 import type { MetricSources } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'
-import {
-  bothExist,
-  positions,
-  exportedGroups,
-  exportedTopics,
-  groupTopics,
-} from './scans.ts'
+import { bothExist, exportedGroups, exportedTopics, groupTopics, positions } from './scans.ts'
 import { formatLabels, TextWriter } from './text-format.ts'
 
 /** Each family has its own text, so that one pass reads the values of a partition at the same moment. */

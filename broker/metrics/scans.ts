@@ -5,7 +5,11 @@
 
 import type { BrokerCore } from '../core/api.ts'
 import type { Group } from '../core/state/groups/group.ts'
-import { type GroupPosition, positionedPartitions, positionOf } from '../core/state/groups/read-topics.ts'
+import {
+  type GroupPosition,
+  positionedPartitions,
+  positionOf,
+} from '../core/state/groups/read-topics.ts'
 import type { ShareGroup } from '../core/state/share/share-group.ts'
 import type { TopicState } from '../core/state/topics/topics.ts'
 import type { MetricSources } from './families.ts'

@@ -1,7 +1,6 @@
 // The table of service operations, with the authorization rule and handler of each. The protocol adapters map their
 // requests to these; protocol.md describes them.
 
-import { deleteOffsets } from './groups/delete-offsets.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Api } from '../core/load/apis.ts'
 import type { AclOperation } from '../core/security/grant.ts'
@@ -21,6 +20,7 @@ import * as snapshots from './admin/snapshots.ts'
 import * as topicAdmin from './admin/topic-admin.ts'
 import type { Caller, MemberCaller } from './caller.ts'
 import type { Handler, ServiceContext } from './context.ts'
+import { deleteOffsets } from './groups/delete-offsets.ts'
 import { describeFailures, reportFailures } from './groups/failure-reports.ts'
 import { describeGroup, listGroups, resetOffsets } from './groups/group-admin.ts'
 import * as groups from './groups/groups.ts'
@@ -182,7 +182,8 @@ export const operations: Operations = {
   ),
   deleteGroup: admin(group('delete'), groups.deleteGroup),
   deleteOffsets: listing(
-    (context, { topics }) => rows.sumRows(new Set(topics), name => rows.partitionRows(context, name)),
+    (context, { topics }) =>
+      rows.sumRows(new Set(topics), name => rows.partitionRows(context, name)),
     admin(mayDeleteOffsets, deleteOffsets),
   ),
   describeLog: clusterAdmin('describe', logAdmin.describeLog),

@@ -97,7 +97,10 @@ export const mayReset: Rule<ResetOffsetsRequest> = (access, { group: name, topic
 }
 
 /** As Kafka's OffsetDelete. */
-export const mayDeleteOffsets: Rule<Requests['deleteOffsets']> = (access, { group: name, topics }) => {
+export const mayDeleteOffsets: Rule<Requests['deleteOffsets']> = (
+  access,
+  { group: name, topics },
+) => {
   access.require('group', name, 'delete')
   for (const each of topics) access.require('topic', each, 'read')
 }

@@ -4,7 +4,6 @@
 // idempotent requests are retried until the timeout. A log switch or seal is sent only once, and an unknown outcome is
 // reported as such. Responses are passed through uninterpreted.
 
-import type { PartitionOffset } from '../../wire/responses/positions.ts'
 import type { LogAdvice } from '../../wire/bottleneck.ts'
 import type { DeadLetter } from '../../wire/dead-letters.ts'
 import {
@@ -47,6 +46,7 @@ import type {
   SegmentMove,
   SwitchCheck,
 } from '../../wire/responses/log.ts'
+import type { PartitionOffset } from '../../wire/responses/positions.ts'
 import type { RestoreDescription } from '../../wire/responses/restores.ts'
 import type {
   AclBinding,

@@ -107,7 +107,9 @@ function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
       .then(({ failures }) => failures)
     if (format === 'json') return writeJson({ ...group, failures })
     const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
-    return writeText([text, ...formatFailures(failures), ...formatExpired(group), ...formatLeft(group)].join('\n'))
+    return writeText(
+      [text, ...formatFailures(failures), ...formatExpired(group), ...formatLeft(group)].join('\n'),
+    )
   })
 }
 

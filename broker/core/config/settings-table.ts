@@ -397,7 +397,8 @@ const requests = {
 const groups = {
   offsetsRetentionMs: ms(
     retentionMsDefault,
-    "how long to keep an empty group or unused queue; unless it is set, the SDK's stay while their next unread " +
+    'how long to keep an empty group, an unused queue, or the offsets of a topic that either has left; unless it ' +
+      "is set, the SDK's groups and queues stay while their next unread " +
       'record does; none expires in the first 5 minutes after startup',
   ),
   groupSweepIntervalMs: ms(1000, 'how often to check for timed-out members'),

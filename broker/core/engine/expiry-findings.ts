@@ -4,10 +4,10 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import { skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { Group } from '../state/groups/group.ts'
+import { readsTopic } from '../state/groups/read-topics.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
-import { readsTopic } from '../state/groups/read-topics.ts'
 import { expiredUnread } from './group-lag.ts'
 
 const groupsShownMax = 10

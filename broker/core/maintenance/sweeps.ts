@@ -1,11 +1,11 @@
 // Finds expired parts of the state, and proposes their removal. Each function runs one sweep, and returns the number of
 // items that it proposed.
 
-import { expiredTopics, hasOutdatedError } from '../state/groups/status-machine.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { type Group, isExpired } from '../state/groups/group.ts'
+import { expiredTopics, hasOutdatedError } from '../state/groups/status-machine.ts'
 import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'

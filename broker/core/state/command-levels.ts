@@ -3,7 +3,12 @@
 // Only proposals are checked against these levels. Apply never uses them, so they do not affect replay.
 
 import type { Command } from './commands.ts'
-import { groupStatusLevel, minimumLevel, safeDefaultsLevel, undoInPlaceLevel } from './feature-level.ts'
+import {
+  groupStatusLevel,
+  minimumLevel,
+  safeDefaultsLevel,
+  undoInPlaceLevel,
+} from './feature-level.ts'
 
 const operationCommands: ReadonlySet<Command['type']> = new Set([
   'startRestore',

@@ -4,11 +4,11 @@
 // Commands refer to topics by id, except when they create one. A decision is a value, not an exception. It is recorded,
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
-import type { GroupStatusCommand } from './groups/status-machine.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
 import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
+import type { GroupStatusCommand } from './groups/status-machine.ts'
 import type { HeapGrowth } from './heap-size.ts'
 import type { BeginTimeline } from './history/commands.ts'
 import type { ProducerIdentity } from './producers/producer-identity.ts'

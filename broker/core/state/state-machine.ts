@@ -4,7 +4,6 @@
 //
 // It does no I/O other than store reads. Its clock is log time (time/log-time.ts).
 
-import { applyStatusCommand } from './groups/status-machine.ts'
 import { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { lostSpan } from '../../../loglets/chain.ts'
 import { runUnsliced } from '../../../wire/async/time-slice.ts'
@@ -32,6 +31,7 @@ import type { Coordinated, GroupCommand } from './groups/commands.ts'
 import { GroupConfigs } from './groups/group-configs.ts'
 import { GroupMachine } from './groups/group-machine.ts'
 import { GroupRegistry } from './groups/registry.ts'
+import { applyStatusCommand } from './groups/status-machine.ts'
 import { History, type Loss } from './history/history.ts'
 import { applyLoss, beginTimeline, type RecoveryParts } from './history/recover.ts'
 import { LogMeter } from './index/log-meter.ts'

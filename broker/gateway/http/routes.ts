@@ -1,7 +1,7 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
-import { invalidRequest } from '../../../wire/errors.ts'
 import { dryDeleteGroup, dryDeleteTopic, type Query } from '../../../wire/dry-runs.ts'
+import { invalidRequest } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { measureJson } from '../../../wire/text/json-text.ts'
 import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
@@ -162,7 +162,8 @@ export const routes: readonly Route[] = [
     responseSchema: 'Object',
     run: async (http, [group = '']) => {
       const { topic } = parseQuery(http.query, ['topic', ...Object.keys(dryRunParameters)])
-      if (topic === undefined) throw invalidRequest('name the topic: add ?topic=NAME', { field: 'topic' })
+      if (topic === undefined)
+        throw invalidRequest('name the topic: add ?topic=NAME', { field: 'topic' })
       const { isDryRun: dryRun } = http
       const response = await http.call('deleteOffsets', { group, topics: [topic], dryRun })
       http.json(200, JSON.stringify({ ...response, ...(dryRun && { dryRun }) }))

@@ -1,12 +1,12 @@
 // ListOffsets: the earliest and latest offset of a partition, and the first offset at or after a timestamp.
 
-import { type ListedOffset, observeStarts } from '../groups/observed-starts.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { listOffsets as api } from '../../../wire/kafka/messages/records.ts'
 import { lastStableOffset } from '../../core/state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { type ListedOffset, observeStarts } from '../groups/observed-starts.ts'
 
 type PartitionResult = ResponseOf<typeof api>['topics'][number]['partitions'][number]
 type PartitionQuery = RequestOf<typeof api>['topics'][number]['partitions'][number]

@@ -4,11 +4,11 @@
 // That request names no group, and may go to any broker. It is attributed to the member that owns the partition, and has
 // the same client id and address. If the connection has fetched a group's offsets, only that group is considered.
 
-import { memberCount } from '../../core/state/groups/classic.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'
 import { groupStatusLevel } from '../../core/state/feature-level.ts'
 import { claimKey } from '../../core/state/groups/claim.ts'
+import { memberCount } from '../../core/state/groups/classic.ts'
 import { committed, type Group } from '../../core/state/groups/group.ts'
 import { classicOwners } from '../../service/groups/classic-groups.ts'
 import type { RequestContext } from '../api-handler.ts'
@@ -48,7 +48,9 @@ async function recordStarts(ctx: RequestContext, offsets: readonly ListedOffset[
 
 function hasClient({ clientId, caller }: RequestContext, { members, classic }: Group): boolean {
   return classic === undefined
-    ? members.values().some(({ client }) => client?.id === clientId && client.host === caller.address)
+    ? members
+        .values()
+        .some(({ client }) => client?.id === clientId && client.host === caller.address)
     : classic.members.values().some(member => member.clientId === clientId)
 }
 

@@ -195,7 +195,12 @@ function chosenValue(text: string, { values }: TopicSetting): string {
 }
 
 /** Validates a value and returns its stored form. @throws INVALID_CONFIG */
-function configValue(key: string, { type, min = 0, values }: TopicSetting, value: string, source: ConfigSource): string {
+function configValue(
+  key: string,
+  { type, min = 0, values }: TopicSetting,
+  value: string,
+  source: ConfigSource,
+): string {
   const actual = value.slice(0, 100)
   if (values !== undefined) {
     const name = value.replaceAll(' ', '')
@@ -220,8 +225,11 @@ function configValue(key: string, { type, min = 0, values }: TopicSetting, value
 function unitAdvice(key: string, source: ConfigSource, allows: (value: number) => boolean): string {
   const measure = measureOf(key)
   if (measure === undefined) return ''
-  if (source !== 'native') return `, in ${key.endsWith('.ms') ? 'milliseconds' : 'bytes'} and without a unit`
-  const examples = measure.examples.split(', ').filter(each => allows(measure.parse(each) ?? Number.NaN))
+  if (source !== 'native')
+    return `, in ${key.endsWith('.ms') ? 'milliseconds' : 'bytes'} and without a unit`
+  const examples = measure.examples
+    .split(', ')
+    .filter(each => allows(measure.parse(each) ?? Number.NaN))
   return `, or a ${measure.name}: ${examples.join(', ')}`
 }
 

@@ -18,9 +18,9 @@ import {
   membersOf,
   partitionsIn,
 } from '../../core/state/groups/group.ts'
-import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import { positionedPartitions, positionOf } from '../../core/state/groups/read-topics.ts'
 import { hasSubscriber } from '../../core/state/groups/subscribers.ts'
+import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { PartitionState, TopicState } from '../../core/state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'

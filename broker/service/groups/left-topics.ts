@@ -44,14 +44,14 @@ async function markLeftTopics({ broker, logger, shareWorkers }: Context): Promis
     const isRead = (topic: TopicState): boolean => hasSubscriber(group, topic)
     compare(
       group,
-      hasKnownSubscribers(group)
-        ? unread(broker, group, isRead)
-        : leftForGood(broker, group),
+      hasKnownSubscribers(group) ? unread(broker, group, isRead) : leftForGood(broker, group),
     )
   }
   // A queue with a single topic cannot have left it, so most clusters need no requests.
   const queues = [...broker.shareGroups()].filter(
-    queue => queue.leftAt?.size || (queue.topics.size > 1 && unread(broker, queue, () => false).length > 1),
+    queue =>
+      queue.leftAt?.size ||
+      (queue.topics.size > 1 && unread(broker, queue, () => false).length > 1),
   )
   const polled = queues.length === 0 ? undefined : await shareWorkers.polledTopics()
   for (const queue of polled?.isComplete ? queues : []) {

@@ -75,7 +75,11 @@ export async function shareDescription(
 }
 
 /** The records that were trimmed before the group finished them, including those that its next fetch will notice. */
-export function expiredRecords(broker: BrokerCore, group: ShareGroup, share: SharePartition): number {
+export function expiredRecords(
+  broker: BrokerCore,
+  group: ShareGroup,
+  share: SharePartition,
+): number {
   if (!broker.readsTopic(group, share.topicId)) return share.expired
   const { start = 0, listedJumps = [] } =
     broker.topicById(share.topicId)?.partitions[share.partition] ?? {}

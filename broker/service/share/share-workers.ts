@@ -30,7 +30,11 @@ interface Worker extends WorkerRef {
 }
 
 /** Earlier releases send no `topicIds`. */
-type MembersByGroup = readonly (readonly [group: string, memberIds: readonly string[], topicIds: readonly number[]])[]
+type MembersByGroup = readonly (readonly [
+  group: string,
+  memberIds: readonly string[],
+  topicIds: readonly number[],
+])[]
 
 interface Dependencies extends Peers {
   readonly broker: Pick<BrokerCore, 'clock' | 'shareGroup'>

@@ -353,6 +353,15 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       },
     },
   ],
+  deleteOffsets: [
+    {
+      fields: async world => {
+        const group = world.name('g')
+        await world.group(group, world.running.broker.topicByName('wide')?.id ?? 0)
+        return { group, topics: ['wide'] }
+      },
+    },
+  ],
   deleteGroup: [
     {
       what: 'a consumer group',

@@ -84,6 +84,12 @@ export class ConsumerGroup {
       groups.find(each => each.group === group),
       { type: 'consumer', members: 0, lag },
     )
+    await client.write('deleteOffsets', { group, topics: [topic] })
+    checkEqual(
+      'the deleted offsets',
+      (await client.read('fetchOffsets', { group })).offsets.length,
+      0,
+    )
     await client.write('deleteGroup', { group })
     await client.expectRejection('describeGroup', { group }, 'UNKNOWN_GROUP')
   }

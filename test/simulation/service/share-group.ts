@@ -69,6 +69,8 @@ export class ShareGroup {
       groups.find(each => each.group === group),
       { type: 'share', lag: this.total },
     )
+    await client.write('deleteOffsets', { group, topics: [this.topic] })
+    checkFields('describeGroup', await client.read('describeGroup', { group }), { partitions: [] })
     await client.write('deleteGroup', { group })
     await client.expectRejection('describeGroup', { group }, 'UNKNOWN_GROUP')
   }

@@ -2,7 +2,11 @@
 // created, grown and deleted.
 
 import type { Command, EntryHeader } from '../../../broker/core/state/commands.ts'
-import { featureLevel, safeDefaultsLevel } from '../../../broker/core/state/feature-level.ts'
+import {
+  featureLevel,
+  groupStatusLevel,
+  safeDefaultsLevel,
+} from '../../../broker/core/state/feature-level.ts'
 import type { StartRule } from '../../../broker/core/state/groups/commands.ts'
 import type { Member } from '../../../broker/core/state/groups/group.ts'
 import type { StateMachine } from '../../../broker/core/state/state-machine.ts'
@@ -21,6 +25,8 @@ export function commandOf(machine: StateMachine, rng: Rng): Command {
   const topics = [...machine.topics.byId.values()]
   const member = members.length === 0 ? undefined : rng.pick(members)
   const topic = topics.length === 0 ? undefined : rng.pick(topics)
+  if (topic !== undefined && machine.level >= groupStatusLevel && rng.chance(0.15))
+    return ofStatus(topic, known?.generation ?? 0, rng)
   const roll = rng.int(20)
   if (roll < 5 || member === undefined) return joining(rng, machine.level)
   if (roll < 12) return ofMember(machine, member, roll, rng)
@@ -68,6 +74,17 @@ function ofMember(machine: StateMachine, member: Member, roll: number, rng: Rng)
     return [topicId, partition, rng.chance(0.8) ? end : 0, generation, ''] as const
   })
   return { type: 'commitOffsets', group, memberId, sequence: commitSequence + 1, offsets }
+}
+
+function ofStatus({ id: topicId }: TopicState, generation: number, rng: Rng): Command {
+  const error = { kind: 'stopped', topicId, partition: 0, offset: 0, message: 'no' } as const
+  return rng.pick<Command>([
+    { type: 'markLeftTopics', group, topics: [topicId] },
+    { type: 'sweepGroupStatus', group, retentionMs: 1000 },
+    { type: 'deleteGroupTopics', group, topics: [topicId] },
+    { type: 'recordGroupStarts', group, generation, starts: [[topicId, 0, 0]] },
+    { type: 'recordGroupError', group, error },
+  ])
 }
 
 function ofTopic(topic: TopicState | undefined, roll: number, rng: Rng): Command {

@@ -1,11 +1,11 @@
 // Previews of deleting a group and of resetting its offsets.
 
-import type { PartitionOffset } from '../../responses/positions.ts'
 import type {
   GroupDescription,
   OffsetReset,
   ShareGroupDescription,
 } from '../../responses/groups.ts'
+import type { PartitionOffset } from '../../responses/positions.ts'
 import { formatList } from '../list.ts'
 import { pluralize } from '../plural.ts'
 import type { Preview } from './preview.ts'

@@ -4,7 +4,6 @@
 // A partition has one owner at a time. A commit is atomic, and accepted only from the owner in the current generation.
 // A member keeps its partitions while it is disconnected for less than its session timeout.
 
-import { noteCommit } from './group-status.ts'
 import { isCopy } from '../../../../wire/copies.ts'
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
 import type { ApplyFlags } from '../apply-flags.ts'
@@ -28,6 +27,7 @@ import { ClassicMachine } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
 import { readSubscription } from './consumer-protocol.ts'
 import { committed, isConsumerGroup, isExpired, type Member, membersOf } from './group.ts'
+import { noteCommit } from './group-status.ts'
 import { groupEpochOf } from './member-epoch.ts'
 import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'

@@ -1,6 +1,5 @@
 // The state store row of a consumer group, with its members and claims.
 
-import { decodeStatus, encodeStatus, type StatusRow } from './group-status.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { Steps } from '../steps.ts'
 import { listOf, packLongRow } from '../store/long-row.ts'
@@ -9,6 +8,7 @@ import type { BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { type ClassicMemberRow, membersFrom, rowOf } from './classic.ts'
 import type { Assignor, Member } from './group.ts'
+import { decodeStatus, encodeStatus, type StatusRow } from './group-status.ts'
 import { Holdings } from './holdings.ts'
 
 export function encodeGroup(group: BalancedGroup): Steps<Uint8Array> {

@@ -5,9 +5,9 @@
 // A partition has one owner at a time, and gets a new one, in a new generation, only after the old one has released it.
 // Partitions that do not move never pause (KIP-848).
 
-import type { GroupStatus } from './group-status.ts'
 import { type Claim, claimKey } from './claim.ts'
 import type { ClassicArrangement } from './classic.ts'
+import type { GroupStatus } from './group-status.ts'
 import type { Holdings } from './holdings.ts'
 import type { SubscriptionHistory } from './subscription-history.ts'
 

@@ -4,7 +4,6 @@
 //   group row      members and claims        written when any of them changes
 //   offset row     one partition's commit    written separately, so a commit does not rewrite its group
 
-import { forgetTopic } from './group-status.ts'
 import { heapWeights, reweigh } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
@@ -20,6 +19,7 @@ import { type Assignor, type CommittedOffset, committed, type Member } from './g
 import { GroupMap } from './group-map.ts'
 import { decodeGroup, encodeGroup } from './group-rows.ts'
 import { assignmentBytes, memberBytes, offsetBytes } from './group-size.ts'
+import { forgetTopic } from './group-status.ts'
 import { Holdings } from './holdings.ts'
 import { SubscribedPatterns } from './subscribed-patterns.ts'
 

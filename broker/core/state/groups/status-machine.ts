@@ -1,12 +1,12 @@
 // Applies the commands that concern consumer groups and share groups alike: their status (group-status.ts), and the
 // deletion of their offsets in single topics. Deterministic; uses log time. All of them need `groupStatusLevel`.
 
-import type { TopicState } from '../topics/topics.ts'
 import { done, type Outcome, type Rejection, rejected } from '../decisions.ts'
 import type { ShareGroup } from '../share/share-group.ts'
 import type { ShareMachine } from '../share/share-machine.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { TopicState } from '../topics/topics.ts'
 import type { BalancedGroup } from './balance.ts'
 import { claimKey } from './claim.ts'
 import { memberCount } from './classic.ts'

@@ -1,9 +1,9 @@
 // All share groups, in memory, backed by one state store row per group and one per partition.
 
-import { decodeStatus, encodeStatus, forgetTopic, type StatusRow } from '../groups/group-status.ts'
 import { Knob } from '../../../../loglets/knob.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
+import { decodeStatus, encodeStatus, forgetTopic, type StatusRow } from '../groups/group-status.ts'
 import { heapWeights, reweigh, sizeOf } from '../heap-size.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'

@@ -1,8 +1,8 @@
 // Applies a correction of log time to the times that the state keeps in memory, so that nothing expires early because
 // of a step forward, and nothing waits for the previous time after a step back.
 
-import { correctStatusTimes } from '../groups/group-status.ts'
 import { jwtMinter } from '../../security/subject.ts'
+import { correctStatusTimes } from '../groups/group-status.ts'
 import type { RestoreMachine } from '../restore/restore-machine.ts'
 import type { SecurityMachine } from '../security/security-machine.ts'
 import { shiftRateWindows } from '../share/delivery-limit.ts'

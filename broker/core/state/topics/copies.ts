@@ -3,8 +3,8 @@
 
 import { isCopy } from '../../../../wire/copies.ts'
 import { isReplayTopicName, sourceTopicName } from '../../../../wire/topic-name.ts'
-import { hasSubscriber } from '../groups/subscribers.ts'
 import type { Group } from '../groups/group.ts'
+import { hasSubscriber } from '../groups/subscribers.ts'
 import type { ShareGroup } from '../share/share-group.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 import { isHidden, type TopicState } from './topics.ts'

@@ -30,7 +30,7 @@ import { Finding, must, type Target } from '../target.ts'
 
 /** A switch costs as much as thousands of other requests. */
 const costly = ['switchLog', 'sealLog', 'moveSegment', 'trimLog', 'verifyLog']
-const removing = ['deleteTopic', 'deleteGroup', 'deleteRecords', 'resetOffsets']
+const removing = ['deleteTopic', 'deleteGroup', 'deleteOffsets', 'deleteRecords', 'resetOffsets']
 const often = [
   ...operations.keys(),
   ...tableOperations,

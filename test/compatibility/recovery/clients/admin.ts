@@ -33,6 +33,7 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
       (await admin.fetchOffsets(name)).offsets.length === 1,
     'Admin.describeGroup': (admin, name) => admin.describeGroup(name),
     'Admin.describeFailures': (admin, name) => admin.describeFailures(name),
+    'Admin.deleteOffsets': (admin, name) => admin.deleteOffsets(name, { topics: [name] }),
     'Admin.deleteGroup': (admin, name) => admin.deleteGroup(name),
     'Admin.listGroups': async (admin, name) => !mentions(await admin.listGroups(), name),
   },

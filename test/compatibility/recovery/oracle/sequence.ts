@@ -16,7 +16,7 @@ export interface Sequence<C> extends Pick<RecoveryClient, 'name' | 'kind'> {
 }
 
 /** The SDK sends these once, so any lost response fails them with `OUTCOME_UNKNOWN`. */
-const notRetried = ['Admin.deleteGroup']
+const notRetried = ['Admin.deleteGroup', 'Admin.deleteOffsets']
 
 export function sequenceClient<C>({ name, kind, connect, steps }: Sequence<C>): RecoveryClient {
   const entries = Object.entries(steps)

@@ -341,6 +341,12 @@ export const rows: readonly Row[] = [
     fields: n => ({ group: n.group, to: 'end' }),
   },
   {
+    op: 'deleteOffsets',
+    given: 'offsets',
+    needs: groupAndTopic('delete'),
+    fields: n => ({ group: n.group, topics: [n.topic] }),
+  },
+  {
     op: 'deleteGroup',
     given: 'offsets',
     needs: group('delete'),
