@@ -1,10 +1,14 @@
 // Tables: a plain one, and one with a filter, sorting and paging for lists of any length.
 
+import { withoutSeparators } from './typed-values.ts'
 import { type Child, h, refill } from './dom.ts'
 import { count } from './format.ts'
 
 /** Null and undefined are shown as a dash. */
 type Value = string | number | null | undefined
+
+/** Missing keys come first, then numbers, then text. */
+export type SortKey = Value | bigint
 
 export interface Column<T> {
   readonly title: string
@@ -13,6 +17,10 @@ export interface Column<T> {
   /** Default: the value. */
   readonly cell?: (row: T) => Child
   readonly isNumber?: boolean
+  /** Default: the value. */
+  readonly sortKey?: (row: T) => SortKey
+  /** What the cell shows, if the value is not that. */
+  readonly text?: (row: T) => string
 }
 
 const pageRowsMax = 50
@@ -32,7 +40,7 @@ export function numberColumn<T>(
     const number = value(row)
     return number === null || number === undefined ? '–' : format(number)
   }
-  return { title, value, cell, isNumber: true }
+  return { title, value, cell, text: cell, isNumber: true }
 }
 
 export const actionsColumn = <T>(...buttons: readonly ((row: T) => Child)[]): Column<T> => ({
@@ -80,7 +88,7 @@ export interface PagedTable<T> {
   readonly show: (rows: readonly T[]) => void
 }
 
-/** The filter selects the rows that have each of its words in a text column, or as the whole first column. */
+/** See {@link matching} for its filter. */
 export function pagedTable<T>(
   caption: string,
   columns: readonly Column<T>[],
@@ -112,10 +120,8 @@ export function pagedTable<T>(
     return h('button', { type: 'button', class: 'sort', onclick }, column.title, arrow)
   }
   const render = (): void => {
-    const found = matching(rows, columns, filter.value)
-    const { column, sign = 1 } = order ?? {}
-    if (column !== undefined)
-      found.sort((a, b) => sign * compare(column.value?.(a), column.value?.(b)))
+    const matches = matching(rows, columns, filter.value)
+    const found = order === undefined ? matches : sorted(matches, order.column, order.sign)
     const lastPage = Math.max(0, Math.ceil(found.length / pageRowsMax) - 1)
     page = Math.min(page, lastPage)
     const start = page * pageRowsMax
@@ -147,19 +153,40 @@ export function pagedTable<T>(
   }
 }
 
-function matching<T>(rows: readonly T[], columns: readonly Column<T>[], filter: string): T[] {
+/**
+ * The rows that have each word of the filter: within a text, or as a whole number that is given as text or is in the
+ * first column. If there are none, it selects those that show each word anywhere.
+ */
+function matching<T>(rows: readonly T[], columns: readonly Column<T>[], filter: string): readonly T[] {
   const words = filter.toLowerCase().match(/\S+/g) ?? []
-  const has = (row: T, word: string): boolean =>
-    columns.some((column, i) => {
-      const value = column.value?.(row)
-      if (typeof value === 'string') return value.toLowerCase().includes(word)
-      return i === 0 && String(value) === word
-    })
-  return rows.filter(row => words.every(word => has(row, word)))
+  const select = (has: (column: Column<T>, row: T, word: string) => boolean): readonly T[] =>
+    rows.filter(row => words.every(word => columns.some(column => has(column, row, word))))
+  const exact = select((column, row, word) => {
+    const value = column.value?.(row)
+    if (typeof value === 'string' && column.isNumber !== true) return value.toLowerCase().includes(word)
+    const isCompared = typeof value === 'string' || column === columns[0]
+    return isCompared && String(value).toLowerCase() === withoutSeparators(word)
+  })
+  if (exact.length > 0) return exact
+  return select(({ text, value }, row, word) =>
+    [text?.(row), value?.(row)].some(each => String(each ?? '').toLowerCase().includes(word)),
+  )
 }
 
-/** Missing values come first. */
-function compare(a: Value, b: Value): number {
-  if (typeof a === 'number' && typeof b === 'number') return a - b
-  return collator.compare(String(a ?? ''), String(b ?? ''))
+function sorted<T>(rows: readonly T[], { sortKey, value }: Column<T>, sign: number): readonly T[] {
+  return rows
+    .map(row => ({ row, key: (sortKey ?? value)?.(row) }))
+    .sort((a, b) => sign * compare(a.key, b.key))
+    .map(({ row }) => row)
 }
+
+function compare(a: SortKey, b: SortKey): number {
+  if (typeof a === 'string' && typeof b === 'string') return collator.compare(a, b)
+  if (isNumeric(a) && isNumeric(b)) return Number(a > b) - Number(a < b)
+  return rankOf(a) - rankOf(b)
+}
+
+const isNumeric = (key: SortKey): key is number | bigint =>
+  typeof key === 'bigint' || (typeof key === 'number' && !Number.isNaN(key))
+
+const rankOf = (key: SortKey): number => (typeof key === 'string' ? 2 : Number(isNumeric(key)))

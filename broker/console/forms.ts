@@ -1,9 +1,8 @@
 // Forms that change something. A form keeps its input if the request fails.
 
-import { quantities } from '../../wire/text/units.ts'
 import { type Child, field, h, modal } from './dom.ts'
 import type { ClusterOperation } from './stats.ts'
-import { detectRepeats, submitOnce } from './submission.ts'
+import { detectRepeats, type Message, submitOnce } from './submission.ts'
 import { type Session, showError, type ViewContext } from './view.ts'
 
 export interface Action {
@@ -15,7 +14,7 @@ export interface Action {
   /** Finds out what the change applies to, and shows that in the body. The form cannot be submitted before. */
   readonly prepare?: () => Promise<void>
   /** Makes the change, and returns a message for the user. It must read its inputs before it waits. */
-  readonly run: () => Promise<string>
+  readonly run: () => Promise<Message>
   /** The view to show after success, if the change removes the current one's subject. */
   readonly leavesTo?: string
 }
@@ -155,17 +154,4 @@ export function select(
 export function checkbox(label: string, control: HTMLInputElement): HTMLElement {
   control.type = 'checkbox'
   return h('label', { class: 'check' }, control, label)
-}
-
-/** Parses a size, or a duration, which needs a unit. @returns undefined if the input is empty */
-export function quantityOf({ value }: HTMLInputElement, kind: 'ms' | 'bytes'): number | undefined {
-  if (value.trim() === '') return undefined
-  const { parse, examples } = quantities[kind]
-  if (kind === 'ms' && /^\s*[\d.]+\s*$/.test(value))
-    throw new Error(
-      `${value} needs a unit, as in ${value.trim()}s, ${value.trim()}h or ${value.trim()}d`,
-    )
-  const parsed = parse(value.trim())
-  if (parsed !== undefined) return parsed
-  throw new Error(`${value} is not a ${kind === 'ms' ? 'duration' : 'size'} such as ${examples}`)
 }

@@ -3,7 +3,7 @@
 // The SDK holds a request until it is connected, and cannot withdraw one that it has sent. So a change first waits for
 // the broker to answer a harmless request, and is dropped if its dialog was closed or edited meanwhile.
 
-import { fill, h } from './dom.ts'
+import { type Child, fill, h } from './dom.ts'
 import { refresh, type Session, showError } from './view.ts'
 
 /** The usual limit for the two clicks of a double click. */
@@ -34,13 +34,16 @@ export function ignoreDoubleClicks(): void {
   addEventListener('keydown', event => event.repeat && isSubmitKey(event) && ignore(event), true)
 }
 
+/** A text, or its parts if it has a link. */
+export type Message = string | readonly Child[]
+
 export interface Submission {
   /** Has the inputs. It is marked as busy meanwhile. */
   readonly element: HTMLElement
   /** Shows the progress and the result, for as long as it is on the page. */
   readonly outcome: HTMLElement
   /** Makes the change, and returns a message for the user. It must read its inputs before it waits. */
-  readonly run: () => Promise<string>
+  readonly run: () => Promise<Message>
   readonly onSuccess?: (() => void) | undefined
 }
 
@@ -72,7 +75,7 @@ export async function submitOnce(
     dialog?.addEventListener('close', explainSent)
     const message = await run().finally(() => dialog?.removeEventListener('close', explainSent))
     onSuccess?.()
-    fill(outcome.isConnected ? outcome : toast(), h('p', { class: 'good' }, message))
+    fill(outcome.isConnected ? outcome : toast(), h('p', { class: 'good' }, ...[message].flat()))
   } catch (error) {
     if (isSent) showError(outcome.isConnected ? outcome : toast(), error)
     else if (!edited.signal.aborted) showError(outcome, error)

@@ -1,6 +1,7 @@
 // The broker's client listener: one HTTP server for WebSocket upgrades, the HTTP API, /health, /metrics and the console
 // (protocol.md 1.3). It also owns the state that all connections share.
 
+import { LastErrors } from '../service/groups/last-errors.ts'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock, Disk } from '../../loglets/ports/ports.ts'
@@ -223,6 +224,7 @@ export class Gateway {
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),
       crashLoops: new CrashLoops(),
+      lastErrors: new LastErrors(broker, { logger, timers: this.timers }),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
       restores: this.restores,
       load: this.load,

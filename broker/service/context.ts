@@ -1,5 +1,6 @@
 // The dependencies of request handlers, grouped by the kind of request, and the signature of a handler.
 
+import type { LastErrors } from './groups/last-errors.ts'
 import type { Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
@@ -178,6 +179,7 @@ export interface GroupContext extends HandlerContext {
   readonly joins: JoinBatcher
   readonly disconnectedMembers: DisconnectedMembers
   readonly crashLoops: CrashLoops
+  readonly lastErrors: LastErrors
 }
 
 /** The workers of share groups on this broker. */

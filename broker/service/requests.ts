@@ -2,7 +2,7 @@
 // authorization, audit, admission control and the handlers work on them.
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
-import type { FailureCount } from '../../wire/responses/group-failures.ts'
+import type { FailureReport } from '../../wire/responses/group-failures.ts'
 import type { RestoreSelection } from '../../wire/responses/history.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
@@ -308,7 +308,7 @@ export interface Requests {
     }
   readonly listGroups: { readonly topic?: string | undefined }
   readonly describeGroup: GroupRef
-  readonly reportFailures: GroupRef & { readonly failures: readonly Unbranded<FailureCount>[] }
+  readonly reportFailures: GroupRef & { readonly failures: readonly Unbranded<FailureReport>[] }
   readonly describeFailures: GroupRef
   readonly resetOffsets: ResetOffsetsRequest
   readonly deleteGroup: GroupRef

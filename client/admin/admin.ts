@@ -23,7 +23,7 @@ import type {
   ConnectionDescription,
   TransactionDescription,
 } from '../../wire/responses/broker.ts'
-import type { GroupFailure } from '../../wire/responses/group-failures.ts'
+import type { GroupFailures } from '../../wire/responses/group-failures.ts'
 import type {
   CommittedOffset,
   GroupDescription,
@@ -545,11 +545,11 @@ export class Admin {
     return describeGroup(this.#sender, 'share', group, options)
   }
 
-  /** The failures of a consumer group, a queue or job workers since the brokers started, by kind and newest first. */
+  /** The failures of a consumer group, a queue or job workers since the brokers started, and its last error. */
   describeFailures(
     group: string,
     options: AdminOptions = {},
-  ): Promise<{ readonly failures: readonly GroupFailure[] }> {
+  ): Promise<GroupFailures> {
     return this.#sender.query('describeFailures', { group }, options)
   }
 

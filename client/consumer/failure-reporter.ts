@@ -1,12 +1,12 @@
 // Reports the failures of a consumer group's member, a queue or a job worker: to the application, through `onError` or
-// as warnings, and to the broker, which counts them for metrics and the console.
+// as warnings, and to the broker, which counts them for metrics and the console, and keeps the last error.
 //
 // Each kind of warning has its own rate limit, so that retries cannot hide a dropped record. Suppressed warnings are
 // counted, and the last one is printed with that count when the interval ends or the reporter closes.
 
 import type { WarningCode } from '../../wire/errors.ts'
 import { warn } from '../../wire/index.ts'
-import type { FailureCount, FailureKind } from '../../wire/responses/group-failures.ts'
+import { type FailureKind, type FailureReport, shortenError } from '../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
 import { isTransient } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -33,6 +33,8 @@ export interface Attempt extends RecordPosition {
   readonly outcome: keyof typeof outcomeKinds
 }
 
+type Cause = Pick<FailureReport, 'message' | 'deadLetterTopic'>
+
 export interface ReporterOptions<Info> {
   readonly group: string
   readonly type: 'group' | 'queue'
@@ -50,7 +52,7 @@ export class FailureReporter<Info extends RecordPosition> {
   readonly #options: ReporterOptions<Info>
   readonly #limits = new Map<string, RateLimit>()
   /** The counts that the broker does not have yet. */
-  readonly #unsent = new Map<FailureKind, Unbranded<FailureCount>>()
+  readonly #unsent = new Map<FailureKind, Unbranded<FailureReport>>()
   #cancelSend: (() => void) | undefined
   #isClosed = false
 
@@ -60,9 +62,12 @@ export class FailureReporter<Info extends RecordPosition> {
   }
 
   /** `result` completes the warning after the record's position. Never throws, even if `onError` does. */
-  reportAttempt(info: Info & Attempt, error: unknown, result: () => string): void {
+  reportAttempt(info: Info & Attempt, error: unknown, result: () => string, deadLetterTopic?: string): void {
     const kind = outcomeKinds[info.outcome]
-    this.count(kind, info)
+    this.count(kind, info, 1, {
+      message: shortenError(errorMessage(error)),
+      ...(deadLetterTopic !== undefined && { deadLetterTopic }),
+    })
     if (!this.callOnError(info, error))
       this.warn(kind, () => `${nameOf(info)} ${result()}: ${describeError(error)}`)
   }
@@ -80,7 +85,8 @@ export class FailureReporter<Info extends RecordPosition> {
 
   /** Counts a failure, and warns. `text` completes the warning after the record's position. */
   report(kind: FailureKind, record: RecordPosition, text: string, count = 1): void {
-    this.count(kind, record, count)
+    const isStuck = kind === 'stopped' || kind === 'crashed' || kind === 'hung'
+    this.count(kind, record, count, isStuck ? { message: shortenError(`the record ${text}`) } : {})
     this.warn(kind, () => `${nameOf(record)} ${text}`)
   }
 
@@ -100,9 +106,11 @@ export class FailureReporter<Info extends RecordPosition> {
     this.warn(`deleted ${topic}`, () => `topic ${topic} was deleted, with any unread records`)
   }
 
-  count(kind: FailureKind, { topic, partition, offset }: RecordPosition, count = 1): void {
+  count(kind: FailureKind, { topic, partition, offset }: RecordPosition, count = 1, cause: Cause = {}): void {
     const total = count + (this.#unsent.get(kind)?.count ?? 0)
-    this.#unsent.set(kind, { kind, count: total, topic, partition, offset })
+    // The broker keeps the error of the last row.
+    this.#unsent.delete(kind)
+    this.#unsent.set(kind, { ...cause, kind, count: total, topic, partition, offset })
     this.#sendSoon()
   }
 
@@ -133,8 +141,9 @@ export class FailureReporter<Info extends RecordPosition> {
       .catch((error: unknown) => {
         // The member's other requests report a denial.
         if (!isTransient(error)) return
-        for (const failure of failures)
-          this.count(failure.kind, this.#unsent.get(failure.kind) ?? failure, failure.count)
+        const newer = [...this.#unsent.values()]
+        this.#unsent.clear()
+        for (const row of [...failures, ...newer]) this.count(row.kind, row, row.count, row)
       })
   }
 

@@ -1,5 +1,6 @@
 // The failures of a consumer group's member.
 
+import { shortenError } from '../../wire/responses/group-failures.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { shellCommand } from '../../wire/text/shell-quote.ts'
 import { isReplayTopicName } from '../../wire/topic-name.ts'
@@ -59,7 +60,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
         stopped: `has stopped the consumer (set deadLetter, or ${skip})`,
       }[outcome]
       return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
-    })
+    }, to)
   }
 
   /** For a failed automatic commit. `offset` is the one that it would have stored. */
@@ -86,7 +87,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
     if (code !== 'OFFSET_TRIMMED') {
       // The error of a lost range says all there is to say.
-      if (code === 'LOG_LOST') this.count('stopped', record)
+      if (code === 'LOG_LOST') this.count('stopped', record, 1, { message: shortenError(error.message) })
       else if (details['offset'] !== undefined) this.reportOutcome(record, error, 'stopped')
       return error
     }
@@ -176,7 +177,7 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       if (seen.countedMs === undefined) this.warn(kind, () => `${name} ${text}`)
       seen.countedMs = nowMs
     }
-    if (due[0] !== undefined) this.count(kind, recordOf(due[0][0]))
+    if (due[0] !== undefined) this.count(kind, recordOf(due[0][0]), 1, kind === 'hung' ? { message: `the record ${text}` } : {})
     return all
   }
 

@@ -15,7 +15,7 @@ import type {
   ConnectionDescription,
   TransactionDescription,
 } from './broker.ts'
-import type { GroupFailure } from './group-failures.ts'
+import type { GroupFailures } from './group-failures.ts'
 import type {
   CommittedOffset,
   Delivered,
@@ -111,7 +111,7 @@ export interface Responses {
   listGroups: { groups: readonly GroupListing[] }
   describeGroup: GroupDescription | ShareGroupDescription
   reportFailures: Empty
-  describeFailures: { failures: readonly GroupFailure[] }
+  describeFailures: GroupFailures
   resetOffsets: { group: string; offsets: readonly OffsetReset[] }
   deleteGroup: { group: string }
   deleteOffsets: { group: string; offsets: readonly PartitionOffset[] }

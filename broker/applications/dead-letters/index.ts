@@ -22,6 +22,7 @@ import { keepOperation } from './keep.ts'
 import { openOperation } from './letter-topic.ts'
 import {
   failureField,
+  isOrdinary,
   type LetterSelection,
   type PendingLetter,
   parseSelection,
@@ -29,7 +30,7 @@ import {
 } from './pending.ts'
 import { type ReplayRequest, replayDeadLetters } from './replay.ts'
 import { returnReplays, withdrawLetters } from './return-replays.ts'
-import { deadLetterState, pageRowsMax } from './state/machine.ts'
+import { deadLetterState, isMarked, pageRowsMax } from './state/machine.ts'
 import { topicKeyBytes } from './state/replayed-ranges.ts'
 
 const common = { parse: parseSelection, rule: mayUseTopic('read') }
@@ -91,7 +92,7 @@ async function listDeadLetters(
   const topic = await existingTopic(context, selection.topic)
   const { letters, next } = await readPending(context, topic, selection)
   return {
-    letters: letters.map(letter => describeLetter(selection.partition, letter)),
+    letters: letters.filter(letter => isMarked(topic) || !isOrdinary(letter.record)).map(letter => describeLetter(selection.partition, letter)),
     ...(next !== undefined && { next }),
   }
 }

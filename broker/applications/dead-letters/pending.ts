@@ -86,6 +86,11 @@ export function numberField(record: SelectedRecord, field: string): number | und
   return /^\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined
 }
 
+/** Whether nothing in the record says that it has failed. In a dead-letter topic, it may have lost its headers. */
+export function isOrdinary({ headers, omitted }: SelectedRecord): boolean {
+  return omitted === undefined && !headers.some(([name]) => name.startsWith(failureHeaderPrefix))
+}
+
 /** The name of a group can be longer than the key of a row. */
 export function targetIdOf(target: ReplayTarget): Uint8Array {
   return createHash('sha256').update(JSON.stringify(target)).digest().subarray(0, targetIdBytes)

@@ -1,8 +1,9 @@
 // `logloom dead-letter …`: lists dead letters, and replays them to the group or queue that failed.
 
+import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
 import { type Command, InvalidArgumentError } from 'commander'
-import type { DeadLetterOptions } from '../../../client/index.ts'
-import type { DeadLetter } from '../../../wire/dead-letters.ts'
+import type { Admin, DeadLetterOptions } from '../../../client/index.ts'
+import { type DeadLetter, deadLettersConfigKey } from '../../../wire/dead-letters.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -108,6 +109,7 @@ function list(topic: string, flags: Flags, { url, format }: GlobalOptions): Prom
       ...letter,
       key: letter.key && printableBytes(letter.key),
     }))
+    if (total === 0) await explainNone(client.admin(), topic)
     if (format === 'json') return writeJson({ total, letters: shown })
     const rows = shown.map(({ error, group, key, offset, origin, partition, timestamp }) => [
       partition,
@@ -123,6 +125,15 @@ function list(topic: string, flags: Flags, { url, format }: GlobalOptions): Prom
     )
     if (total > letters.length) printStderr(`${letters.length} of ${total} dead letters\n`)
   })
+}
+
+/** The usual cause is that the user has named the source topic. */
+async function explainNone(admin: Admin, topic: string): Promise<void> {
+  const { config } = await admin.describeTopic(topic)
+  if (config[deadLettersConfigKey] === 'true') return
+  const others = await findDeadLetterTopics(admin, topic)
+  const where = others.length === 0 ? '' : `; the dead letters of its readers are in ${others.join(', ')}`
+  printStderr(`note: ${topic} is not marked as a dead-letter topic, and has no such pending letter${where}\n`)
 }
 
 function replay(topic: string, flags: Flags, { url, format }: GlobalOptions): Promise<void> {

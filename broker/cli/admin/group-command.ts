@@ -5,6 +5,7 @@ import type {
   Client,
   GroupDescription,
   GroupFailure,
+  GroupFailures,
   OffsetReset,
   OffsetSpec,
   ShareGroupDescription,
@@ -19,7 +20,7 @@ import {
   previewOffsetDeletion,
   previewReset,
 } from '../../../wire/text/previews/group-previews.ts'
-import { deleteOffsetsCommand, skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
+import { deleteOffsetsCommand, shellCommand, skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -52,7 +53,7 @@ export function addGroupCommand(program: Command): void {
   )
   add(
     'describe <group>',
-    "show a group's members, offsets, lag and failures",
+    "show a group's members, offsets, lag, failures and last error",
     'describe billing',
   ).action((name: string, _, command: Command) => describe(name, globalsOf(command)))
   withGuardFlags(
@@ -101,14 +102,11 @@ function list({ url, format }: GlobalOptions): Promise<void> {
 function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const group = await describeAny(client, name)
-    const failures = await client
-      .admin()
-      .describeFailures(name)
-      .then(({ failures }) => failures)
-    if (format === 'json') return writeJson({ ...group, failures })
+    const failures = await client.admin().describeFailures(name)
+    if (format === 'json') return writeJson({ ...group, ...failures })
     const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
     return writeText(
-      [text, ...formatFailures(failures), ...formatExpired(group), ...formatLeft(group)].join('\n'),
+      [text, ...formatFailures(failures.failures), ...formatLastError(group, failures), ...formatExpired(group), ...formatLeft(group)].join('\n'),
     )
   })
 }
@@ -125,6 +123,28 @@ function formatFailures(failures: readonly GroupFailure[]): readonly string[] {
   return rows.length === 0
     ? []
     : [formatTable(['FAILURE', 'COUNT', 'TOPIC', 'PARTITION', 'OFFSET', 'LATEST'], rows)]
+}
+
+function formatLastError(
+  { group, type }: GroupDescription | ShareGroupDescription,
+  { lastError, deadLetterTopics = [] }: GroupFailures,
+): readonly string[] {
+  const command = (...words: readonly (string | number)[]): string =>
+    shellCommand(['logloom', ...words.map(String)])
+  const letters = deadLetterTopics.map(topic => command('dead-letter', 'list', topic, '--group', group))
+  const fields: Record<string, string> = {}
+  if (lastError !== undefined) {
+    const { kind, topic, partition, offset, at, message, isFinished } = lastError
+    const where = ['--partition', partition]
+    fields['LAST ERROR'] = message ?? "(hidden: it needs read on the whole topic, and no end user's token)"
+    fields['OUTCOME'] = `${kind} at ${new Date(at).toISOString()}`
+    fields['RECORD'] = `${topic}[${partition}] ${offset}${isFinished ? ', which the group has passed' : ''}`
+    fields['TO SEE IT'] = command('consume', topic, ...where, '--from', offset, '-n', 1)
+    if (type === 'consumer' && isFinished === false)
+      fields['TO SKIP PAST IT'] = command('group', 'reset', group, '--topic', topic, ...where, '--to', offset + 1)
+  }
+  if (letters.length > 0) fields['DEAD LETTERS'] = letters.join('; ')
+  return Object.keys(fields).length === 0 ? [] : [formatFields(fields)]
 }
 
 /** A queue's table has a column for them. */

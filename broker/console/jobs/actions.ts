@@ -1,5 +1,6 @@
 // The buttons that change a job queue: retry, discard, run, cancel, clear, remove finished ids, pause and resume.
 
+import { href } from '../route.ts'
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
@@ -33,7 +34,10 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
     submit: label,
     body: [effectOf(verb, h('code', {}, shortText(name))), verb === 'discard' && undoBox(context)],
     run: async () => {
-      if ((await context.client.jobs(context.topic)[verb](job)) > 0) return `${done} 1 job.`
+      const { client, topic } = context
+      const page = job.id === undefined ? href('jobs', topic, 'waiting') : href('jobs', topic, 'find', job.id)
+      const link = verb === 'retry' ? [' ', h('a', { href: page }, 'Show it')] : []
+      if ((await client.jobs(topic)[verb](job)) > 0) return [`${done} 1 job.`, ...link]
       throw new Error(
         'This job is no longer listed as failed, or would overlap another run, so nothing has changed.',
       )

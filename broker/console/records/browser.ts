@@ -173,7 +173,32 @@ export class RecordBrowser {
       this.render()
       return showError(this.errors, error)
     }
-    await this.load(this.listing)
+    const { listing } = this
+    await this.load(listing)
+    if (this.listing === listing) await this.explainOffset(listing)
+  }
+
+  /** Opens the record at the offset that the query names, or says why it is missing. */
+  private async explainOffset(listing: Listing): Promise<void> {
+    const { from, key, partition, text } = listing.options
+    if (typeof from !== 'number' || key !== undefined || text || this.errors.hasChildNodes()) return
+    const [first] = this.rows
+    if (first !== undefined && partition === undefined) return
+    if (first?.record.offset === from) return first.element.querySelector('button')?.click()
+    try {
+      const { partitions } = await this.context.client.admin().describeTopic(this.topic)
+      const selected = partitions.filter(each => (partition ?? each.partition) === each.partition)
+      const end = selected.reduce((max, each) => Math.max(max, each.endOffset), 0)
+      const where = partition === undefined ? 'longest partition' : 'partition'
+      const reason =
+        from >= end
+          ? `Offset ${count(from)} has not been written yet: the ${where} ends before offset ${count(end)}.`
+          : `There is no record at offset ${count(from)}. It was deleted, or its transaction is open or aborted.`
+      if (this.listing === listing) fill(this.errors, notice(reason))
+      this.render()
+    } catch (error) {
+      if (this.listing === listing) showError(this.errors, error)
+    }
   }
 
   private async loadMore(): Promise<void> {
@@ -302,9 +327,10 @@ export class RecordBrowser {
     refill(this.pause, this.isFollowing ? 'Pause' : 'Follow')
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
-    this.empty.hidden = !isComplete || isLoading || this.rows.length > 0
-    const none =
-      isSearch || listing?.keyIndex ? 'No match was found.' : 'There are no records here yet.'
+    this.empty.hidden = !isComplete || isLoading || this.rows.length > 0 || this.errors.hasChildNodes()
+    const isFromStart = listing?.options.from === 'beginning'
+    const nothing = isFromStart ? 'There are no records here yet.' : 'There are no records from this position on.'
+    const none = isSearch || listing?.keyIndex ? 'No match was found.' : nothing
     refill(this.empty, this.isFollowing ? `${none} New ones appear as they arrive.` : none)
     // Screen readers should not announce each step and each poll.
     this.status.setAttribute('aria-busy', String(isLoading || this.isFollowing))

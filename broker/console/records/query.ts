@@ -1,7 +1,11 @@
 // What the record browser shows. It is stored in the URL, after the `?` of the fragment, so that it can be shared.
 
 import type { SearchOptions } from '../../../client/index.ts'
-import { nonNegativeInteger, parsePosition } from '../start-position.ts'
+import { replayedTopicName } from '../../../wire/topic-name.ts'
+import { h } from '../dom.ts'
+import { currentQuery, href, withQuery } from '../route.ts'
+import { parsePosition } from '../start-position.ts'
+import { nonNegativeInteger } from '../typed-values.ts'
 
 export const startLabels = {
   newest: 'Newest',
@@ -24,7 +28,7 @@ export interface Query {
 }
 
 export function queryInUrl(): Query {
-  const parameters = new URLSearchParams(/\?.*/.exec(location.hash)?.[0])
+  const parameters = currentQuery()
   const get = (name: keyof Query): string => parameters.get(name) ?? ''
   const from = Object.hasOwn(startLabels, get('from')) ? (get('from') as Query['from']) : 'newest'
   return { from, at: get('at'), partition: get('partition'), key: get('key'), q: get('q') }
@@ -32,9 +36,18 @@ export function queryInUrl(): Query {
 
 /** The URL of the current page with this query. */
 export function urlOf(query: Query): string {
-  const fields = Object.entries({ ...query, from: query.from === 'newest' ? '' : query.from })
-  const text = String(new URLSearchParams(fields.filter(([, value]) => value !== '')))
-  return `${location.hash.split('?')[0]}${text === '' ? '' : `?${text}`}`
+  return withQuery({ ...query, from: query.from === 'newest' ? '' : query.from })
+}
+
+/** A link that opens the record in its topic. */
+export function recordLink(
+  { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },
+  text = `${topic}[${partition}]\u00a0${offset}`,
+): HTMLElement {
+  // A replayed record is in an internal topic.
+  if (replayedTopicName(topic) !== topic) return h('span', {}, text)
+  const query = { from: 'offset', at: `${offset}`, partition: `${partition}` }
+  return h('a', { href: withQuery(query, href('topics', topic)) }, text)
 }
 
 /** @throws Error with a message for the user */

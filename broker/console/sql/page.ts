@@ -2,12 +2,12 @@
 //
 // Only the user runs a statement. A URL can name a topic or table, which fills the editor, but it cannot hold SQL.
 
+import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import type { TopicListing } from '../../../client/index.ts'
 import { mayWrite } from '../../../wire/sql.ts'
 import { pagedTable } from '../data-table.ts'
 import { badge, card, field, fill, form, h, heading, note, panel } from '../dom.ts'
 import { checkbox, input } from '../forms.ts'
-import { nonNegativeInteger } from '../start-position.ts'
 import { detectRepeats } from '../submission.ts'
 import { polled, showError, type View, type ViewContext } from '../view.ts'
 import { ResultPanel } from './result.ts'
@@ -45,7 +45,7 @@ export const sqlView: View = (context, [name]) => {
   const run = async (event: Event): Promise<void> => {
     if (isRepeat(event, editor.value) && mayWrite(editor.value)) return
     await result.run(editor.value, () => ({
-      asOf: position.value.trim() === '' ? undefined : nonNegativeInteger(position.value),
+      asOf: givenText(position) === '' ? undefined : nonNegativeInteger(position.value),
       bulk: bulk.checked,
     }))
   }

@@ -3,6 +3,7 @@
 // A query is cancelled once the grid is full, and a download then runs it again. A text that may write always runs to
 // its end, and only runs again at a fixed position, where the broker rejects writes.
 
+import { sortKeyOf } from './sort-key.ts'
 import type {
   SqlBatch,
   SqlCell,
@@ -13,7 +14,7 @@ import type {
 } from '../../../client/index.ts'
 import { linkSignals } from '../../../wire/async/abortable.ts'
 import { cellKindOf, mayWrite } from '../../../wire/sql.ts'
-import { type Column, pagedTable } from '../data-table.ts'
+import { type Column, pagedTable, type SortKey } from '../data-table.ts'
 import { type Child, download, fill, h } from '../dom.ts'
 import { bytes, count, counted, milliseconds, sum, truncate } from '../format.ts'
 import { visibleText } from '../records/row.ts'
@@ -175,11 +176,12 @@ function summaryOf(summary: SqlSummary, elapsedMs?: number): HTMLElement[] {
 
 function gridColumn({ name, type }: SqlColumn, index: number): Column<Row> {
   const isNumber = ['integer', 'float', 'decimal'].includes(cellKindOf(type))
-  const value = ({ [index]: cell }: Row): string | number | null =>
-    isNumber && typeof cell === 'string' ? Number(cell) : (cell ?? null)
+  const value = ({ [index]: cell }: Row): SqlCell => cell ?? null
+  const keyOf = sortKeyOf(type)
+  const sortKey = ({ [index]: cell }: Row): SortKey => (typeof cell === 'string' ? keyOf(cell) : null)
   const cell = ({ [index]: text }: Row): Child =>
     typeof text === 'string'
       ? h('code', {}, visibleText(truncate(text, cellLengthMax)))
       : h('i', { class: 'dim' }, 'NULL')
-  return { title: name, isNumber, value, cell }
+  return { title: name, isNumber, value, sortKey, cell, text: row => value(row) ?? 'NULL' }
 }

@@ -1,5 +1,6 @@
 // Lists, creates and deletes ACLs.
 
+import { givenText } from '../typed-values.ts'
 import type { AclBinding, NewAclBinding } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
@@ -111,7 +112,7 @@ function createAcls({ client }: ViewContext, topic = ''): DialogAction {
         permission: permission.value,
         resource: resource.value,
         ...(!name.disabled && { pattern: pattern.value, name: name.value }),
-        ...(host.value.trim() !== '' && { host: host.value.trim() }),
+        ...(givenText(host) !== '' && { host: givenText(host) }),
       }
       const bindings = checked.map(
         ({ value }) => ({ ...common, operation: value }) as NewAclBinding,

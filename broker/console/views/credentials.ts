@@ -1,10 +1,11 @@
 // API keys and SCRAM users. A new key's secret is shown once, and is neither stored nor sent to the broker.
 
+import { ttlOf } from '../typed-values.ts'
 import type { CreatedToken, ScramCredential, TokenListing } from '../../../client/index.ts'
 import { actionsColumn, numberColumn, pagedTable, textColumn } from '../data-table.ts'
-import { field, h, modal, note, panel } from '../dom.ts'
+import { badge, field, h, modal, note, panel } from '../dom.ts'
 import { dateTime } from '../format.ts'
-import { actionButton, type DialogAction, input, quantityOf } from '../forms.ts'
+import { actionButton, type DialogAction, input } from '../forms.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 export function keyList(context: ViewContext): HTMLElement {
@@ -15,7 +16,7 @@ export function keyList(context: ViewContext): HTMLElement {
       { title: 'Key id', value: k => k.tokenId, cell: k => h('code', {}, k.tokenId) },
       textColumn('Description', k => k.description),
       textColumn('Created', k => dateTime(k.createdAt)),
-      textColumn('Expires', k => (k.expiresAt === null ? 'never' : dateTime(k.expiresAt))),
+      { title: 'Expires', value: expiryOf, cell: expiryCell },
       actionsColumn(k =>
         actionButton(context, 'Revoke', () => revokeKey(context, k), {
           subject: k.tokenId,
@@ -27,6 +28,14 @@ export function keyList(context: ViewContext): HTMLElement {
     actionButton(context, 'New API key', () => createKey(context), { needs: 'alter' }),
   )
   return polled(context, () => context.client.admin().listTokens(), list.show, panel(list.element))
+}
+
+const expiryOf = ({ expiresAt }: TokenListing): string =>
+  expiresAt === null ? 'never' : dateTime(expiresAt)
+
+function expiryCell(key: TokenListing): HTMLElement {
+  const hasExpired = (key.expiresAt ?? Infinity) <= Date.now()
+  return h('span', {}, expiryOf(key), ' ', hasExpired && badge('expired', 'bad'))
 }
 
 function createKey({ client }: ViewContext): DialogAction {
@@ -42,7 +51,7 @@ function createKey({ client }: ViewContext): DialogAction {
       field('Expires in', ttl),
     ],
     run: async () => {
-      const ttlMs = quantityOf(ttl, 'ms')
+      const ttlMs = ttlOf(ttl) ?? undefined
       const key = await client.admin().createToken({
         principal: principal.value.trim(),
         description: description.value,

@@ -1,11 +1,13 @@
-// Group actions: reset offsets (with a preview) and delete.
+// Group actions: reset offsets (with a preview), skip a record, delete a topic's offsets, and delete the group.
 
-import type { OffsetReset, ResetOffsetsOptions } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
+import { givenText, nonNegativeInteger, withoutSeparators } from '../typed-values.ts'
+import type { GroupDescription, GroupError, OffsetReset, ResetOffsetsOptions, ShareGroupDescription } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { previewGroupDeletion, previewReset } from '../../../wire/text/previews/group-previews.ts'
+import { previewGroupDeletion, previewOffsetDeletion, previewReset } from '../../../wire/text/previews/group-previews.ts'
 import { query } from '../../../wire/text/previews/preview.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
-import { buttons, field, fill, form, h, modal, note } from '../dom.ts'
+import { buttons, type Child, field, fill, form, h, modal, note, notice } from '../dom.ts'
 import { count } from '../format.ts'
 import { actionButton, type DialogAction, input, select, writeButton } from '../forms.ts'
 import { previewBox } from '../preview.ts'
@@ -21,6 +23,37 @@ export function groupActions(context: ViewContext, group: string): readonly HTML
     writeButton(context, 'Reset offsets', () => resetDialog(context, group)),
     actionButton(context, 'Delete group', () => deleteGroup(context, group)),
   ]
+}
+
+/** For a record that has stopped a consumer. A queue's records run out of attempts by themselves. */
+export function skipButton(context: ViewContext, group: string, error: GroupError): Child {
+  return error.kind === 'stopped' && writeButton(context, 'Skip it', () => resetDialog(context, group, error))
+}
+
+export function leftTopicNotices(
+  context: ViewContext,
+  { group, partitions }: GroupDescription | ShareGroupDescription,
+): readonly HTMLElement[] {
+  const admin = context.client.admin()
+  const describe = (topics: readonly string[]): DialogAction => ({
+    title: 'Delete the offsets?',
+    submit: 'Delete',
+    body: [
+      previewBox(context, async () =>
+        previewOffsetDeletion(group, (await admin.deleteOffsets(group, { topics, dryRun: true })).offsets),
+      ),
+    ],
+    run: async () => {
+      const { offsets } = await admin.deleteOffsets(group, { topics })
+      return `Deleted the offsets of ${pluralize(offsets.length, 'partition')}.`
+    },
+  })
+  return [...new Set(partitions.filter(p => p.hasLeft).map(p => p.topic))].map(topic =>
+    notice(
+      `The group no longer reads ${topic}, so it has no lag there, and those offsets will expire. `,
+      actionButton(context, 'Delete offsets', () => describe([topic]), { subject: `of ${topic}` }),
+    ),
+  )
 }
 
 function deleteGroup(context: ViewContext, group: string): DialogAction {
@@ -41,7 +74,7 @@ function deleteGroup(context: ViewContext, group: string): DialogAction {
 }
 
 /** Applies the offsets of the preview, since a position such as the end moves while the dialog is open. */
-function resetDialog(context: ViewContext, group: string): Promise<void> {
+function resetDialog(context: ViewContext, group: string, skipped?: GroupError): Promise<void> {
   const { client, connection } = context
   const to = select('to', {
     beginning: 'Beginning',
@@ -51,8 +84,10 @@ function resetDialog(context: ViewContext, group: string): Promise<void> {
     last: 'Last N records',
     shift: 'Shift by N records',
   })
-  const position = input('where', { disabled: true })
-  const topics = input('topics', { placeholder: 'all' })
+  const position = input('where', { disabled: skipped === undefined, value: skipped ? skipped.offset + 1 : '' })
+  const topics = input('topics', { placeholder: 'all topics', value: skipped?.topic ?? '' })
+  const partitions = input('partitions', { placeholder: 'all', value: skipped?.partition ?? '' })
+  if (skipped !== undefined) to.value = 'offset'
   const previewArea = h('div', { 'aria-live': 'polite' })
   return modal(`Reset offsets for ${group}`, undefined, end => {
     const applyButton = h('button', { type: 'button', class: 'main', disabled: true }, 'Apply')
@@ -70,19 +105,24 @@ function resetDialog(context: ViewContext, group: string): Promise<void> {
       position.placeholder = placeholders[to.value] ?? ''
       clearPreview()
     })
-    position.addEventListener('input', clearPreview)
-    topics.addEventListener('input', clearPreview)
+    for (const control of [position, topics, partitions]) control.addEventListener('input', clearPreview)
     const preview = async (): Promise<void> => {
       clearPreview()
       const own = version
       try {
-        const request = { to: targetOf(to.value, position.value), ...topicsOf(topics.value) }
-        const { offsets } = await client.admin().resetOffsets(group, { ...request, dryRun: true })
+        const request = { to: targetOf(to.value, position.value), ...topicsOf(givenText(topics)) }
+        const [all, members] = await Promise.all([
+          client.admin().resetOffsets(group, { ...request, dryRun: true }),
+          countMembers(context, group),
+        ])
         if (own !== version) return
+        const offsets = inPartitions(all.offsets, givenText(partitions))
         const { to: target } = request
         const isClamped = typeof target === 'number' && offsets.some(({ to: at }) => at !== target)
         fill(
           previewArea,
+          members > 0 &&
+            h('p', { class: 'bad', role: 'alert' }, `The group has ${pluralize(members, 'member')}. Stop them, and preview again.`),
           resetsTable(offsets),
           offsets.length > 0 && previewBox(context, () => previewReset(group, offsets)),
           isClamped &&
@@ -93,7 +133,7 @@ function resetDialog(context: ViewContext, group: string): Promise<void> {
             ),
         )
         previewed = offsets
-        applyButton.disabled = offsets.length === 0
+        applyButton.disabled = offsets.length === 0 || members > 0
       } catch (error) {
         showError(previewArea, error)
       }
@@ -108,8 +148,10 @@ function resetDialog(context: ViewContext, group: string): Promise<void> {
       field('Reset to', to),
       field('Position', position),
       field('Topics (comma-separated)', topics, true),
+      field('Partitions', partitions),
       h('button', {}, 'Preview'),
     )
+    if (skipped !== undefined) void preview()
     const onSuccess = (): void => end(undefined)
     applyButton.addEventListener(
       'click',
@@ -123,6 +165,25 @@ function resetDialog(context: ViewContext, group: string): Promise<void> {
       buttons(() => end(undefined), applyButton),
     ]
   })
+}
+
+/** A reset creates a group that does not exist. */
+async function countMembers({ connection }: ViewContext, group: string): Promise<number> {
+  try {
+    return (await query(connection, 'describeGroup', { group })).members.length
+  } catch (error) {
+    if (hasCode(error, ['UNKNOWN_GROUP'])) return 0
+    throw error
+  }
+}
+
+/** @throws Error with a message for the user */
+function inPartitions(offsets: readonly OffsetReset[], list: string): readonly OffsetReset[] {
+  if (list === '') return offsets
+  const numbers = list.split(/[\s,]+/).map(nonNegativeInteger)
+  const missing = numbers.find(number => !offsets.some(({ partition }) => partition === number))
+  if (missing !== undefined) throw new Error(`These topics have no offset in partition ${missing}.`)
+  return offsets.filter(({ partition }) => numbers.includes(partition))
 }
 
 function resetsTable(offsets: readonly OffsetReset[]): HTMLElement {
@@ -150,8 +211,9 @@ function difference({ from, to, skipped = 0 }: OffsetReset): string {
 /** @throws Error with a message for the user */
 function targetOf(kind: string, position: string): Target {
   if (kind !== 'shift') return parsePosition(kind as PositionKind, position)
-  const shift = Number(position.trim())
-  if (!/^[+-]?\d+$/.test(position.trim()) || !Number.isSafeInteger(shift))
+  const text = withoutSeparators(position.trim())
+  const shift = Number(text)
+  if (!/^[+-]?\d+$/.test(text) || !Number.isSafeInteger(shift))
     throw new Error(`"${position}" is not a number of records: use 10 or -10`)
   return { shift }
 }

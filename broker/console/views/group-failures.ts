@@ -1,11 +1,12 @@
-// The card with the failures of a consumer group, a queue or job workers. It is hidden while there are none.
+// The cards with the last error and the failures of a consumer group, a queue or job workers, if there are any.
 
-import type { FailureKind, GroupFailure } from '../../../client/index.ts'
+import type { FailureKind, GroupError, GroupFailure, GroupFailures } from '../../../client/index.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { type Column, numberColumn, table, textColumn } from '../data-table.ts'
-import { badge, card, h, note, refill } from '../dom.ts'
+import { badge, card, type Child, h, note, refill } from '../dom.ts'
 import { dateTime } from '../format.ts'
-import { href } from '../route.ts'
+import { recordLink } from '../records/query.ts'
+import { lastErrorCard } from './last-error.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 const kinds: Readonly<Record<FailureKind, readonly [tone: 'warn' | 'bad', meaning: string]>> = {
@@ -26,34 +27,34 @@ const columns: readonly Column<GroupFailure>[] = [
   numberColumn('Count', f => f.count),
   {
     title: 'Latest record',
-    cell: ({ kind, topic, partition, offset }) =>
-      kind === 'topic-deleted'
-        ? topic
-        : h('a', { href: href('topics', topic) }, `${topic}[${partition}] ${offset}`),
+    cell: failure => (failure.kind === 'topic-deleted' ? failure.topic : recordLink(failure)),
   },
   textColumn('Time', f => dateTime(f.at)),
   textColumn('Meaning', f => kinds[f.kind]?.[1]),
 ]
 
-export function groupFailures(context: ViewContext, group: string): HTMLElement {
-  const rows = h('div')
-  const footer = note("Counted since the brokers started. The members' warnings have the errors.")
-  const element = card('Failures', rows, footer)
-  const load = (): Promise<readonly GroupFailure[]> =>
+/** `action` is the button for an error whose record is unfinished. */
+export function groupFailures(
+  context: ViewContext,
+  group: string,
+  action: (error: GroupError) => Child = () => undefined,
+): HTMLElement {
+  const element = h('div')
+  const load = (): Promise<GroupFailures> =>
     context.client
       .admin()
       .describeFailures(group)
-      .then(
-        ({ failures }) => failures,
-        (error: unknown) => {
-          // The rest of the page explains a denial.
-          if (hasCode(error, ['AUTHORIZATION_FAILED'])) return []
-          throw error
-        },
-      )
-  const render = (failures: readonly GroupFailure[]): void => {
-    element.hidden = failures.length === 0
-    if (failures.length > 0) refill(rows, table('Failures', columns, failures))
-  }
+      .catch((error: unknown) => {
+        // The rest of the page explains a denial.
+        if (hasCode(error, ['AUTHORIZATION_FAILED'])) return { failures: [] }
+        throw error
+      })
+  const render = (found: GroupFailures): void =>
+    refill(
+      element,
+      lastErrorCard(group, found, action),
+      found.failures.length > 0 &&
+        card('Failures', table('Failures', columns, found.failures), note('Counted since the brokers started.')),
+    )
   return polled(context, load, render, element)
 }

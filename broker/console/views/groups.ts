@@ -17,7 +17,7 @@ import { count, seconds, sum } from '../format.ts'
 import { jobQueueLink } from '../jobs/queue-link.ts'
 import { linkColumn } from '../route.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
-import { groupActions } from './group-actions.ts'
+import { groupActions, leftTopicNotices, skipButton } from './group-actions.ts'
 import { groupFailures } from './group-failures.ts'
 
 type Member = GroupMemberDescription & { readonly assignment: string }
@@ -35,7 +35,7 @@ export const groupsView: View = (context, path) => {
       jobQueueLink(context, queue => name === workersGroupName(queue)),
       ...groupActions(context, name),
     ),
-    groupFailures(context, name),
+    groupFailures(context, name, error => skipButton(context, name, error)),
     groupDetails(context, name),
   )
 }
@@ -78,7 +78,7 @@ function memberCell(id: string, isRevoking = false): HTMLElement {
 
 function groupDetails(context: ViewContext, name: string): HTMLElement {
   const admin = context.client.admin()
-  const [consumer, share] = [consumerGroup(), shareGroup()]
+  const [consumer, share] = [consumerGroup(context), shareGroup(context)]
   let isShare = false
   const describe = (): Promise<GroupDescription | ShareGroupDescription> =>
     isShare ? admin.describeShareGroup(name) : admin.describeGroup(name)
@@ -98,7 +98,7 @@ function groupDetails(context: ViewContext, name: string): HTMLElement {
 }
 
 /** @returns a function that updates and returns the element */
-function consumerGroup(): (group: GroupDescription) => HTMLElement {
+function consumerGroup(context: ViewContext): (group: GroupDescription) => HTMLElement {
   const summary = h('div')
   const members = pagedTable<Member>(
     'Members',
@@ -137,6 +137,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
     const skip = skipExpiredCommand(group.group)
     refill(
       summary,
+      ...leftTopicNotices(context, group),
       expired > 0 &&
         notice(
           'Retention or a trim has deleted unread records. To skip them, stop the group and run ',
@@ -159,7 +160,7 @@ function consumerGroup(): (group: GroupDescription) => HTMLElement {
   }
 }
 
-function shareGroup(): (group: ShareGroupDescription) => HTMLElement {
+function shareGroup(context: ViewContext): (group: ShareGroupDescription) => HTMLElement {
   const summary = h('div')
   const members = pagedTable<ShareMember>(
     'Members',
@@ -175,7 +176,7 @@ function shareGroup(): (group: ShareGroupDescription) => HTMLElement {
       numberColumn('End', p => p.endOffset),
       numberColumn('In flight', p => p.held),
       numberColumn('Waiting', p => p.waiting),
-      numberColumn('Lag', p => p.lag),
+      numberColumn('Lag', p => (p.hasLeft ? null : p.lag)),
     ],
     'The group has not read any partition yet.',
   )
@@ -186,6 +187,7 @@ function shareGroup(): (group: ShareGroupDescription) => HTMLElement {
       count(sum(group.partitions, pick))
     refill(
       summary,
+      ...leftTopicNotices(context, group),
       tiles([
         ['State', group.state],
         ['Lag', total(p => p.lag)],

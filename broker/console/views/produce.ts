@@ -1,12 +1,13 @@
 // The dialog that produces a record.
 
+import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import { field, h } from '../dom.ts'
 import { actionButton, checkbox, type DialogAction, input } from '../forms.ts'
 import type { ViewContext } from '../view.ts'
 
 export function produceButton(context: ViewContext, topic: string): HTMLElement {
   const key = input('key', { placeholder: 'none' })
-  const partition = input('partition', { type: 'number', min: 0, placeholder: 'automatic' })
+  const partition = input('partition', { inputmode: 'numeric', placeholder: 'automatic' })
   const value = h('textarea', { name: 'value', rows: 5, spellcheck: 'false' })
   const headers = h('textarea', {
     name: 'headers',
@@ -35,7 +36,7 @@ export function produceButton(context: ViewContext, topic: string): HTMLElement 
         value: tombstone.checked ? null : value.value,
         headers: headersOf(headers.value),
       }
-      const options = partition.value === '' ? {} : { partition: Number(partition.value) }
+      const options = givenText(partition) === '' ? {} : { partition: nonNegativeInteger(partition.value) }
       // Producing to a topic that does not exist would create it.
       await context.client.admin().describeTopic(topic)
       const producer = context.client.producer()

@@ -1,10 +1,11 @@
 // Lists, sets and removes the quotas of users and of Kafka client ids.
 
+import { givenText, quantityOf, withoutSeparators } from '../typed-values.ts'
 import type { Admin, ClientQuota, Quota, QuotaEntity } from '../../../client/index.ts'
 import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, h, note, panel } from '../dom.ts'
 import { bytes, count } from '../format.ts'
-import { actionButton, type DialogAction, input, quantityOf } from '../forms.ts'
+import { actionButton, type DialogAction, input } from '../forms.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 type Limits = Quota & ClientQuota
@@ -108,8 +109,10 @@ function limitFields(kind: Row['kind'], quota: Limits): [readonly HTMLElement[],
   const read = (): Limits => {
     const limits: Partial<Record<Limit, number>> = { ...quota }
     for (const [limit, control] of inputs) {
-      const text = control.value.trim()
+      const text = withoutSeparators(givenText(control))
       if (text === '') delete limits[limit]
+      else if (Number(text) < 0)
+        throw new Error(`${labels[limit]} cannot be negative. For no limit, leave the field empty.`)
       else if (Number.isFinite(Number(text))) limits[limit] = Number(text)
       else if (isBytes(limit)) limits[limit] = quantityOf(control, 'bytes') ?? 0
       else throw new Error(`${labels[limit]}: ${text} is not a number`)
@@ -134,7 +137,7 @@ function newQuota(admin: Admin, kind: Row['kind'], rows: readonly Row[]): Dialog
     body: [!isUser && field('Client id', client, true), field('User', user, true), ...fields],
     run: async () => {
       const entity = {
-        ...(user.value.trim() !== '' && { principal: user.value.trim() }),
+        ...(givenText(user) !== '' && { principal: givenText(user) }),
         ...(!isUser && { clientId: client.value === defaultName ? null : client.value }),
       }
       const subject = subjectOf({ entity })

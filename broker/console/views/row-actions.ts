@@ -1,12 +1,13 @@
 // Row actions: add, view, edit and delete. Each write checks the revision that the user saw, so that it never
 // overwrites another client's change.
 
+import { ttlOf } from '../typed-values.ts'
 import type { Row, Table } from '../../../client/index.ts'
 import { compareKeys } from '../../../wire/tables.ts'
 import { durationExamples } from '../../../wire/text/units.ts'
 import { field, h, modal } from '../dom.ts'
 import { bytes, dateTime, displayBytes, pretty, truncate, utf8 } from '../format.ts'
-import { actionForm, type DialogAction, input, quantityOf } from '../forms.ts'
+import { actionForm, type DialogAction, input } from '../forms.ts'
 import { undoBox } from '../preview.ts'
 import type { ViewContext } from '../view.ts'
 
@@ -28,7 +29,7 @@ export function addRowForm(context: ViewContext, table: RawTable): HTMLElement {
     submit: 'Add',
     body: [field('Key', key), field('Value', value, true), field('Expires in', ttl)],
     run: async () => {
-      const options = { ifRevision: null, ...ttlOf(ttl) }
+      const options = { ifRevision: null, ttlMs: ttlOf(ttl) }
       const name = key.value
       const { revision } = await table.put(utf8(name), utf8(value.value), options)
       return `Added ${name} at revision ${revision}.`
@@ -45,7 +46,7 @@ export function openRow(context: ViewContext, table: RawTable, row: RawRow): Pro
   const isEditable = compareKeys(utf8(value.value), row.value) === 0
   const ttl = ttlInput(row.expiresAt === undefined && row.leased !== true ? 'never' : 'unchanged')
   const run = async (): Promise<string> => {
-    const options = { ifRevision: row.revision, ...ttlOf(ttl) }
+    const options = { ifRevision: row.revision, ttlMs: ttlOf(ttl) }
     const { revision } = await table.put(row.key, utf8(value.value), options)
     return `Saved ${titleOf(row)} at revision ${revision}.`
   }
@@ -56,7 +57,7 @@ export function openRow(context: ViewContext, table: RawTable, row: RawRow): Pro
       {},
       h('summary', {}, 'Edit'),
       row.leased === true &&
-        h('p', { class: 'warn' }, 'A new expiry time detaches the row from its lease.'),
+        h('p', { class: 'warn' }, 'A new expiry time, or never, detaches the row from its lease.'),
       actionForm(context, { submit: 'Save', body, run }, () => end(undefined)),
     )
     return [
@@ -92,9 +93,4 @@ export function deleteRow(context: ViewContext, table: RawTable, row: RawRow): D
 const titleOf = ({ key }: RawRow): string => displayBytes(key)
 
 const ttlInput = (placeholder: string): HTMLInputElement =>
-  input('ttl', { size: 10, placeholder, title: durationExamples })
-
-function ttlOf(control: HTMLInputElement): { readonly ttlMs?: number } {
-  const ttlMs = quantityOf(control, 'ms')
-  return ttlMs === undefined ? {} : { ttlMs }
-}
+  input('ttl', { size: 10, placeholder, title: `${durationExamples}, a time, or never` })

@@ -18,7 +18,9 @@ export const tablesView: View = (context, path) => {
       numberColumn('Rows', t => t.rows),
       numberColumn('Size', t => t.bytes, bytes),
     ],
-    'No tables yet. A table is a key-value store whose changelog is a topic.',
+    context.stats.health?.caller === undefined
+      ? 'No tables yet. A table is a key-value store whose changelog is a topic.'
+      : 'There are no tables that you may describe.',
   )
   fill(
     context.main,

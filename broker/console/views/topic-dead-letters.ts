@@ -1,10 +1,18 @@
 // The Dead letters tab of a topic: the letters that have not been replayed, and the buttons that replay them.
 
+import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
+import { deadLettersConfigKey } from '../../../wire/dead-letters.ts'
+import { failureHeaderPrefix } from '../../../wire/jobs.ts'
+import { recordLink } from '../records/query.ts'
+import { visibleText } from '../records/row.ts'
+import { currentQuery, withQuery } from '../route.ts'
+import { deadLetterLinks } from './last-error.ts'
+import { LetterValues } from './letter-values.ts'
 import type { DeadLetter } from '../../../client/index.ts'
 import { originalNameOf } from '../../../wire/copies.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
-import { type Child, field, fill, form, h, note, panel, refill } from '../dom.ts'
+import { type Child, field, fill, form, h, note, notice, panel, refill } from '../dom.ts'
 import { count, counted, dateTime, displayBytes, truncate } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { refresh, repeat } from '../view.ts'
@@ -18,6 +26,7 @@ interface CopyStatus {
 }
 
 const listedMax = 200
+const sampledMax = 50
 const replayedMax = 100_000
 /** The limit of `replayDeadLetters`. */
 const offsetsPerCall = 10_000
@@ -38,26 +47,38 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
   context.watch(({ config }) => {
     copy.original = originalNameOf({ name: topic, config })
   })
-  const controls = { group: input('group'), key: input('key'), error: input('error') }
+  const control = (name: string): HTMLInputElement => input(name, { value: currentQuery().get(name) ?? '' })
+  const controls = { group: control('group'), key: control('key'), error: control('error') }
+  const values = new LetterValues()
+  let isLetterTopic = false
   const selected = (): Selection =>
     Object.fromEntries(
       Object.entries(controls).flatMap(([name, { value }]) =>
         value === '' ? [] : [[name, value]],
       ),
     )
-  const select = async (): Promise<void> => refresh()
-  for (const control of Object.values(controls)) control.addEventListener('input', refresh)
+  const select = async (): Promise<void> => {
+    history.replaceState(null, '', withQuery(selected()))
+    refresh()
+  }
+  for (const each of Object.values(controls)) each.addEventListener('input', () => void select())
   const [errors, replayAll, list] = [h('div'), h('span'), h('div')]
+  const selection = form(
+    select,
+    field('Group', controls.group),
+    field('Key', controls.key),
+    field('Error contains', controls.error),
+    h('button', {}, 'Select'),
+    replayAll,
+  )
   const columns: readonly Column<DeadLetter>[] = [
-    textColumn('Position', l => `${l.partition}:${l.offset}`),
+    { title: 'Position', cell: l => recordLink({ ...l, topic }, `${l.partition}:${l.offset}`) },
     textColumn('Failed at', l => dateTime(l.timestamp)),
     textColumn('Group', l => l.group),
-    textColumn(
-      'Origin',
-      ({ origin }) => origin && `${origin.topic}[${origin.partition}]\u00a0${origin.offset}`,
-    ),
+    { title: 'Origin', cell: ({ origin }) => (origin ? recordLink(origin) : '–') },
     textColumn('Key', l => l.key && truncate(displayBytes(l.key), textLengthMax)),
-    textColumn('Error', l => l.error && truncate(l.error, textLengthMax)),
+    { title: 'Error', cell: l => h('div', { class: 'prose' }, visibleText(l.error ?? '–')) },
+    { title: 'Value', cell: l => h('code', { class: 'prose' }, visibleText(values.of(l) ?? '–')) },
     actionsColumn(({ offset, origin, partition }) => {
       const describe = () =>
         replayAction(context, copy, 'this dead letter', new Map([[partition, [offset]]]))
@@ -68,11 +89,19 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     }),
   ]
   repeat(context, pollIntervalMs, errors, async () => {
+    isLetterTopic ||= await holdsLetters(context)
+    selection.hidden = !isLetterTopic
+    if (!isLetterTopic) return refill(list, ...(await explainOrdinary(context)))
     const [listed, letters] = [selected(), [] as DeadLetter[]]
     for await (const letter of client.admin().listDeadLetters(topic, { ...listed, signal }))
       if (letters.push(letter) > listedMax) break
+    await values.load(client, topic, letters.slice(0, listedMax), signal)
     const isCut = letters.length > listedMax
-    const label = Object.keys(listed).length === 0 ? 'all' : 'all selected'
+    const isFiltered = Object.keys(listed).length > 0
+    const label = isFiltered ? 'all selected' : 'all'
+    const none = isFiltered
+      ? 'No pending dead letter matches this selection. The group and the key must match exactly.'
+      : 'No dead letters are pending.'
     const describe = () => replayAllAction(context, copy, selected())
     const canReplay = letters.some(({ origin }) => origin !== null)
     replayAll.replaceChildren(
@@ -80,7 +109,7 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
     )
     refill(
       list,
-      table('Dead letters', columns, letters.slice(0, listedMax), 'No dead letters are pending.'),
+      table('Dead letters', columns, letters.slice(0, listedMax), none),
       isCut && note(`These are the first ${count(listedMax)}.`),
       letters.some(({ origin }) => origin === null) &&
         note(
@@ -88,12 +117,32 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
         ),
     )
   })
-  const fields = [
-    field('Group', controls.group),
-    field('Key', controls.key),
-    field('Error contains', controls.error),
+  return panel(selection, errors, list)
+}
+
+/** An unmarked topic is judged by its newest records, since a listing would read all of it to find no letter. */
+async function holdsLetters({ client, signal, topic }: TopicContext): Promise<boolean> {
+  const admin = client.admin()
+  if ((await admin.describeTopic(topic)).config[deadLettersConfigKey] === 'true') return true
+  let sampled = 0
+  for await (const { records } of admin.searchRecords(topic, { order: 'newest', limit: sampledMax, signal })) {
+    if (records.some(({ headers }) => headers.some(([name]) => name.startsWith(failureHeaderPrefix)))) return true
+    sampled += records.length
+    if (sampled >= sampledMax) break
+  }
+  return false
+}
+
+async function explainOrdinary({ client, topic }: TopicContext): Promise<readonly Child[]> {
+  const others = await findDeadLetterTopics(client.admin(), topic)
+  return [
+    notice(
+      'This is not a dead-letter topic. ',
+      ...(others.length === 0
+        ? ['No reader of it has reported a topic with dead letters.']
+        : ['The dead letters of its readers are in ', ...deadLetterLinks(others), '.']),
+    ),
   ]
-  return panel(form(select, ...fields, h('button', {}, 'Select'), replayAll), errors, list)
 }
 
 /** Counts the letters when the dialog opens, and replays only those. */

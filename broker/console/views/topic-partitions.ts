@@ -1,5 +1,6 @@
 // The Partitions tab of a topic: offsets and sizes, adding partitions, and deleting records.
 
+import { nonNegativeInteger } from '../typed-values.ts'
 import type { TopicDescription } from '../../../client/index.ts'
 import type { Preview } from '../../../wire/text/previews/preview.ts'
 import { previewTrim } from '../../../wire/text/previews/topic-previews.ts'
@@ -46,7 +47,7 @@ export function partitionsTab(context: TopicContext): HTMLElement {
 }
 
 function addPartitions({ client, topic }: TopicContext, current: number): DialogAction {
-  const total = input('total', { type: 'number', min: current + 1, required: true })
+  const total = input('total', { inputmode: 'numeric', required: true })
   return {
     title: `Add partitions to ${topic}`,
     submit: 'Add',
@@ -55,7 +56,7 @@ function addPartitions({ client, topic }: TopicContext, current: number): Dialog
       field('Total partitions', total),
     ],
     run: async () => {
-      const { partitions } = await client.admin().createPartitions(topic, Number(total.value))
+      const { partitions } = await client.admin().createPartitions(topic, nonNegativeInteger(total.value))
       return `${topic} now has ${count(partitions)} partitions.`
     },
   }
@@ -66,13 +67,15 @@ function deleteRecords(
   { partition, startOffset, endOffset }: Partition,
 ): DialogAction {
   const { client, connection, topic } = context
-  const range = { min: startOffset, max: endOffset, value: endOffset }
-  const before = input('before', { type: 'number', required: true, ...range })
+  const before = input('before', { inputmode: 'numeric', required: true, value: endOffset })
+  const offsetOf = (): number => {
+    const offset = nonNegativeInteger(before.value)
+    if (offset >= startOffset && offset <= endOffset) return offset
+    throw new Error(`enter an offset from ${startOffset} to ${endOffset}`)
+  }
   const preview = async (): Promise<Preview> => {
-    if (!before.validity.valid)
-      throw new Error(`enter an offset from ${startOffset} to ${endOffset}`)
     const admin = client.admin()
-    const offset = Number(before.value)
+    const offset = offsetOf()
     const description = await admin.describeTopic(topic)
     const [{ skipped = 0 } = {}] = await admin.listOffsets(topic, offset, { partition })
     const deleted = offset - (description.partitions[partition]?.startOffset ?? 0) - skipped
@@ -88,7 +91,7 @@ function deleteRecords(
       previewBox(context, preview, before),
     ],
     run: async () => {
-      const deleted = await client.admin().deleteRecords(topic, partition, Number(before.value))
+      const deleted = await client.admin().deleteRecords(topic, partition, offsetOf())
       return `Partition ${partition} now starts at offset ${deleted.startOffset}.`
     },
   }

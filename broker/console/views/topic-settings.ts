@@ -1,5 +1,6 @@
 // The Settings tab of a topic: effective values with their source, editing and resetting them, and deleting the topic.
 
+import { compactQuantity } from '../typed-values.ts'
 import type { TopicSetting } from '../../../client/index.ts'
 import { deletionProtectionKey, isProtected } from '../../../wire/deletion-protection.ts'
 import {
@@ -76,10 +77,18 @@ function valueCell({ name, value }: TopicSetting): HTMLElement {
   return h('span', {}, h('code', {}, value), ' ', readable)
 }
 
+/** Also accepts the readable form that {@link valueCell} shows. */
+function settingOf(name: string, typed: string): string {
+  if (!/\.(ms|bytes)$/.test(name)) return typed.trim()
+  const text = compactQuantity(typed.replace(/(?<=\d) \(.*\)\s*$/, ''))
+  if (text !== 'unlimited') return text
+  return /retention\./.test(name) && name !== 'delete.retention.ms' ? '-1' : `${Number.MAX_SAFE_INTEGER}`
+}
+
 function edit(context: TopicContext, { name, value }: TopicSetting): DialogAction {
   const { client, connection, topic } = context
   const text = input('value', { value, required: true })
-  const change = (): Record<string, string> => ({ [name]: text.value.trim() })
+  const change = (): Record<string, string> => ({ [name]: settingOf(name, text.value) })
   const preview = () => previewSettings(connection, topic, { config: change(), unset: [] })
   return {
     title: `Edit ${name}`,

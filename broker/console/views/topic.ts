@@ -1,5 +1,6 @@
 // The Topic view: a summary, and tabs for the records, partitions, settings, groups, dead letters and ACLs.
 
+import { hasCode } from '../../../wire/errors.ts'
 import type { TopicDescription } from '../../../client/index.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
@@ -22,15 +23,9 @@ export const topicView: View = (view, [topic = '', tab]) => {
   const errors = h('div')
   const summary = h('div')
   context.watch(description => refill(summary, ...summaryOf(description)))
-  fill(
-    view.main,
-    heading(
-      ['Topic ', h('code', {}, topic)],
-      jobQueueLink(view, queue => topic === queue || topic === failedTopicName(queue)),
-      queryLink(topic),
-      produceButton(view, topic),
-    ),
-    errors,
+  const content = h(
+    'div',
+    {},
     summary,
     ...tabs(['topics', topic], tab, {
       records: { title: 'Records', render: () => new RecordBrowser(context, topic).element },
@@ -41,8 +36,30 @@ export const topicView: View = (view, [topic = '', tab]) => {
       acls: { title: 'ACLs', render: () => aclList(view, topic) },
     }),
   )
+  fill(
+    view.main,
+    heading(
+      ['Topic ', h('code', {}, topic)],
+      jobQueueLink(view, queue => topic === queue || topic === failedTopicName(queue)),
+      queryLink(topic),
+      produceButton(view, topic),
+    ),
+    errors,
+    content,
+  )
+  let shownId: number | undefined
   repeat(view, 2000, errors, async () => {
-    const description = await view.client.admin().describeTopic(topic)
+    const description = await view.client
+      .admin()
+      .describeTopic(topic)
+      .catch((error: unknown) => {
+        content.hidden ||= shownId !== undefined && hasCode(error, ['UNKNOWN_TOPIC'])
+        throw error
+      })
+    if (view.signal.aborted) return
+    shownId ??= description.topicId
+    // The tabs show what belonged to an earlier topic of this name.
+    if (description.topicId !== shownId || content.hidden) return void dispatchEvent(new HashChangeEvent('hashchange'))
     for (const listener of listeners) listener(description)
   })
 }

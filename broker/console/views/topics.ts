@@ -1,10 +1,11 @@
 // The Topics view: lists and creates topics.
 
+import { nonNegativeInteger, quantityOf } from '../typed-values.ts'
 import type { TopicListing } from '../../../client/index.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, fill, heading, panel } from '../dom.ts'
 import { bytes } from '../format.ts'
-import { actionButton, type DialogAction, input, quantityOf, select } from '../forms.ts'
+import { actionButton, type DialogAction, input, select } from '../forms.ts'
 import { linkColumn } from '../route.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
 import { topicView } from './topic.ts'
@@ -50,7 +51,7 @@ function kindOf({ table, verifiable, jobs }: TopicListing): string {
 
 function createTopic({ client }: ViewContext): DialogAction {
   const name = input('topic', { required: true })
-  const partitions = input('partitions', { type: 'number', min: 1, value: 1, required: true })
+  const partitions = input('partitions', { inputmode: 'numeric', value: 1, required: true })
   const policy = select('policy', ['delete', 'compact', 'compact,delete'])
   const retention = input('retention', { placeholder: 'default, or 12h, 30d, -1' })
   return {
@@ -63,14 +64,14 @@ function createTopic({ client }: ViewContext): DialogAction {
       field('Retention', retention, true),
     ],
     run: async () => {
-      const retentionMs = retention.value.trim() === '-1' ? -1 : quantityOf(retention, 'ms')
+      const retentionMs = /^(-1|unlimited)$/.test(retention.value.trim()) ? -1 : quantityOf(retention, 'ms')
       if (retentionMs !== undefined && policy.value === 'compact')
         throw new Error('A retention has no effect with the policy compact. Choose compact,delete.')
       const config = {
         ...(policy.value !== 'delete' && { 'cleanup.policy': policy.value }),
-        ...(retentionMs !== undefined && { 'retention.ms': retention.value.trim() }),
+        ...(retentionMs !== undefined && { 'retention.ms': retentionMs > 0 ? `${retentionMs}ms` : `${retentionMs}` }),
       }
-      const options = { partitions: Number(partitions.value), config }
+      const options = { partitions: nonNegativeInteger(partitions.value), config }
       return `Created ${(await client.admin().createTopic(name.value.trim(), options)).topic}.`
     },
   }

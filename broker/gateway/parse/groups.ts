@@ -49,6 +49,8 @@ export const groupParsers = {
       topic: str(row, 'topic'),
       partition: uint(row, 'partition'),
       offset: uint(row, 'offset'),
+      message: optStr(row, 'message'),
+      deadLetterTopic: optStr(row, 'deadLetterTopic'),
     })).filter(({ kind, count }) => failureKinds.includes(kind) && count > 0),
   }),
   resetOffsets: frame => {

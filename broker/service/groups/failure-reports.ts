@@ -1,15 +1,16 @@
 // Counts the failures of consumer groups and share groups, and collects the counts of all brokers (protocol.md 10.6).
 //
-// Only members know that a handler has failed, so they report it. A report has no error message, because a message may
-// quote a record that those who describe the group may not read. The broker itself counts what members cannot report.
+// Only members know that a handler has failed, so they report it. The counts have no error messages, because those may
+// hold secrets: see last-errors.ts. The broker itself counts what members cannot report.
 
-import type { FailureCount, GroupFailure } from '../../../wire/responses/group-failures.ts'
+import { defaultDeadLetterTopic } from '../../../wire/dead-letters.ts'
+import { type FailureCount, type GroupFailure, shortenError } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
-import { checkTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
+import { checkTopicName, isTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
-import { committed } from '../../core/state/groups/group.ts'
+import { committed, type Group } from '../../core/state/groups/group.ts'
 import { hasSubscriber } from '../../core/state/groups/subscribers.ts'
-import { topicPartitionKey } from '../../core/state/share/share-group.ts'
+import { type ShareGroup, topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { ClusterContext, GroupContext, OpHandler } from '../context.ts'
 import { callBrokers } from '../share/call-brokers.ts'
 import { checkGroupName } from '../validation.ts'
@@ -23,10 +24,24 @@ const verb = 'group.failures'
 export const reportFailures: OpHandler<'reportFailures', GroupContext & ClusterContext> = (
   context,
   request,
+  { access },
 ) => {
   const group = checkGroupName(request.group)
   for (const { topic } of request.failures) checkTopicName(replayedTopicName(topic))
   for (const failure of request.failures) countFailure(context, group, failure)
+  const last = request.failures.findLast(({ message }) => message !== undefined)
+  const topicId = last && context.broker.topicByName(replayedTopicName(last.topic))?.id
+  if (last && topicId !== undefined && access?.may('topic', last.topic, 'read') !== false) {
+    const { kind, partition, offset, message = '', deadLetterTopic = '' } = last
+    context.lastErrors.add(group, {
+      kind,
+      topicId,
+      partition,
+      offset,
+      message: shortenError(message),
+      ...(isTopicName(deadLetterTopic) && { deadLetterTopic }),
+    })
+  }
   return {}
 }
 
@@ -36,7 +51,8 @@ export const describeFailures: OpHandler<
   GroupContext & ClusterContext
 > = async (context, request, caller) => {
   const group = checkStoredGroupName(context, request.group)
-  const replies = await callBrokers(context, verb, { group })
+  const { broker, lastErrors } = context
+  const [replies] = await Promise.all([callBrokers(context, verb, { group }), broker.fresh()])
   // A broker that is down has no counts.
   const remote = replies.flatMap(reply =>
     reply.status === 'fulfilled' ? ((reply.value?.['failures'] ?? []) as readonly Failure[]) : [],
@@ -49,7 +65,26 @@ export const describeFailures: OpHandler<
   const failures = [...byKind.values()].filter(
     ({ topic }) => caller.access?.mayDescribe('topic', topic) !== false,
   )
-  return { failures: failures.sort((a, b) => b.at - a.at) }
+  const state = broker.group(group) ?? broker.shareGroup(group)
+  const lastError = state && lastErrors.describe(state, caller)
+  const deadLetterTopics = (state ? deadLetterTopicsOf(context, state) : []).filter(
+    topic => caller.access?.mayDescribe('topic', topic) !== false,
+  )
+  return {
+    failures: failures.sort((a, b) => b.at - a.at),
+    ...(lastError && { lastError }),
+    ...(deadLetterTopics.length > 0 && { deadLetterTopics }),
+  }
+}
+
+/** The topic that the last error names, and a queue's default ones. */
+function deadLetterTopicsOf({ broker, lastErrors }: GroupContext, group: Group | ShareGroup): readonly string[] {
+  const sources = 'holdings' in group ? [] : [...group.topics].flatMap(id => broker.topicById(id) ?? [])
+  const names = [
+    lastErrors.of(group)?.deadLetterTopic ?? '',
+    ...sources.map(({ name }) => defaultDeadLetterTopic(name)),
+  ]
+  return [...new Set(names)].filter(name => broker.topicByName(name) !== undefined)
 }
 
 /** Responds to the other brokers. @returns a function that ends this */

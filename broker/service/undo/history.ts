@@ -5,7 +5,7 @@ import type { HistoryDescription } from '../../../wire/responses/history.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import type { OpHandler } from '../context.ts'
 import { eventBy } from './event-note.ts'
-import { listEvent } from './undo-commands.ts'
+import { listEvent, restoredTopics } from './undo-commands.ts'
 
 const eventsDefault = 50
 
@@ -13,12 +13,13 @@ export const describeHistory: OpHandler<'describeHistory'> = async ({ broker }, 
   const { limit = eventsDefault, topic, group } = request
   await broker.fresh()
   const checkReach = await broker.undo.checks.prepareReachCheck()
+  const restored = restoredTopics(broker)
   const events = broker.undo.events
     .filter(event => topic === undefined || event.topics?.some(({ name }) => name === topic))
     .filter(event => group === undefined || event.group === group)
     .toReversed()
     .slice(0, limit)
-    .map(event => listEvent(broker, event, checkReach))
+    .map(event => listEvent(broker, event, checkReach, restored))
   return { ...broker.undo.describe(), events } satisfies HistoryDescription
 }
 

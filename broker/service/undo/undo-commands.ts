@@ -1,6 +1,9 @@
 // Describes an event of the history, and builds the commands that undo it. It asks what a restore would ask before its
 // replay, so that it lists no command that is bound to fail.
 
+import { originalNameOf } from '../../../wire/copies.ts'
+import { formatList } from '../../../wire/text/list.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type {
   HistoryEvent,
@@ -37,11 +40,20 @@ interface Undo extends Pick<ListedEvent, 'restore' | 'obstacle'> {
 /** It leaves room for the suffixes of the topics that belong to a table or a queue. */
 const renamedLengthMax = 200
 
+/** The topics that restores of the past have created, by the log position that they went back to. */
+export type RestoredTopics = ReadonlyMap<number | undefined, readonly TopicState[]>
+
+export function restoredTopics(broker: BrokerCore): RestoredTopics {
+  const topics = Iterator.from(broker.topics()).filter(({ restore }) => restore?.past !== undefined)
+  return Map.groupBy(topics, ({ restore }) => parseRestoreSource(restore?.id ?? '')?.position)
+}
+
 /** `checkReach` is from `RestoreChecks.prepareReachCheck`. */
 export function listEvent(
   broker: BrokerCore,
   stored: StoredEvent,
   checkReach: (target: PastTarget) => void,
+  restored: RestoredTopics,
 ): ListedEvent {
   const { id, kind, time, position, principal, topics, group, changes, count } = stored
   const event = {
@@ -54,11 +66,18 @@ export function listEvent(
   if (isUndone(broker, stored))
     return { ...event, summary: `${summarize(event)} (restored)`, undo: [], isUndone: true }
   const { commands, ...rest } = undoOf(broker, stored, checkReach)
+  const copies = (restored.get(position) ?? []).filter(copy =>
+    topics?.some(({ name }) => name !== copy.name && name === originalNameOf(copy)),
+  )
+  const copied = copies.length === 0 ? '' : ` (restored as ${formatList(copies.map(({ name }) => name))})`
+  // All that is on offer is another copy.
+  if (copied !== '' && rest.restore?.rename !== undefined)
+    return { ...event, summary: summarize(event) + copied, undo: [] }
   const running = broker.undo.operations.running.find(each => each.event === id && !each.isDryRun)
   const undo = commands.map(words => shellCommand(['logloom', ...words]))
   return {
     ...event,
-    summary: summarize(event),
+    summary: summarize(event) + copied,
     undo,
     ...rest,
     ...(running && { restoring: running.id }),

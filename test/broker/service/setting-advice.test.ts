@@ -2,14 +2,14 @@
 
 import { ConfigResourceTypes } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
-import {  } from '../../../broker/core/config/topic-settings.ts'
+import { withTopicSettings } from '../../../broker/core/config/topic-settings.ts'
 import { connect } from '../../../client/index.ts'
 import { incrementalAlterConfigs } from '../../../wire/kafka/messages/configs.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
 import { makeTopic } from '../../support/kafka/steps.ts'
 import { startKafkaBroker } from '../kafka/start-kafka-broker.ts'
 
-const keys = Object.keys().filter(key => /\.(ms|bytes)$/.test(key))
+const keys = Object.keys(withTopicSettings([])).filter(key => /\.(ms|bytes)$/.test(key))
 const messageOf = (request: Promise<unknown>): Promise<string | undefined> =>
   request.then(
     () => undefined,
