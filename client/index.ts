@@ -42,7 +42,12 @@ export type {
   ConnectionDescription,
   TransactionDescription,
 } from '../wire/responses/broker.ts'
-export type { FailureKind, GroupError, GroupFailure, GroupFailures } from '../wire/responses/group-failures.ts'
+export type {
+  FailureKind,
+  GroupError,
+  GroupFailure,
+  GroupFailures,
+} from '../wire/responses/group-failures.ts'
 export type {
   CommittedOffset,
   GroupDescription,

@@ -11,7 +11,10 @@ interface Source {
 const groupsMax = 50
 
 /** The existing dead-letter topics that the caller may describe. */
-export async function findDeadLetterTopics(admin: Source, topic: string): Promise<readonly string[]> {
+export async function findDeadLetterTopics(
+  admin: Source,
+  topic: string,
+): Promise<readonly string[]> {
   const groups = (await admin.listGroups({ topic })).slice(0, groupsMax)
   const described = await Promise.all(groups.map(({ group }) => admin.describeFailures(group)))
   const topics = new Set(described.flatMap(({ deadLetterTopics = [] }) => deadLetterTopics))

@@ -1,8 +1,8 @@
 // Tables: a plain one, and one with a filter, sorting and paging for lists of any length.
 
-import { withoutSeparators } from './typed-values.ts'
 import { type Child, h, refill } from './dom.ts'
 import { count } from './format.ts'
+import { withoutSeparators } from './typed-values.ts'
 
 /** Null and undefined are shown as a dash. */
 type Value = string | number | null | undefined
@@ -157,19 +157,28 @@ export function pagedTable<T>(
  * The rows that have each word of the filter: within a text, or as a whole number that is given as text or is in the
  * first column. If there are none, it selects those that show each word anywhere.
  */
-function matching<T>(rows: readonly T[], columns: readonly Column<T>[], filter: string): readonly T[] {
+function matching<T>(
+  rows: readonly T[],
+  columns: readonly Column<T>[],
+  filter: string,
+): readonly T[] {
   const words = filter.toLowerCase().match(/\S+/g) ?? []
   const select = (has: (column: Column<T>, row: T, word: string) => boolean): readonly T[] =>
     rows.filter(row => words.every(word => columns.some(column => has(column, row, word))))
   const exact = select((column, row, word) => {
     const value = column.value?.(row)
-    if (typeof value === 'string' && column.isNumber !== true) return value.toLowerCase().includes(word)
+    if (typeof value === 'string' && column.isNumber !== true)
+      return value.toLowerCase().includes(word)
     const isCompared = typeof value === 'string' || column === columns[0]
     return isCompared && String(value).toLowerCase() === withoutSeparators(word)
   })
   if (exact.length > 0) return exact
   return select(({ text, value }, row, word) =>
-    [text?.(row), value?.(row)].some(each => String(each ?? '').toLowerCase().includes(word)),
+    [text?.(row), value?.(row)].some(each =>
+      String(each ?? '')
+        .toLowerCase()
+        .includes(word),
+    ),
   )
 }
 

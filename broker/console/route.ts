@@ -57,10 +57,16 @@ export function tabs(
 }
 
 /** The parameters after the `?` of the current URL's fragment. */
-export const currentQuery = (): URLSearchParams => new URLSearchParams(/\?.*/.exec(location.hash)?.[0])
+export const currentQuery = (): URLSearchParams =>
+  new URLSearchParams(/\?.*/.exec(location.hash)?.[0])
 
 /** The URL of a page, by default the current one, with the parameters that are not empty. */
-export function withQuery(parameters: Readonly<Record<string, string>>, page = location.hash): string {
-  const text = String(new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== '')))
+export function withQuery(
+  parameters: Readonly<Record<string, string>>,
+  page = location.hash,
+): string {
+  const text = String(
+    new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== '')),
+  )
   return `${page.split('?')[0]}${text === '' ? '' : `?${text}`}`
 }

@@ -1,7 +1,6 @@
 // The broker's client listener: one HTTP server for WebSocket upgrades, the HTTP API, /health, /metrics and the console
 // (protocol.md 1.3). It also owns the state that all connections share.
 
-import { LastErrors } from '../service/groups/last-errors.ts'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock, Disk } from '../../loglets/ports/ports.ts'
@@ -34,6 +33,7 @@ import { CrashLoops } from '../service/groups/crash-loops.ts'
 import { DisconnectedMembers } from '../service/groups/disconnected-members.ts'
 import { serveFailures } from '../service/groups/failure-reports.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
+import { LastErrors } from '../service/groups/last-errors.ts'
 import { leftTopicsTask } from '../service/groups/left-topics.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { FilteredReads } from '../service/read/filter/filtered-reads.ts'

@@ -1,6 +1,5 @@
 // The dependencies of request handlers, grouped by the kind of request, and the signature of a handler.
 
-import type { LastErrors } from './groups/last-errors.ts'
 import type { Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
@@ -31,6 +30,7 @@ import type { Call, Caller } from './caller.ts'
 import type { CrashLoops } from './groups/crash-loops.ts'
 import type { DisconnectedMembers } from './groups/disconnected-members.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
+import type { LastErrors } from './groups/last-errors.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
 import type { FilteredReads } from './read/filter/filtered-reads.ts'
 import type { PushLoop } from './read/push-loop.ts'

@@ -546,10 +546,7 @@ export class Admin {
   }
 
   /** The failures of a consumer group, a queue or job workers since the brokers started, and its last error. */
-  describeFailures(
-    group: string,
-    options: AdminOptions = {},
-  ): Promise<GroupFailures> {
+  describeFailures(group: string, options: AdminOptions = {}): Promise<GroupFailures> {
     return this.#sender.query('describeFailures', { group }, options)
   }
 

@@ -6,7 +6,11 @@
 
 import type { WarningCode } from '../../wire/errors.ts'
 import { warn } from '../../wire/index.ts'
-import { type FailureKind, type FailureReport, shortenError } from '../../wire/responses/group-failures.ts'
+import {
+  type FailureKind,
+  type FailureReport,
+  shortenError,
+} from '../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
 import { isTransient } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -62,7 +66,12 @@ export class FailureReporter<Info extends RecordPosition> {
   }
 
   /** `result` completes the warning after the record's position. Never throws, even if `onError` does. */
-  reportAttempt(info: Info & Attempt, error: unknown, result: () => string, deadLetterTopic?: string): void {
+  reportAttempt(
+    info: Info & Attempt,
+    error: unknown,
+    result: () => string,
+    deadLetterTopic?: string,
+  ): void {
     const kind = outcomeKinds[info.outcome]
     this.count(kind, info, 1, {
       message: shortenError(errorMessage(error)),
@@ -106,7 +115,12 @@ export class FailureReporter<Info extends RecordPosition> {
     this.warn(`deleted ${topic}`, () => `topic ${topic} was deleted, with any unread records`)
   }
 
-  count(kind: FailureKind, { topic, partition, offset }: RecordPosition, count = 1, cause: Cause = {}): void {
+  count(
+    kind: FailureKind,
+    { topic, partition, offset }: RecordPosition,
+    count = 1,
+    cause: Cause = {},
+  ): void {
     const total = count + (this.#unsent.get(kind)?.count ?? 0)
     // The broker keeps the error of the last row.
     this.#unsent.delete(kind)

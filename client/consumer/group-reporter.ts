@@ -1,7 +1,7 @@
 // The failures of a consumer group's member.
 
-import { shortenError } from '../../wire/responses/group-failures.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { shortenError } from '../../wire/responses/group-failures.ts'
 import { shellCommand } from '../../wire/text/shell-quote.ts'
 import { isReplayTopicName } from '../../wire/topic-name.ts'
 import { isMissingTopic } from '../base/failures.ts'
@@ -44,23 +44,28 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
   ): void {
     const { topic, partition, offset } = record
     const info = { topic, partition, offset, deliveryCount, outcome } as ConsumerErrorInfo & Attempt
-    this.reportAttempt(info, error, () => {
-      const target = [
-        '--topic',
-        stored.topic,
-        '--partition',
-        `${partition}`,
-        '--to',
-        `${stored.offset + 1}`,
-      ]
-      const skip = `skip it and any earlier records with \`${this.#resetCommand(...target)}\``
-      const result = {
-        retry: 'will be retried',
-        deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
-        stopped: `has stopped the consumer (set deadLetter, or ${skip})`,
-      }[outcome]
-      return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
-    }, to)
+    this.reportAttempt(
+      info,
+      error,
+      () => {
+        const target = [
+          '--topic',
+          stored.topic,
+          '--partition',
+          `${partition}`,
+          '--to',
+          `${stored.offset + 1}`,
+        ]
+        const skip = `skip it and any earlier records with \`${this.#resetCommand(...target)}\``
+        const result = {
+          retry: 'will be retried',
+          deadLetter: to === undefined ? 'was passed to deadLetter' : `was moved to ${to}`,
+          stopped: `has stopped the consumer (set deadLetter, or ${skip})`,
+        }[outcome]
+        return `failed on attempt ${deliveryCount} of ${attempts} and ${result}`
+      },
+      to,
+    )
   }
 
   /** For a failed automatic commit. `offset` is the one that it would have stored. */
@@ -87,7 +92,8 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
     const record = { topic, partition, offset: Number(details['offset'] ?? position ?? 0) }
     if (code !== 'OFFSET_TRIMMED') {
       // The error of a lost range says all there is to say.
-      if (code === 'LOG_LOST') this.count('stopped', record, 1, { message: shortenError(error.message) })
+      if (code === 'LOG_LOST')
+        this.count('stopped', record, 1, { message: shortenError(error.message) })
       else if (details['offset'] !== undefined) this.reportOutcome(record, error, 'stopped')
       return error
     }
@@ -177,7 +183,13 @@ export class GroupReporter extends FailureReporter<ConsumerErrorInfo> {
       if (seen.countedMs === undefined) this.warn(kind, () => `${name} ${text}`)
       seen.countedMs = nowMs
     }
-    if (due[0] !== undefined) this.count(kind, recordOf(due[0][0]), 1, kind === 'hung' ? { message: `the record ${text}` } : {})
+    if (due[0] !== undefined)
+      this.count(
+        kind,
+        recordOf(due[0][0]),
+        1,
+        kind === 'hung' ? { message: `the record ${text}` } : {},
+      )
     return all
   }
 

@@ -32,17 +32,23 @@ export class QueueReporter extends FailureReporter<QueueErrorInfo> {
   reportOutcome(held: HeldRecord, error: unknown, outcome: Outcome): void {
     const { deliveryCountLimit, deadLetter } = this.#settings
     const info = infoOf(held, outcome)
-    const target = deadLetter === false ? undefined : deadLetter || defaultDeadLetterTopic(info.topic)
-    this.reportAttempt(info, error, () => {
-      const attempt = `attempt ${Math.min(info.deliveryCount, deliveryCountLimit)} of ${deliveryCountLimit}`
-      const result = {
-        retry: 'will be retried',
-        deadLetter: `was moved to ${target}`,
-        dropped: `was dropped, because ${deadLetter === false ? 'deadLetter is false' : 'it has expired'}`,
-      }[outcome]
-      const job = info.id === undefined ? '' : `(job ${JSON.stringify(info.id)}) `
-      return `${job}failed on ${attempt} and ${result}`
-    }, target)
+    const target =
+      deadLetter === false ? undefined : deadLetter || defaultDeadLetterTopic(info.topic)
+    this.reportAttempt(
+      info,
+      error,
+      () => {
+        const attempt = `attempt ${Math.min(info.deliveryCount, deliveryCountLimit)} of ${deliveryCountLimit}`
+        const result = {
+          retry: 'will be retried',
+          deadLetter: `was moved to ${target}`,
+          dropped: `was dropped, because ${deadLetter === false ? 'deadLetter is false' : 'it has expired'}`,
+        }[outcome]
+        const job = info.id === undefined ? '' : `(job ${JSON.stringify(info.id)}) `
+        return `${job}failed on ${attempt} and ${result}`
+      },
+      target,
+    )
   }
 
   /** For an attempt whose outcome cannot be stored, because this member no longer holds the record. */

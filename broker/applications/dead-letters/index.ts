@@ -92,7 +92,9 @@ async function listDeadLetters(
   const topic = await existingTopic(context, selection.topic)
   const { letters, next } = await readPending(context, topic, selection)
   return {
-    letters: letters.filter(letter => isMarked(topic) || !isOrdinary(letter.record)).map(letter => describeLetter(selection.partition, letter)),
+    letters: letters
+      .filter(letter => isMarked(topic) || !isOrdinary(letter.record))
+      .map(letter => describeLetter(selection.partition, letter)),
     ...(next !== undefined && { next }),
   }
 }

@@ -1,8 +1,8 @@
 // `logloom dead-letter …`: lists dead letters, and replays them to the group or queue that failed.
 
-import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Admin, DeadLetterOptions } from '../../../client/index.ts'
+import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
 import { type DeadLetter, deadLettersConfigKey } from '../../../wire/dead-letters.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
@@ -132,8 +132,11 @@ async function explainNone(admin: Admin, topic: string): Promise<void> {
   const { config } = await admin.describeTopic(topic)
   if (config[deadLettersConfigKey] === 'true') return
   const others = await findDeadLetterTopics(admin, topic)
-  const where = others.length === 0 ? '' : `; the dead letters of its readers are in ${others.join(', ')}`
-  printStderr(`note: ${topic} is not marked as a dead-letter topic, and has no such pending letter${where}\n`)
+  const where =
+    others.length === 0 ? '' : `; the dead letters of its readers are in ${others.join(', ')}`
+  printStderr(
+    `note: ${topic} is not marked as a dead-letter topic, and has no such pending letter${where}\n`,
+  )
 }
 
 function replay(topic: string, flags: Flags, { url, format }: GlobalOptions): Promise<void> {

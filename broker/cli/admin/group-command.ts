@@ -20,7 +20,11 @@ import {
   previewOffsetDeletion,
   previewReset,
 } from '../../../wire/text/previews/group-previews.ts'
-import { deleteOffsetsCommand, shellCommand, skipExpiredCommand } from '../../../wire/text/shell-quote.ts'
+import {
+  deleteOffsetsCommand,
+  shellCommand,
+  skipExpiredCommand,
+} from '../../../wire/text/shell-quote.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -106,7 +110,13 @@ function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
     if (format === 'json') return writeJson({ ...group, ...failures })
     const text = group.type === 'share' ? formatShareGroup(group) : formatGroup(group)
     return writeText(
-      [text, ...formatFailures(failures.failures), ...formatLastError(group, failures), ...formatExpired(group), ...formatLeft(group)].join('\n'),
+      [
+        text,
+        ...formatFailures(failures.failures),
+        ...formatLastError(group, failures),
+        ...formatExpired(group),
+        ...formatLeft(group),
+      ].join('\n'),
     )
   })
 }
@@ -131,17 +141,30 @@ function formatLastError(
 ): readonly string[] {
   const command = (...words: readonly (string | number)[]): string =>
     shellCommand(['logloom', ...words.map(String)])
-  const letters = deadLetterTopics.map(topic => command('dead-letter', 'list', topic, '--group', group))
+  const letters = deadLetterTopics.map(topic =>
+    command('dead-letter', 'list', topic, '--group', group),
+  )
   const fields: Record<string, string> = {}
   if (lastError !== undefined) {
     const { kind, topic, partition, offset, at, message, isFinished } = lastError
     const where = ['--partition', partition]
-    fields['LAST ERROR'] = message ?? "(hidden: it needs read on the whole topic, and no end user's token)"
+    fields['LAST ERROR'] =
+      message ?? "(hidden: it needs read on the whole topic, and no end user's token)"
     fields['OUTCOME'] = `${kind} at ${new Date(at).toISOString()}`
-    fields['RECORD'] = `${topic}[${partition}] ${offset}${isFinished ? ', which the group has passed' : ''}`
-    fields['TO SEE IT'] = command('consume', topic, ...where, '--from', offset, '-n', 1)
+    fields['RECORD'] =
+      `${topic}[${partition}] ${offset}${isFinished ? ', which the group has passed' : ''}`
+    fields['TO SEE IT'] = command('consume', topic, ...where, '--offset', offset, '-n', 1)
     if (type === 'consumer' && isFinished === false)
-      fields['TO SKIP PAST IT'] = command('group', 'reset', group, '--topic', topic, ...where, '--to', offset + 1)
+      fields['TO SKIP PAST IT'] = command(
+        'group',
+        'reset',
+        group,
+        '--topic',
+        topic,
+        ...where,
+        '--to',
+        offset + 1,
+      )
   }
   if (letters.length > 0) fields['DEAD LETTERS'] = letters.join('; ')
   return Object.keys(fields).length === 0 ? [] : [formatFields(fields)]

@@ -1,6 +1,5 @@
 // The buttons that change a job queue: retry, discard, run, cancel, clear, remove finished ids, pause and resume.
 
-import { href } from '../route.ts'
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
@@ -12,6 +11,7 @@ import { type Child, fill, h } from '../dom.ts'
 import { counted } from '../format.ts'
 import { actionButton, type DialogAction } from '../forms.ts'
 import { previewBox, undoBox } from '../preview.ts'
+import { href } from '../route.ts'
 import type { ViewContext } from '../view.ts'
 import { jobName, shortText } from './job-text.ts'
 
@@ -35,7 +35,8 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
     body: [effectOf(verb, h('code', {}, shortText(name))), verb === 'discard' && undoBox(context)],
     run: async () => {
       const { client, topic } = context
-      const page = job.id === undefined ? href('jobs', topic, 'waiting') : href('jobs', topic, 'find', job.id)
+      const page =
+        job.id === undefined ? href('jobs', topic, 'waiting') : href('jobs', topic, 'find', job.id)
       const link = verb === 'retry' ? [' ', h('a', { href: page }, 'Show it')] : []
       if ((await client.jobs(topic)[verb](job)) > 0) return [`${done} 1 job.`, ...link]
       throw new Error(

@@ -327,9 +327,12 @@ export class RecordBrowser {
     refill(this.pause, this.isFollowing ? 'Pause' : 'Follow')
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
-    this.empty.hidden = !isComplete || isLoading || this.rows.length > 0 || this.errors.hasChildNodes()
+    this.empty.hidden =
+      !isComplete || isLoading || this.rows.length > 0 || this.errors.hasChildNodes()
     const isFromStart = listing?.options.from === 'beginning'
-    const nothing = isFromStart ? 'There are no records here yet.' : 'There are no records from this position on.'
+    const nothing = isFromStart
+      ? 'There are no records here yet.'
+      : 'There are no records from this position on.'
     const none = isSearch || listing?.keyIndex ? 'No match was found.' : nothing
     refill(this.empty, this.isFollowing ? `${none} New ones appear as they arrive.` : none)
     // Screen readers should not announce each step and each poll.

@@ -41,7 +41,11 @@ export function urlOf(query: Query): string {
 
 /** A link that opens the record in its topic. */
 export function recordLink(
-  { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },
+  {
+    topic,
+    partition,
+    offset,
+  }: { readonly topic: string; readonly partition: number; readonly offset: number },
   text = `${topic}[${partition}]\u00a0${offset}`,
 ): HTMLElement {
   // A replayed record is in an internal topic.

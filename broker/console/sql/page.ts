@@ -2,13 +2,13 @@
 //
 // Only the user runs a statement. A URL can name a topic or table, which fills the editor, but it cannot hold SQL.
 
-import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import type { TopicListing } from '../../../client/index.ts'
 import { mayWrite } from '../../../wire/sql.ts'
 import { pagedTable } from '../data-table.ts'
 import { badge, card, field, fill, form, h, heading, note, panel } from '../dom.ts'
 import { checkbox, input } from '../forms.ts'
 import { detectRepeats } from '../submission.ts'
+import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import { polled, showError, type View, type ViewContext } from '../view.ts'
 import { ResultPanel } from './result.ts'
 

@@ -3,7 +3,6 @@
 // A query is cancelled once the grid is full, and a download then runs it again. A text that may write always runs to
 // its end, and only runs again at a fixed position, where the broker rejects writes.
 
-import { sortKeyOf } from './sort-key.ts'
 import type {
   SqlBatch,
   SqlCell,
@@ -20,6 +19,7 @@ import { bytes, count, counted, milliseconds, sum, truncate } from '../format.ts
 import { visibleText } from '../records/row.ts'
 import { showError, type ViewContext } from '../view.ts'
 import { type ResultFormat, resultFile, resultFormats } from './result-file.ts'
+import { sortKeyOf } from './sort-key.ts'
 
 const gridRowsMax = 10_000
 const gridBytesMax = 16 << 20
@@ -178,7 +178,8 @@ function gridColumn({ name, type }: SqlColumn, index: number): Column<Row> {
   const isNumber = ['integer', 'float', 'decimal'].includes(cellKindOf(type))
   const value = ({ [index]: cell }: Row): SqlCell => cell ?? null
   const keyOf = sortKeyOf(type)
-  const sortKey = ({ [index]: cell }: Row): SortKey => (typeof cell === 'string' ? keyOf(cell) : null)
+  const sortKey = ({ [index]: cell }: Row): SortKey =>
+    typeof cell === 'string' ? keyOf(cell) : null
   const cell = ({ [index]: text }: Row): Child =>
     typeof text === 'string'
       ? h('code', {}, visibleText(truncate(text, cellLengthMax)))

@@ -1,11 +1,11 @@
 // Lists, creates and deletes ACLs.
 
-import { givenText } from '../typed-values.ts'
 import type { AclBinding, NewAclBinding } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
 import { badge, field, h, note, notice, panel } from '../dom.ts'
 import { actionButton, checkbox, type DialogAction, input, select } from '../forms.ts'
+import { givenText } from '../typed-values.ts'
 import { clusterDenial, polled, type ViewContext } from '../view.ts'
 
 type Resource = AclBinding['resource']

@@ -1,11 +1,11 @@
 // API keys and SCRAM users. A new key's secret is shown once, and is neither stored nor sent to the broker.
 
-import { ttlOf } from '../typed-values.ts'
 import type { CreatedToken, ScramCredential, TokenListing } from '../../../client/index.ts'
 import { actionsColumn, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { badge, field, h, modal, note, panel } from '../dom.ts'
 import { dateTime } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
+import { ttlOf } from '../typed-values.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 export function keyList(context: ViewContext): HTMLElement {

@@ -1,10 +1,19 @@
 // Group actions: reset offsets (with a preview), skip a record, delete a topic's offsets, and delete the group.
 
+import type {
+  GroupDescription,
+  GroupError,
+  OffsetReset,
+  ResetOffsetsOptions,
+  ShareGroupDescription,
+} from '../../../client/index.ts'
 import { hasCode } from '../../../wire/errors.ts'
-import { givenText, nonNegativeInteger, withoutSeparators } from '../typed-values.ts'
-import type { GroupDescription, GroupError, OffsetReset, ResetOffsetsOptions, ShareGroupDescription } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { previewGroupDeletion, previewOffsetDeletion, previewReset } from '../../../wire/text/previews/group-previews.ts'
+import {
+  previewGroupDeletion,
+  previewOffsetDeletion,
+  previewReset,
+} from '../../../wire/text/previews/group-previews.ts'
 import { query } from '../../../wire/text/previews/preview.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { buttons, type Child, field, fill, form, h, modal, note, notice } from '../dom.ts'
@@ -14,6 +23,7 @@ import { previewBox } from '../preview.ts'
 import { href } from '../route.ts'
 import { type PositionKind, parsePosition, placeholders } from '../start-position.ts'
 import { submitOnce } from '../submission.ts'
+import { givenText, nonNegativeInteger, withoutSeparators } from '../typed-values.ts'
 import { showError, type ViewContext } from '../view.ts'
 
 type Target = ResetOffsetsOptions['to']
@@ -27,7 +37,10 @@ export function groupActions(context: ViewContext, group: string): readonly HTML
 
 /** For a record that has stopped a consumer. A queue's records run out of attempts by themselves. */
 export function skipButton(context: ViewContext, group: string, error: GroupError): Child {
-  return error.kind === 'stopped' && writeButton(context, 'Skip it', () => resetDialog(context, group, error))
+  return (
+    error.kind === 'stopped' &&
+    writeButton(context, 'Skip it', () => resetDialog(context, group, error))
+  )
 }
 
 export function leftTopicNotices(
@@ -40,7 +53,10 @@ export function leftTopicNotices(
     submit: 'Delete',
     body: [
       previewBox(context, async () =>
-        previewOffsetDeletion(group, (await admin.deleteOffsets(group, { topics, dryRun: true })).offsets),
+        previewOffsetDeletion(
+          group,
+          (await admin.deleteOffsets(group, { topics, dryRun: true })).offsets,
+        ),
       ),
     ],
     run: async () => {
@@ -84,7 +100,10 @@ function resetDialog(context: ViewContext, group: string, skipped?: GroupError):
     last: 'Last N records',
     shift: 'Shift by N records',
   })
-  const position = input('where', { disabled: skipped === undefined, value: skipped ? skipped.offset + 1 : '' })
+  const position = input('where', {
+    disabled: skipped === undefined,
+    value: skipped ? skipped.offset + 1 : '',
+  })
   const topics = input('topics', { placeholder: 'all topics', value: skipped?.topic ?? '' })
   const partitions = input('partitions', { placeholder: 'all', value: skipped?.partition ?? '' })
   if (skipped !== undefined) to.value = 'offset'
@@ -105,7 +124,8 @@ function resetDialog(context: ViewContext, group: string, skipped?: GroupError):
       position.placeholder = placeholders[to.value] ?? ''
       clearPreview()
     })
-    for (const control of [position, topics, partitions]) control.addEventListener('input', clearPreview)
+    for (const control of [position, topics, partitions])
+      control.addEventListener('input', clearPreview)
     const preview = async (): Promise<void> => {
       clearPreview()
       const own = version
@@ -122,7 +142,11 @@ function resetDialog(context: ViewContext, group: string, skipped?: GroupError):
         fill(
           previewArea,
           members > 0 &&
-            h('p', { class: 'bad', role: 'alert' }, `The group has ${pluralize(members, 'member')}. Stop them, and preview again.`),
+            h(
+              'p',
+              { class: 'bad', role: 'alert' },
+              `The group has ${pluralize(members, 'member')}. Stop them, and preview again.`,
+            ),
           resetsTable(offsets),
           offsets.length > 0 && previewBox(context, () => previewReset(group, offsets)),
           isClamped &&

@@ -3,11 +3,11 @@
 import type { FailureKind, GroupError, GroupFailure, GroupFailures } from '../../../client/index.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { type Column, numberColumn, table, textColumn } from '../data-table.ts'
-import { badge, card, type Child, h, note, refill } from '../dom.ts'
+import { badge, type Child, card, h, note, refill } from '../dom.ts'
 import { dateTime } from '../format.ts'
 import { recordLink } from '../records/query.ts'
-import { lastErrorCard } from './last-error.ts'
 import { polled, type ViewContext } from '../view.ts'
+import { lastErrorCard } from './last-error.ts'
 
 const kinds: Readonly<Record<FailureKind, readonly [tone: 'warn' | 'bad', meaning: string]>> = {
   retried: ['warn', 'A handler failed, and the record got another attempt.'],
@@ -54,7 +54,11 @@ export function groupFailures(
       element,
       lastErrorCard(group, found, action),
       found.failures.length > 0 &&
-        card('Failures', table('Failures', columns, found.failures), note('Counted since the brokers started.')),
+        card(
+          'Failures',
+          table('Failures', columns, found.failures),
+          note('Counted since the brokers started.'),
+        ),
     )
   return polled(context, load, render, element)
 }

@@ -1,7 +1,7 @@
 // The card that says why a group is stuck: its last error, the record, and where its dead letters are.
 
 import type { GroupError, GroupFailures } from '../../../client/index.ts'
-import { badge, card, type Child, h, note } from '../dom.ts'
+import { badge, type Child, card, h, note } from '../dom.ts'
 import { dateTime } from '../format.ts'
 import { recordLink } from '../records/query.ts'
 import { visibleText } from '../records/row.ts'
@@ -25,7 +25,11 @@ export function lastErrorCard(
     'Last error',
     message === undefined
       ? note(hidden)
-      : h('pre', { class: isFinished ? 'dim' : 'bad', tabindex: 0 }, visibleText(message || '(no message)')),
+      : h(
+          'pre',
+          { class: isFinished ? 'dim' : 'bad', tabindex: 0 },
+          visibleText(message || '(no message)'),
+        ),
     h(
       'p',
       {},

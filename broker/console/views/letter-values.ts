@@ -18,11 +18,23 @@ export class LetterValues {
   }
 
   /** Forgets the values of all other letters. */
-  async load(client: Client, topic: string, letters: readonly DeadLetter[], signal: AbortSignal): Promise<void> {
+  async load(
+    client: Client,
+    topic: string,
+    letters: readonly DeadLetter[],
+    signal: AbortSignal,
+  ): Promise<void> {
     const values = new Map<string, string | undefined>()
     const read = async (letter: DeadLetter): Promise<string | undefined> => {
       const { partition, offset: from } = letter
-      const options = { partition, from, order: 'oldest', limit: 1, recordBytesMax, signal } as const
+      const options = {
+        partition,
+        from,
+        order: 'oldest',
+        limit: 1,
+        recordBytesMax,
+        signal,
+      } as const
       const { value: page } = await client.admin().searchRecords(topic, options).next()
       const record = page?.records[0]
       if (record?.offset !== from) return undefined

@@ -1,8 +1,8 @@
 // The dialog that produces a record.
 
-import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import { field, h } from '../dom.ts'
 import { actionButton, checkbox, type DialogAction, input } from '../forms.ts'
+import { givenText, nonNegativeInteger } from '../typed-values.ts'
 import type { ViewContext } from '../view.ts'
 
 export function produceButton(context: ViewContext, topic: string): HTMLElement {
@@ -36,7 +36,8 @@ export function produceButton(context: ViewContext, topic: string): HTMLElement 
         value: tombstone.checked ? null : value.value,
         headers: headersOf(headers.value),
       }
-      const options = givenText(partition) === '' ? {} : { partition: nonNegativeInteger(partition.value) }
+      const options =
+        givenText(partition) === '' ? {} : { partition: nonNegativeInteger(partition.value) }
       // Producing to a topic that does not exist would create it.
       await context.client.admin().describeTopic(topic)
       const producer = context.client.producer()

@@ -1,11 +1,11 @@
 // Lists, sets and removes the quotas of users and of Kafka client ids.
 
-import { givenText, quantityOf, withoutSeparators } from '../typed-values.ts'
 import type { Admin, ClientQuota, Quota, QuotaEntity } from '../../../client/index.ts'
 import { actionsColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, h, note, panel } from '../dom.ts'
 import { bytes, count } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
+import { givenText, quantityOf, withoutSeparators } from '../typed-values.ts'
 import { polled, type ViewContext } from '../view.ts'
 
 type Limits = Quota & ClientQuota

@@ -1,7 +1,6 @@
 // Row actions: add, view, edit and delete. Each write checks the revision that the user saw, so that it never
 // overwrites another client's change.
 
-import { ttlOf } from '../typed-values.ts'
 import type { Row, Table } from '../../../client/index.ts'
 import { compareKeys } from '../../../wire/tables.ts'
 import { durationExamples } from '../../../wire/text/units.ts'
@@ -9,6 +8,7 @@ import { field, h, modal } from '../dom.ts'
 import { bytes, dateTime, displayBytes, pretty, truncate, utf8 } from '../format.ts'
 import { actionForm, type DialogAction, input } from '../forms.ts'
 import { undoBox } from '../preview.ts'
+import { ttlOf } from '../typed-values.ts'
 import type { ViewContext } from '../view.ts'
 
 export type RawTable = Table<Uint8Array, Uint8Array>

@@ -34,7 +34,9 @@ export const streamsView: View = (context, path) => {
       { title: 'Expires', cell: expiryOf },
     ],
     'No streams. A stream is a sequence of values that can be closed, and expires when it is idle.' +
-      (context.stats.health?.caller === undefined ? '' : ' You see only streams that you may describe.'),
+      (context.stats.health?.caller === undefined
+        ? ''
+        : ' You see only streams that you may describe.'),
   )
   const render = (streams: readonly StreamDescription[]): void => {
     incomplete.hidden = streams.length <= streamsMax

@@ -1,21 +1,21 @@
 // The Dead letters tab of a topic: the letters that have not been replayed, and the buttons that replay them.
 
-import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
-import { deadLettersConfigKey } from '../../../wire/dead-letters.ts'
-import { failureHeaderPrefix } from '../../../wire/jobs.ts'
-import { recordLink } from '../records/query.ts'
-import { visibleText } from '../records/row.ts'
-import { currentQuery, withQuery } from '../route.ts'
-import { deadLetterLinks } from './last-error.ts'
-import { LetterValues } from './letter-values.ts'
 import type { DeadLetter } from '../../../client/index.ts'
 import { originalNameOf } from '../../../wire/copies.ts'
+import { findDeadLetterTopics } from '../../../wire/dead-letter-topics.ts'
+import { deadLettersConfigKey } from '../../../wire/dead-letters.ts'
 import { hasCode } from '../../../wire/errors.ts'
+import { failureHeaderPrefix } from '../../../wire/jobs.ts'
 import { actionsColumn, type Column, table, textColumn } from '../data-table.ts'
 import { type Child, field, fill, form, h, note, notice, panel, refill } from '../dom.ts'
 import { count, counted, dateTime, displayBytes, truncate } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
+import { recordLink } from '../records/query.ts'
+import { visibleText } from '../records/row.ts'
+import { currentQuery, withQuery } from '../route.ts'
 import { refresh, repeat } from '../view.ts'
+import { deadLetterLinks } from './last-error.ts'
+import { LetterValues } from './letter-values.ts'
 import type { TopicContext } from './topic-context.ts'
 
 type Selection = Partial<Record<'group' | 'key' | 'error', string>>
@@ -47,7 +47,8 @@ export function deadLettersTab(context: TopicContext): HTMLElement {
   context.watch(({ config }) => {
     copy.original = originalNameOf({ name: topic, config })
   })
-  const control = (name: string): HTMLInputElement => input(name, { value: currentQuery().get(name) ?? '' })
+  const control = (name: string): HTMLInputElement =>
+    input(name, { value: currentQuery().get(name) ?? '' })
   const controls = { group: control('group'), key: control('key'), error: control('error') }
   const values = new LetterValues()
   let isLetterTopic = false
@@ -125,8 +126,15 @@ async function holdsLetters({ client, signal, topic }: TopicContext): Promise<bo
   const admin = client.admin()
   if ((await admin.describeTopic(topic)).config[deadLettersConfigKey] === 'true') return true
   let sampled = 0
-  for await (const { records } of admin.searchRecords(topic, { order: 'newest', limit: sampledMax, signal })) {
-    if (records.some(({ headers }) => headers.some(([name]) => name.startsWith(failureHeaderPrefix)))) return true
+  for await (const { records } of admin.searchRecords(topic, {
+    order: 'newest',
+    limit: sampledMax,
+    signal,
+  })) {
+    if (
+      records.some(({ headers }) => headers.some(([name]) => name.startsWith(failureHeaderPrefix)))
+    )
+      return true
     sampled += records.length
     if (sampled >= sampledMax) break
   }

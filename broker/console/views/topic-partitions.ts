@@ -1,6 +1,5 @@
 // The Partitions tab of a topic: offsets and sizes, adding partitions, and deleting records.
 
-import { nonNegativeInteger } from '../typed-values.ts'
 import type { TopicDescription } from '../../../client/index.ts'
 import type { Preview } from '../../../wire/text/previews/preview.ts'
 import { previewTrim } from '../../../wire/text/previews/topic-previews.ts'
@@ -9,6 +8,7 @@ import { field, h, note } from '../dom.ts'
 import { bytes, count } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { previewBox } from '../preview.ts'
+import { nonNegativeInteger } from '../typed-values.ts'
 import type { TopicContext } from './topic-context.ts'
 
 type Partition = TopicDescription['partitions'][number]
@@ -56,7 +56,9 @@ function addPartitions({ client, topic }: TopicContext, current: number): Dialog
       field('Total partitions', total),
     ],
     run: async () => {
-      const { partitions } = await client.admin().createPartitions(topic, nonNegativeInteger(total.value))
+      const { partitions } = await client
+        .admin()
+        .createPartitions(topic, nonNegativeInteger(total.value))
       return `${topic} now has ${count(partitions)} partitions.`
     },
   }

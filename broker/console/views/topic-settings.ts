@@ -1,6 +1,5 @@
 // The Settings tab of a topic: effective values with their source, editing and resetting them, and deleting the topic.
 
-import { compactQuantity } from '../typed-values.ts'
 import type { TopicSetting } from '../../../client/index.ts'
 import { deletionProtectionKey, isProtected } from '../../../wire/deletion-protection.ts'
 import {
@@ -14,6 +13,7 @@ import { bytes, seconds } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { previewBox } from '../preview.ts'
 import { href } from '../route.ts'
+import { compactQuantity } from '../typed-values.ts'
 import type { TopicContext } from './topic-context.ts'
 
 export function settingsTab(context: TopicContext): HTMLElement {
@@ -82,7 +82,9 @@ function settingOf(name: string, typed: string): string {
   if (!/\.(ms|bytes)$/.test(name)) return typed.trim()
   const text = compactQuantity(typed.replace(/(?<=\d) \(.*\)\s*$/, ''))
   if (text !== 'unlimited') return text
-  return /retention\./.test(name) && name !== 'delete.retention.ms' ? '-1' : `${Number.MAX_SAFE_INTEGER}`
+  return /retention\./.test(name) && name !== 'delete.retention.ms'
+    ? '-1'
+    : `${Number.MAX_SAFE_INTEGER}`
 }
 
 function edit(context: TopicContext, { name, value }: TopicSetting): DialogAction {

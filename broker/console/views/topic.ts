@@ -1,7 +1,7 @@
 // The Topic view: a summary, and tabs for the records, partitions, settings, groups, dead letters and ACLs.
 
-import { hasCode } from '../../../wire/errors.ts'
 import type { TopicDescription } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
 import { failedTopicName } from '../../../wire/jobs.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime, sum } from '../format.ts'
@@ -59,7 +59,8 @@ export const topicView: View = (view, [topic = '', tab]) => {
     if (view.signal.aborted) return
     shownId ??= description.topicId
     // The tabs show what belonged to an earlier topic of this name.
-    if (description.topicId !== shownId || content.hidden) return void dispatchEvent(new HashChangeEvent('hashchange'))
+    if (description.topicId !== shownId || content.hidden)
+      return void dispatchEvent(new HashChangeEvent('hashchange'))
     for (const listener of listeners) listener(description)
   })
 }

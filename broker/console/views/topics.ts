@@ -1,12 +1,12 @@
 // The Topics view: lists and creates topics.
 
-import { nonNegativeInteger, quantityOf } from '../typed-values.ts'
 import type { TopicListing } from '../../../client/index.ts'
 import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, fill, heading, panel } from '../dom.ts'
 import { bytes } from '../format.ts'
 import { actionButton, type DialogAction, input, select } from '../forms.ts'
 import { linkColumn } from '../route.ts'
+import { nonNegativeInteger, quantityOf } from '../typed-values.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
 import { topicView } from './topic.ts'
 
@@ -64,12 +64,16 @@ function createTopic({ client }: ViewContext): DialogAction {
       field('Retention', retention, true),
     ],
     run: async () => {
-      const retentionMs = /^(-1|unlimited)$/.test(retention.value.trim()) ? -1 : quantityOf(retention, 'ms')
+      const retentionMs = /^(-1|unlimited)$/.test(retention.value.trim())
+        ? -1
+        : quantityOf(retention, 'ms')
       if (retentionMs !== undefined && policy.value === 'compact')
         throw new Error('A retention has no effect with the policy compact. Choose compact,delete.')
       const config = {
         ...(policy.value !== 'delete' && { 'cleanup.policy': policy.value }),
-        ...(retentionMs !== undefined && { 'retention.ms': retentionMs > 0 ? `${retentionMs}ms` : `${retentionMs}` }),
+        ...(retentionMs !== undefined && {
+          'retention.ms': retentionMs > 0 ? `${retentionMs}ms` : `${retentionMs}`,
+        }),
       }
       const options = { partitions: nonNegativeInteger(partitions.value), config }
       return `Created ${(await client.admin().createTopic(name.value.trim(), options)).topic}.`

@@ -2,12 +2,12 @@
 // process. Queues learn that from their expired locks. A group's member cannot report it, and its successor cannot
 // know. Each broker sees only its own connections, so in a cluster this may take more crashes.
 
-import type { LastErrors } from './last-errors.ts'
 import { setRecent } from '../../../wire/lru.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { Access } from '../../core/security/authorizer.ts'
 import { committed } from '../../core/state/groups/group.ts'
 import { type Counter, countFailure } from './count-failure.ts'
+import type { LastErrors } from './last-errors.ts'
 
 interface Disconnect {
   readonly memberId: string
@@ -36,7 +36,11 @@ export class CrashLoops {
   private readonly disconnects = new Map<string, Disconnect>()
 
   /** Call this when a member's connection closes although the member has not left. */
-  onDisconnect(context: Counter & { readonly lastErrors: LastErrors }, name: string, memberId: string): void {
+  onDisconnect(
+    context: Counter & { readonly lastErrors: LastErrors },
+    name: string,
+    memberId: string,
+  ): void {
     const { broker } = context
     const group = broker.group(name)
     const last = this.recent(context, name)
@@ -69,7 +73,8 @@ export class CrashLoops {
     const topicId = broker.topicByName(topic)?.id
     // A handler's own error at that record says more.
     const known = context.lastErrors.of(group)
-    const isExplained = known?.kind === 'stopped' && known.topicId === topicId && known.offset >= offset
+    const isExplained =
+      known?.kind === 'stopped' && known.topicId === topicId && known.offset >= offset
     if (topicId === undefined || isExplained) return
     const message = `${members} members in a row have exited without committing this record`
     context.lastErrors.add(name, { kind: 'crashed', topicId, partition, offset, message })

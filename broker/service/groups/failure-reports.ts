@@ -4,7 +4,11 @@
 // hold secrets: see last-errors.ts. The broker itself counts what members cannot report.
 
 import { defaultDeadLetterTopic } from '../../../wire/dead-letters.ts'
-import { type FailureCount, type GroupFailure, shortenError } from '../../../wire/responses/group-failures.ts'
+import {
+  type FailureCount,
+  type GroupFailure,
+  shortenError,
+} from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import { checkTopicName, isTopicName, replayedTopicName } from '../../../wire/topic-name.ts'
 import type { ClassicOffset } from '../../core/state/groups/commands.ts'
@@ -78,8 +82,12 @@ export const describeFailures: OpHandler<
 }
 
 /** The topic that the last error names, and a queue's default ones. */
-function deadLetterTopicsOf({ broker, lastErrors }: GroupContext, group: Group | ShareGroup): readonly string[] {
-  const sources = 'holdings' in group ? [] : [...group.topics].flatMap(id => broker.topicById(id) ?? [])
+function deadLetterTopicsOf(
+  { broker, lastErrors }: GroupContext,
+  group: Group | ShareGroup,
+): readonly string[] {
+  const sources =
+    'holdings' in group ? [] : [...group.topics].flatMap(id => broker.topicById(id) ?? [])
   const names = [
     lastErrors.of(group)?.deadLetterTopic ?? '',
     ...sources.map(({ name }) => defaultDeadLetterTopic(name)),

@@ -5,7 +5,11 @@ import { hasCode } from '../../../wire/errors.ts'
 import type { GroupError } from '../../../wire/responses/group-failures.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { logUnexpected, type RetryContext, unavailableCodes } from '../../core/host/background-proposals.ts'
+import {
+  logUnexpected,
+  type RetryContext,
+  unavailableCodes,
+} from '../../core/host/background-proposals.ts'
 import { groupStatusLevel } from '../../core/state/feature-level.ts'
 import type { Group } from '../../core/state/groups/group.ts'
 import type { ReportedError, StoredError } from '../../core/state/groups/group-status.ts'
@@ -39,7 +43,10 @@ export class LastErrors {
   }
 
   /** What the caller may see of the group's last error. */
-  describe(group: Group | ShareGroup, { access, principal }: Caller): Unbranded<GroupError> | undefined {
+  describe(
+    group: Group | ShareGroup,
+    { access, principal }: Caller,
+  ): Unbranded<GroupError> | undefined {
     const error = this.of(group)
     const topic = error && this.broker.topicById(error.topicId)?.name
     if (error === undefined || topic === undefined) return undefined

@@ -2,8 +2,6 @@
 // replay, so that it lists no command that is bound to fail.
 
 import { originalNameOf } from '../../../wire/copies.ts'
-import { formatList } from '../../../wire/text/list.ts'
-import type { TopicState } from '../../core/state/topics/topics.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type {
   HistoryEvent,
@@ -11,6 +9,7 @@ import type {
   RestoreSelection,
   SettingChange,
 } from '../../../wire/responses/history.ts'
+import { formatList } from '../../../wire/text/list.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { shellCommand } from '../../../wire/text/shell-quote.ts'
 import { formatExactDuration } from '../../../wire/text/units.ts'
@@ -20,6 +19,7 @@ import type { BrokerCore } from '../../core/api.ts'
 import { undoInPlaceLevel } from '../../core/state/feature-level.ts'
 import { memberCount } from '../../core/state/groups/classic.ts'
 import { parseRestoreSource } from '../../core/state/restore/restore-source.ts'
+import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { PastTarget } from '../../core/state/undo/commands.ts'
 import type { StoredEvent } from '../../core/state/undo/event-list.ts'
 import {
@@ -69,7 +69,8 @@ export function listEvent(
   const copies = (restored.get(position) ?? []).filter(copy =>
     topics?.some(({ name }) => name !== copy.name && name === originalNameOf(copy)),
   )
-  const copied = copies.length === 0 ? '' : ` (restored as ${formatList(copies.map(({ name }) => name))})`
+  const copied =
+    copies.length === 0 ? '' : ` (restored as ${formatList(copies.map(({ name }) => name))})`
   // All that is on offer is another copy.
   if (copied !== '' && rest.restore?.rename !== undefined)
     return { ...event, summary: summarize(event) + copied, undo: [] }

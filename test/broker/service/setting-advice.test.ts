@@ -43,7 +43,7 @@ it("advises Kafka's clients of no unit", async () => {
   for (const name of keys) {
     const configs = [{ name, value: 'much', operation: 0 }]
     const resources = [{ resourceType: ConfigResourceTypes.TOPIC, resourceName, configs }]
-    const { resources: responses } = await side.request(incrementalAlterConfigs, { resources })
+    const { resources: responses } = await side.request(incrementalAlterConfigs, { resources }, 1)
     expect(responses[0]?.errorMessage).toContain(`${name}=much: use`)
     expect(examplesIn(responses[0]?.errorMessage ?? '')).toEqual([])
   }
