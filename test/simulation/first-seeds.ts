@@ -330,6 +330,10 @@ export const commandSeeds: SeedTable = {
       'releasePartitions ok',
       'leaveShareGroup ok',
       'applied sweepGroups',
+      'applied markLeftTopics',
+      'applied sweepGroupStatus',
+      'applied deleteGroupTopics',
+      'applied recordGroupError',
     ],
   },
   replays: { seeds: 4, states: ['replayDeadLetters ok', 'restored a partial replay'] },
@@ -342,6 +346,7 @@ export const commandSeeds: SeedTable = {
       'member left',
       'former owner fenced',
       'applied deleteOffsets',
+      'applied recordGroupStarts',
     ],
   },
   'zookeeper-server': {

@@ -51,7 +51,7 @@ export function recordLink(
   // A replayed record is in an internal topic.
   if (replayedTopicName(topic) !== topic) return h('span', {}, text)
   const query = { from: 'offset', at: `${offset}`, partition: `${partition}` }
-  return h('a', { href: withQuery(query, href('topics', topic)) }, text)
+  return h('a', { href: withQuery(query, href('topics', topic)), class: 'record-link' }, text)
 }
 
 /** @throws Error with a message for the user */

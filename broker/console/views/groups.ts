@@ -133,6 +133,8 @@ function consumerGroup(context: ViewContext): (group: GroupDescription) => HTMLE
   const element = h('div', {}, summary, ...cards)
   return group => {
     const lagMs = group.partitions.reduce((max, p) => Math.max(max, p.lagMs ?? 0), 0)
+    // A Kafka consumer that seeks by itself has no known position until it commits.
+    const isKnown = group.partitions.length === 0 || group.partitions.some(p => p.lag !== null)
     const expired = sum(group.partitions, p => p.expired ?? 0)
     const skip = skipExpiredCommand(group.group)
     refill(
@@ -146,8 +148,8 @@ function consumerGroup(context: ViewContext): (group: GroupDescription) => HTMLE
       tiles([
         ['State', group.state],
         ['Members', count(group.members.length)],
-        ['Lag', count(sum(group.partitions, p => p.lag))],
-        ['Time lag', seconds(lagMs / 1000)],
+        ['Lag', isKnown ? count(sum(group.partitions, p => p.lag)) : '–'],
+        ['Time lag', seconds(isKnown ? lagMs / 1000 : undefined)],
         expired > 0 ? ['Expired', count(expired), 'bad'] : ['Expired', '0'],
         ['Assignor', group.assignor || '–'],
         ['Generation', count(group.generation)],

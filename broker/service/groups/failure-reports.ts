@@ -81,11 +81,12 @@ export const describeFailures: OpHandler<
   }
 }
 
-/** The topic that the last error names, and a queue's default ones. */
+/** The topic that the last error names, and a queue's default ones. Failed jobs are not replayed, but retried. */
 function deadLetterTopicsOf(
   { broker, lastErrors }: GroupContext,
   group: Group | ShareGroup,
 ): readonly string[] {
+  if (broker.reservedGroupTopic(group.name) !== undefined) return []
   const sources =
     'holdings' in group ? [] : [...group.topics].flatMap(id => broker.topicById(id) ?? [])
   const names = [

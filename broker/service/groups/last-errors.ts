@@ -10,6 +10,8 @@ import {
   type RetryContext,
   unavailableCodes,
 } from '../../core/host/background-proposals.ts'
+import { type Grant, limitsReads } from '../../core/security/grant.ts'
+import type { Principal } from '../../core/security/principal.ts'
 import { groupStatusLevel } from '../../core/state/feature-level.ts'
 import type { Group } from '../../core/state/groups/group.ts'
 import type { ReportedError, StoredError } from '../../core/state/groups/group-status.ts'
@@ -52,8 +54,7 @@ export class LastErrors {
     if (error === undefined || topic === undefined) return undefined
     if (access?.mayDescribe('topic', topic) === false) return undefined
     const { kind, partition, offset, at, message } = error
-    // A grant on some keys or rows is not one on the topic.
-    const mayRead = principal.subject === undefined && access?.may('topic', topic, 'read') !== false
+    const mayRead = !isEndUser(principal) && access?.may('topic', topic, 'read') !== false
     const isFinished = this.isFinished(group, topic, error)
     return {
       kind,
@@ -111,4 +112,11 @@ export class LastErrors {
     }
     if (this.unstored.get(group) === latest) this.unstored.delete(group)
   }
+}
+
+/** Its token has a subject, or any grant that is limited to some keys or rows. */
+function isEndUser({ subject, scope = [] }: Principal): boolean {
+  const isLimited = (grant: Grant): boolean =>
+    grant.resource === 'row' || grant.key !== undefined || limitsReads(grant)
+  return subject !== undefined || scope.some(isLimited)
 }

@@ -1,6 +1,7 @@
 // One process of a Kafka consumer: it stays in its group, reads its partitions and commits their offsets.
 
 import { offsetCommit, offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
+import { listOffsets } from '../../../wire/kafka/messages/records.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
 import type { GroupModel, Owner } from './group-model.ts'
 import {
@@ -10,7 +11,7 @@ import {
   type GroupProtocol,
   sessionTimeoutMs,
 } from './group-protocols.ts'
-import { groupErrors, KafkaClient } from './kafka-client.ts'
+import { groupErrors, KafkaClient, leaderErrors } from './kafka-client.ts'
 import { Reader } from './reader.ts'
 import { eventPartitions, eventsTopic, type RecordModel } from './record-model.ts'
 
@@ -80,7 +81,15 @@ export class GroupConsumer {
       this.group.checkFetched(fetched, requestedAt)
       const partition = eventPartitions[fetched.index]
       if (partition !== undefined) this.reader.positions.set(partition, Math.max(0, fetched.offset))
+      if (fetched.offset < 0) await this.resolveEarliest(fetched.index)
     }
+  }
+
+  /** As `auto.offset.reset` does, from which the broker learns where the consumer starts. */
+  private async resolveEarliest(index: number): Promise<void> {
+    const topics = [{ name: eventsTopic, partitions: [{ index, timestamp: -2 }] }]
+    const request = { replicaId: -1, isolationLevel: 0, topics }
+    await this.client.send(listOffsets, 7, request, leaderErrors)
   }
 
   private async commit(): Promise<void> {

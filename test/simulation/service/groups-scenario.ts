@@ -3,6 +3,7 @@
 import { proposeErrors } from '../expected-errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { ConsumerGroup } from './consumer-group.ts'
+import { verifyGroupStatus } from './group-status.ts'
 import { RecordModel } from './record-model.ts'
 import { simulateServices } from './service-cluster.ts'
 import { ShareGroup } from './share-group.ts'
@@ -35,6 +36,7 @@ export function groupsScenario(seed: number): Promise<RunResult> {
           await model.verify()
           await consumers.verify()
           await queue.verify()
+          await verifyGroupStatus(cluster, topic)
         },
       }
     },

@@ -69,7 +69,10 @@ export class ShareGroup {
       groups.find(each => each.group === group),
       { type: 'share', lag: this.total },
     )
-    await client.write('deleteOffsets', { group, topics: [this.topic] })
+    // A worker that has not left counts for some seconds after its last fetch.
+    const request = { group, topics: [this.topic] }
+    while ((await client.tryWrite('deleteOffsets', request, ['GROUP_NOT_EMPTY'])) === undefined)
+      await this.cluster.clock.sleep(1000)
     checkFields('describeGroup', await client.read('describeGroup', { group }), { partitions: [] })
     await client.write('deleteGroup', { group })
     await client.expectRejection('describeGroup', { group }, 'UNKNOWN_GROUP')

@@ -111,10 +111,16 @@ it('shows the message only with read on the whole topic, and never to an end use
   const client = await broker.connect()
   const admin = client.admin()
   await stopGroup(client)
-  const group = { resource: 'group', pattern: 'literal', name: 'g', operations: ['describe'] } as const
+  const group = {
+    resource: 'group',
+    pattern: 'literal',
+    name: 'g',
+    operations: ['describe'],
+  } as const
   const topic = (operation: 'read' | 'describe') =>
     ({ resource: 'topic', pattern: 'literal', name: 'orders', operations: [operation] }) as const
-  const key = { resource: 'key', pattern: 'literal', name: 'orders/ann', operations: ['read'] } as const
+  const key = { ...topic('read'), readKey: 'ann' }
+  const ownWrites = { ...topic('read'), operations: ['write'], key: 'ann' } as const
   const seenWith = async (options: Parameters<typeof admin.mintToken>[0]) =>
     lastError(await broker.connect((await admin.mintToken(options)).token))
 
@@ -122,6 +128,7 @@ it('shows the message only with read on the whole topic, and never to an end use
   for (const options of [
     { grants: [group, topic('describe')] },
     { grants: [group, topic('describe'), key] },
+    { grants: [group, topic('read'), ownWrites] },
     { grants: [group, topic('read')], subject: 'ann' },
   ]) {
     const seen = await seenWith(options)
