@@ -113,7 +113,7 @@ function queueView(context: QueueContext, selected: string, id: string | undefin
     ),
     errors,
     summary,
-    groupFailures(context, workersGroupName(topic)),
+    groupFailures(context, workersGroupName(topic), { omitsFinished: true }),
     body,
   )
   repeat(context, 2000, errors, async () => {

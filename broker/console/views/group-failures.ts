@@ -33,11 +33,17 @@ const columns: readonly Column<GroupFailure>[] = [
   textColumn('Meaning', f => kinds[f.kind]?.[1]),
 ]
 
-/** `action` is the button for an error whose record is unfinished. */
+interface Options {
+  /** The button for an error whose record is unfinished. */
+  readonly action?: (error: GroupError) => Child
+  /** For a page that lists the errors of failed records itself. */
+  readonly omitsFinished?: boolean
+}
+
 export function groupFailures(
   context: ViewContext,
   group: string,
-  action: (error: GroupError) => Child = () => undefined,
+  { action = () => undefined, omitsFinished = false }: Options = {},
 ): HTMLElement {
   const element = h('div')
   const load = (): Promise<GroupFailures> =>
@@ -52,7 +58,7 @@ export function groupFailures(
   const render = (found: GroupFailures): void =>
     refill(
       element,
-      lastErrorCard(group, found, action),
+      !(omitsFinished && found.lastError?.isFinished) && lastErrorCard(group, found, action),
       found.failures.length > 0 &&
         card(
           'Failures',

@@ -35,7 +35,7 @@ export const groupsView: View = (context, path) => {
       jobQueueLink(context, queue => name === workersGroupName(queue)),
       ...groupActions(context, name),
     ),
-    groupFailures(context, name, error => skipButton(context, name, error)),
+    groupFailures(context, name, { action: error => skipButton(context, name, error) }),
     groupDetails(context, name),
   )
 }

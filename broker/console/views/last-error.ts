@@ -8,7 +8,8 @@ import { visibleText } from '../records/row.ts'
 import { href, withQuery } from '../route.ts'
 
 const hidden =
-  "The message may quote the record, so it needs the read permission on the whole topic. It is never shown to an end user's token."
+  'The message may quote the record, so it needs the read permission on the whole topic. ' +
+  "It is never shown to an end user's token."
 
 /** `action` is the button for an error whose record is unfinished. */
 export function lastErrorCard(

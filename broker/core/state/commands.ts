@@ -7,8 +7,12 @@
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { RetentionTimes } from '../config/retention-defaults.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
-import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
-import type { GroupStatusCommand } from './groups/status-machine.ts'
+import type {
+  AlterGroupConfig,
+  GroupCommand,
+  GroupCommit,
+  GroupStatusCommand,
+} from './groups/commands.ts'
 import type { HeapGrowth } from './heap-size.ts'
 import type { BeginTimeline } from './history/commands.ts'
 import type { ProducerIdentity } from './producers/producer-identity.ts'

@@ -1,8 +1,8 @@
 // Notices where Kafka's consumers start in partitions without a committed offset, so that they have lag before their
 // first commit. The protocol does not carry `auto.offset.reset`, but such a consumer resolves it with ListOffsets.
 //
-// That request names no group, and may go to any broker. It is attributed to the member that owns the partition, and has
-// the same client id and address. If the connection has fetched a group's offsets, only that group is considered.
+// That request names no group, and may go to any broker. It is attributed to the member that owns the partition, and
+// has the same client id and address. If the connection has fetched a group's offsets, only that group is considered.
 
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slice.ts'
 import { logUnexpected, unavailableCodes } from '../../core/host/background-proposals.ts'

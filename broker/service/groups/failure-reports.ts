@@ -81,7 +81,7 @@ export const describeFailures: OpHandler<
   }
 }
 
-/** The topic that the last error names, and a queue's default ones. Failed jobs are not replayed, but retried. */
+/** The topic that the last error names, and a queue's default ones. An application's group has its own tools. */
 function deadLetterTopicsOf(
   { broker, lastErrors }: GroupContext,
   group: Group | ShareGroup,

@@ -1,5 +1,5 @@
 // Stores the last error of each group in the log (core/state/groups/group-status.ts), so that it outlives the member
-// and the broker that saw it. A group that keeps failing costs one command a second on each broker, with its latest error.
+// and the broker that saw it. A group that keeps failing costs one command a second on each broker.
 
 import { hasCode } from '../../../wire/errors.ts'
 import type { GroupError } from '../../../wire/responses/group-failures.ts'

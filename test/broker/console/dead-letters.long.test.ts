@@ -38,7 +38,7 @@ it.skipIf(!hasChromium && process.env['CI'] !== 'true')(
     const rows = () => expect.poll(() => ui.rows('Dead letters'), { timeout: 60_000 })
     await rows().toHaveLength(4)
     expect((await ui.rows('Dead letters'))[1]).toMatch(
-      /^0:1\|.*\|billing\|orders\[0\]\s1\|bob\|down\|Replay/,
+      /^0:1\|.*\|billing\|orders\[0\]\s1\|bob\|down\|tea\|Replay/,
     )
     await screenshot('list')
     expect(await seriousViolations(page)).toEqual([])

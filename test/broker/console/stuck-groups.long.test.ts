@@ -117,7 +117,7 @@ describe.skipIf(isSkipped)('groups in the console', () => {
     await until(async () => (await jobs.get('mail-1'))?.state === 'failed')
     await Promise.all([jobs.close(), worker])
     await open('jobs/emails')
-    await shows('Last error', 'job')
+    await shows('no mailbox', 'job')
     await ui.act('Retry mail-1', {}, 'Retried 1 job.')
     await ui.page.getByRole('link', { name: 'Show it' }).click()
     await ui.page.waitForURL(/find\/mail-1$/)

@@ -36,7 +36,8 @@ export function useConsole(suite: string, options: StartBrokerOptions = {}) {
     scene,
     open: (view: string, token = scene.broker.adminToken) =>
       scene.ui.open(scene.broker.url, view, token),
-    rows: (table: string): ReturnType<typeof expect.poll<readonly string[]>> => expect.poll(() => scene.ui.rows(table), { timeout: 60_000 }),
+    rows: (table: string): ReturnType<typeof expect.poll<readonly string[]>> =>
+      expect.poll(() => scene.ui.rows(table), { timeout: 60_000 }),
     /** Waits for the text, and takes a screenshot if it has a `name`. */
     shows: async (text: string | RegExp, name?: string): Promise<void> => {
       const { page } = scene.ui

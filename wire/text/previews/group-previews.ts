@@ -67,7 +67,8 @@ export function previewOffsetDeletion(group: string, offsets: readonly Partition
       offsets.length === 0
         ? [`Group ${group} has no offsets there.`]
         : [
-            `This deletes the offsets of group ${group} for ${pluralize(offsets.length, 'partition')} of ${topics}, but no records.`,
+            `This deletes the offsets of group ${group} for ${pluralize(offsets.length, 'partition')} ` +
+              `of ${topics}, but no records.`,
             'If the group subscribes again, it starts as in a topic that is new to it.',
           ],
     recovery: 'event',

@@ -3,6 +3,7 @@
 import type { ProducerIdentity } from '../producers/producer-identity.ts'
 import type { ClassicMemberRow } from './classic.ts'
 import type { Assignor, MemberClient } from './group.ts'
+import type { ReportedError } from './group-status.ts'
 
 /** `generation` is that of the claim, as sent to the member; -1 if the committer is not a member. */
 export type OffsetCommit = readonly [
@@ -136,3 +137,29 @@ export interface AlterGroupConfig {
   readonly config: Readonly<Record<string, string>>
   readonly remove: readonly string[]
 }
+
+/** For consumer groups and share groups alike (status-machine.ts). They require `groupStatusLevel`. */
+export type GroupStatusCommand = { readonly group: string } & (
+  | {
+      /** Sets the topics that the group has left. One that it had left already keeps its time. */
+      readonly type: 'markLeftTopics'
+      readonly topics: readonly number[]
+    }
+  | {
+      /** Deletes the offsets in the topics that the group left `retentionMs` ago, and an outdated error. */
+      readonly type: 'sweepGroupStatus'
+      readonly retentionMs: number
+    }
+  | {
+      /** Deletes all offsets in these topics. Rejected if a member reads one of them. */
+      readonly type: 'deleteGroupTopics'
+      readonly topics: readonly number[]
+    }
+  | {
+      /** The first start of a partition in each generation counts, and none once it has a commit. */
+      readonly type: 'recordGroupStarts'
+      readonly generation: number
+      readonly starts: readonly (readonly [topicId: number, partition: number, offset: number])[]
+    }
+  | { readonly type: 'recordGroupError'; readonly error: ReportedError }
+)

@@ -10,35 +10,11 @@ import type { TopicState } from '../topics/topics.ts'
 import type { BalancedGroup } from './balance.ts'
 import { claimKey } from './claim.ts'
 import { memberCount } from './classic.ts'
+import type { GroupStatusCommand } from './commands.ts'
 import { committed, type Group } from './group.ts'
 import type { GroupMachine } from './group-machine.ts'
-import { forgetTopic, type GroupStatus, type ReportedError } from './group-status.ts'
+import { forgetTopic, type GroupStatus } from './group-status.ts'
 import { hasKnownSubscribers, hasSubscriber } from './subscribers.ts'
-
-export type GroupStatusCommand = { readonly group: string } & (
-  | {
-      /** Sets the topics that the group has left. One that it had left already keeps its time. */
-      readonly type: 'markLeftTopics'
-      readonly topics: readonly number[]
-    }
-  | {
-      /** Deletes the offsets in the topics that the group left `retentionMs` ago, and an outdated error. */
-      readonly type: 'sweepGroupStatus'
-      readonly retentionMs: number
-    }
-  | {
-      /** Deletes all offsets in these topics. Rejected if a member reads one of them. */
-      readonly type: 'deleteGroupTopics'
-      readonly topics: readonly number[]
-    }
-  | {
-      /** The first start of a partition in each generation counts, and none once it has a commit. */
-      readonly type: 'recordGroupStarts'
-      readonly generation: number
-      readonly starts: readonly (readonly [topicId: number, partition: number, offset: number])[]
-    }
-  | { readonly type: 'recordGroupError'; readonly error: ReportedError }
-)
 
 export interface StatusDependencies {
   readonly topics: TopicRegistry
