@@ -54,7 +54,7 @@ it.skipIf(!hasChromium && process.env['CI'] !== 'true')(
     await expect.poll(() => seen).toEqual([1, 0, 2])
 
     await client.admin().alterTopic('dlq', { 'logloom.copy.of': 'original' })
-    await page.reload()
+    await ui.open(broker.url, 'topics/dlq/dead-letters', broker.adminToken)
     await rows().toHaveLength(1)
     await ui.act(/^Replay.* 0:3/, { into: 'orders' }, 'Replayed 1 dead letter.')
     await expect.poll(() => seen).toEqual([1, 0, 2, 3])

@@ -185,6 +185,8 @@ const sequences: Readonly<Record<string, Record<string, Step<HttpClient>>>> = {
       ),
     'GET /groups/{group}/offsets': async (http, name) =>
       (await http.request('GET', `/groups/${name}/offsets`)).body.includes(name),
+    'DELETE /groups/{group}/offsets': (http, name) =>
+      http.request('DELETE', `/groups/${name}/offsets?topic=${name}`),
     ...route('GET /groups'),
     ...route('GET /groups/{group}'),
     ...route('DELETE /groups/{group}'),
