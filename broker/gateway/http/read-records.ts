@@ -45,7 +45,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     format: 'records',
   } as const
   const reply = await http.fetch(request, { budget: page.budget })
-  const { items, next } = await page.decode(reply as Frame & FormattedItems)
+  const { items, next } = reply as Frame & FormattedItems
   const gaps = items.filter(item => item['gap'] !== undefined)
   const position = {
     partition,

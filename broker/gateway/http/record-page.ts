@@ -31,7 +31,7 @@ export interface PageOptions {
 }
 
 export class RecordPage {
-  /** For the read, whose items {@link decode} takes. */
+  /** For the read. */
   readonly budget: RecordBudget
   private readonly context: ReadContext
   private readonly options: PageOptions
@@ -52,11 +52,12 @@ export class RecordPage {
       largeRecords: context.load.largeRecords,
       recordsMax,
       convert: record => this.add(record),
+      finish: page => this.decode(page),
     })
   }
 
   /** Writes the records that have a schema. @returns the items that fit, and the offset after them */
-  async decode({ items, next }: FormattedItems): Promise<FormattedItems> {
+  private async decode({ items, next }: FormattedItems): Promise<FormattedItems> {
     const { context, encoded, writer } = this
     if (context.schemas === undefined || encoded.size === 0) return { items, next }
     const records = items.flatMap(item => encoded.get(item) ?? [])
@@ -72,12 +73,12 @@ export class RecordPage {
     return { items: kept.map(item => written.get(encoded.get(item)) ?? item), next }
   }
 
-  /** The JSON of an item from {@link decode}; undefined for a gap. */
+  /** The JSON of an item of the read; undefined for a gap. */
   textOf(item: Frame): string | undefined {
     return isWritten(item) ? this.writer.toString(item.from, item.to) : undefined
   }
 
-  /** The JSON of the records among the items from {@link decode}. Each is followed by the separator. */
+  /** The JSON of the records among the items of the read. Each is followed by the separator. */
   bytesOf(items: readonly Frame[]): Buffer[] {
     const runs: Buffer[] = []
     let [from, to] = [0, 0]

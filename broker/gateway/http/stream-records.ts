@@ -21,6 +21,7 @@ import {
   RecordBudget,
   readFormat,
 } from '../../service/read/items.ts'
+import { sentTraffic } from '../../service/read/sent-traffic.ts'
 import { describeRead, type Pack, type PackedRead } from '../../service/read/shared-reads.ts'
 import { DeliveryLoop } from '../delivery-loop.ts'
 import { PartitionStream, type StreamSink } from '../partition-stream.ts'
@@ -184,7 +185,7 @@ function eventPacker(
     const records = new RecordPage(context, { topic, partition, asJson })
     let page: FormattedItems
     try {
-      page = await records.decode(await formatItems(result, from, format, records.budget))
+      page = await formatItems(result, from, format, records.budget)
     } catch (error) {
       if (!(error instanceof LogloomError) || error.code !== 'MESSAGE_TOO_LARGE') throw error
       const offset = Number(error.details['offset'])
@@ -194,7 +195,8 @@ function eventPacker(
       const text = records.textOf(item)
       return text === undefined ? item : { offset: item['offset'], text }
     })
-    return { ...describeRead(result, page, []), events: events as StreamItem[] }
+    const sent = sentTraffic(result, from, page, format)
+    return { ...describeRead(result, page, sent, []), events: events as StreamItem[] }
   }
 }
 

@@ -77,7 +77,7 @@ export class ResponseRecords {
     return {
       chunks,
       bytes,
-      records,
+      records: records - read.countOf(0) + recordsFrom(read, 0, from),
       count,
       storedBytes: read.bytesBefore(count),
       next,
@@ -130,7 +130,7 @@ export class ResponseRecords {
             stepBytes = stepBytesMax
           }
           if (!isAdded) break
-          records += read.countOf(count)
+          records += recordsFrom(read, count, from)
           next = read.endOf(count)
         }
         gapEnd = read.endOf(count)
@@ -213,6 +213,11 @@ export class ResponseRecords {
     if (this.used > this.start) this.chunks.push(this.buffer.subarray(this.start, this.used))
     this.start = this.used
   }
+}
+
+/** The records of a batch that the consumer does not skip. With holes in the batch, it is an upper bound. */
+function recordsFrom(read: PlannedRead, index: number, from: number): number {
+  return Math.min(read.countOf(index), read.endOf(index) - from)
 }
 
 /** The first batches that fit. A read is planned by its stored size, which conversion may exceed. */

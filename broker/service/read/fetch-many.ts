@@ -15,8 +15,9 @@ import type { ReadContext } from '../context.ts'
 import type { FetchManyRequest } from '../requests.ts'
 import { asOfPosition } from './as-of.ts'
 import { findFetched, maxBytesDefault } from './fetch.ts'
-import { batchItems, countRecords, readFormat } from './items.ts'
+import { batchItems, readFormat } from './items.ts'
 import { ReadCursor } from './read-cursor.ts'
+import { sentTraffic } from './sent-traffic.ts'
 
 /** The state that a sweep reads: the present, or that of a past moment. */
 export type SweptView = Pick<StateView, 'plannedReads' | 'past' | 'read' | 'asOf'>
@@ -112,7 +113,7 @@ export async function sweepPartitions(
         const bytesMax = read.bytes - read.bytesBefore(read.indexAt(from))
         result = await readPage(view, { topicId, partition, from, to: until, bytesMax })
       }
-      addPage(pages, partition, view.asOf(topicId, partition, asOf, { ...result, end }))
+      addPage(pages, partition, from, view.asOf(topicId, partition, asOf, { ...result, end }))
       from = result.next
     }
   }
@@ -123,7 +124,7 @@ export async function sweepPartitions(
 }
 
 /** Copies the batches. */
-function addPage(pages: Pages, partition: number, read: PastResult): void {
+function addPage(pages: Pages, partition: number, from: number, read: PastResult): void {
   const { items, next } = batchItems(read, storedFormat)
   const prefix = packFramePrefix(read.compacted ? { next, compacted: true } : { next }, 'items')
   let page = prefix
@@ -138,5 +139,5 @@ function addPage(pages: Pages, partition: number, read: PastResult): void {
     page: page.subarray(0, prefix.length + (packed as Uint8Array).length),
   })
   pages.bytes += read.bytes
-  pages.records += countRecords(read)
+  pages.records += sentTraffic(read, from, { items, next }, storedFormat).records
 }

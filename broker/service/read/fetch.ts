@@ -17,15 +17,9 @@ import type { CatchUp } from '../topic-directory.ts'
 import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
-import {
-  batchItems,
-  countRecords,
-  formatItems,
-  mayMerge,
-  RecordBudget,
-  readFormat,
-} from './items.ts'
+import { batchItems, formatItems, mayMerge, RecordBudget, readFormat } from './items.ts'
 import { rawBytesOf, remainingBytes, responseBytesOf, smallReadBytes } from './read-size.ts'
+import { sentTraffic } from './sent-traffic.ts'
 import { readInTime } from './timed-read.ts'
 
 export const maxBytesDefault = 1 << 20
@@ -112,11 +106,12 @@ export async function fetch(
       (result.items.length > 0 && result.bytes === 0)
     if (isComplete || now >= deadline || caller.isClosing) {
       caller.output.release(call, responseBytesOf(result, format))
-      const { items, next } = await formatItems(result, from, format, budget)
-      context.stats.fetched(source.name, countRecords(result), result.bytes)
+      const page = await formatItems(result, from, format, budget)
+      const sent = sentTraffic(result, from, page, format)
+      context.stats.fetched(source.name, sent.records, sent.bytes)
       call.readBytes = result.bytes
       const compacted = read.compacted === true ? { compacted: true } : {}
-      return { items, next, start: result.start, end: result.end, partitions, ...compacted }
+      return { ...page, start: result.start, end: result.end, partitions, ...compacted }
     }
     caller.output.release(call)
     await appendOrTimeout(context, caller, [[topic.id, partition]], deadline - now)

@@ -115,7 +115,9 @@ export function formatItems(
   format: ReadFormat,
   budget?: RecordBudget,
 ): FormattedItems | Promise<FormattedItems> {
-  return format.records ? recordItems(result, from, format, budget) : batchItems(result, format)
+  if (!format.records) return batchItems(result, format)
+  const page = recordItems(result, from, format, budget)
+  return budget?.finish === undefined ? page : page.then(budget.finish)
 }
 
 /** The items in the `batches` format. @throws UNSUPPORTED_CODEC */
@@ -207,6 +209,8 @@ export interface RecordBudgetOptions {
   readonly recordsMax?: number
   /** Converts a record; default: copies it. */
   readonly convert?: (record: DecodedRecord) => Frame
+  /** Completes the converted items, and may drop the last ones. */
+  readonly finish?: (page: FormattedItems) => Promise<FormattedItems>
   /** Admits a record above `singleRecordBytesMax`, for a protocol that has no `batches` format to read it with. */
   readonly largeRecords?: LargeRecordGate
 }
@@ -236,17 +240,20 @@ export class RecordBudget {
   isFull = false
 
   readonly convert: (record: DecodedRecord) => Frame
+  readonly finish: RecordBudgetOptions['finish']
   readonly largeRecords: LargeRecordGate | undefined
 
   constructor({
     elementsMax = recordElementsMax,
     convert = copyOf,
+    finish,
     recordsMax = Number.POSITIVE_INFINITY,
     largeRecords,
   }: RecordBudgetOptions = {}) {
     this.elementsMax = elementsMax
     this.recordsMax = recordsMax
     this.convert = convert
+    this.finish = finish
     this.largeRecords = largeRecords
   }
 
@@ -348,7 +355,7 @@ class RecordFrame {
   }
 }
 
-/** The number of records, for metrics. */
+/** The number of records in the batches, which may be more than a response has of them. */
 export function countRecords(result: ReportedRead): number {
   return result.items.reduce((sum, item) => sum + (item.kind === 'batch' ? item.count : 0), 0)
 }

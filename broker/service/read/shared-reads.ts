@@ -15,7 +15,6 @@ import { copyBatches } from '../../core/engine/read/reader.ts'
 import type { TopicIdPartition } from '../../core/state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import {
-  countRecords,
   type FormattedItems,
   formatItems,
   type ReadFormat,
@@ -23,6 +22,7 @@ import {
   recordBytesMax,
 } from './items.ts'
 import { responseBytesOf } from './read-size.ts'
+import { type SentTraffic, sentTraffic } from './sent-traffic.ts'
 
 /** Batches of at least this size are not copied. For smaller ones, a separate write would cost more. */
 const zeroCopyBytesMin = 8 * 1024
@@ -36,7 +36,7 @@ export interface PackedRead {
   readonly end: number
   /** Bytes of batches. */
   readonly bytes: number
-  readonly records: number
+  readonly sent: SentTraffic
   /** See `PastResult`. */
   readonly compacted: boolean
   /** Its last item then has no log position. */
@@ -156,7 +156,7 @@ export function packRead(
     const chunks = format.records
       ? [packField(page.items)]
       : packBatchItems(page.items, isOwned ? zeroCopyBytesMin : Infinity, allocate)
-    return describeRead(result, page, chunks)
+    return describeRead(result, page, sentTraffic(result, from, page, format), chunks)
   }
   return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
 }
@@ -165,6 +165,7 @@ export function packRead(
 export function describeRead(
   result: ReportedRead,
   page: FormattedItems,
+  sent: SentTraffic,
   packed: readonly Uint8Array[],
 ): PackedRead {
   return {
@@ -173,7 +174,7 @@ export function describeRead(
     next: page.next,
     end: result.end,
     bytes: result.bytes,
-    records: countRecords(result),
+    sent,
     compacted: result.compacted === true,
     endsWithGap: page.items.at(-1)?.['gap'] !== undefined,
     messages: undefined,

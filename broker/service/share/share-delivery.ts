@@ -19,6 +19,7 @@ import { topicPartitionKey } from '../../core/state/share/share-group.ts'
 import type { Call } from '../caller.ts'
 import type { ReadContext, ShareContext } from '../context.ts'
 import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from '../read/items.ts'
+import { overlap, sentTraffic } from '../read/sent-traffic.ts'
 import { forTopic } from '../write/record-limits.ts'
 
 /** The size limit of one read of a run. */
@@ -71,11 +72,10 @@ export async function deliver(
       const [[topicId, partition]] = runs
       const topic = context.broker.deliveredTopic(topicId)
       if (topic === undefined) return
-      const { acquired, items } = await itemsOf(context, reply, runs)
+      const { acquired, bytes, items } = await itemsOf(context, reply, runs)
       if (acquired.length === 0) return
       rows[i] = { topic: topic.name, topicId, partition, acquired, items }
-      const acquiredRecords = acquired.reduce((sum, [, count]) => sum + count, 0)
-      context.stats.fetched(replayedTopicName(topic.name), acquiredRecords, 0)
+      context.stats.fetched(replayedTopicName(topic.name), countDelivered(acquired, items), bytes)
     })
     const records = rows.filter(row => row !== undefined)
     if (reply.undelivered.length > 0) await releaseUndelivered(context, member, reply.undelivered)
@@ -102,15 +102,19 @@ async function itemsOf(
   context: ReadContext & ShareContext,
   reply: Reply,
   runs: PartitionRuns,
-): Promise<{ readonly items: readonly Frame[]; readonly acquired: readonly Acquired[] }> {
+): Promise<{
+  readonly items: readonly Frame[]
+  readonly acquired: readonly Acquired[]
+  readonly bytes: number
+}> {
   const [[topicId, partition]] = runs
-  const { broker, converter, slicer, stats } = context
+  const { broker, converter, slicer } = context
   const source = slicer.sourceFor(runs)
   const { call, undelivered, budget } = reply
   const format = forTopic(context, broker.deliveredTopic(topicId), reply.format)
   const items: Frame[] = []
   const acquired: Acquired[] = []
-  const traffic = stats.topic(replayedTopicName(broker.deliveredTopic(topicId)?.name ?? ''))
+  let bytes = 0
   let covered = 0
   for (const [, , first, count, deliveryCount] of runs) {
     const end = first + count
@@ -133,12 +137,12 @@ async function itemsOf(
       const result = format.records
         ? read
         : await converter.asNative(topicId, partition, read, from, format)
-      traffic.fetchBytes += result.bytes
       call.readBytes += result.bytes
       try {
         budget.until = end
         const formatted = await formatItems(result, from, format, budget)
         items.push(...formatted.items)
+        bytes += sentTraffic(result, from, formatted, format).bytes
         if (formatted.next <= from && !budget.isFull) break
         covered = formatted.next
       } catch (error) {
@@ -151,7 +155,19 @@ async function itemsOf(
     }
     skip(end, end)
   }
-  return { items, acquired }
+  return { items, acquired, bytes }
+}
+
+/** The acquired offsets, except for those in gaps. */
+function countDelivered(acquired: readonly Acquired[], items: readonly Frame[]): number {
+  const gaps = items.filter(({ gap }) => gap !== undefined)
+  let records = 0
+  for (const [first, count] of acquired) {
+    records += count
+    for (const { offset, next } of gaps)
+      records -= overlap(first, first + count, Number(offset), Number(next))
+  }
+  return records
 }
 
 /** Drops the items from offset `end` on, which a read returns if compaction has removed records before them. */

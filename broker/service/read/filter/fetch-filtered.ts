@@ -19,8 +19,9 @@ import {
   maxWaitMsDefault,
   startOffset,
 } from '../fetch.ts'
-import { countRecords, formatItems, type RecordBudget, readFormat } from '../items.ts'
+import { formatItems, type RecordBudget, readFormat } from '../items.ts'
 import { responseBytesOf } from '../read-size.ts'
+import { sentTraffic } from '../sent-traffic.ts'
 import type { FilterCursor } from './filter-cursor.ts'
 import type { RecordFilter } from './record-filter.ts'
 
@@ -105,8 +106,10 @@ async function readCursor(
   const read = await cursor.read({ maxBytes: Math.max(maxBytes, 1), scanBytesMax }, format)
   caller.output.release(call, responseBytesOf(read, format))
   call.readBytes += Math.max(read.bytes, read.scannedBytes)
-  const { items, next } = await formatItems(read, cursor.next, format, budget)
-  context.stats.fetched(topic.name, countRecords(read), read.bytes)
+  const from = cursor.next
+  const page = await formatItems(read, from, format, budget)
+  const sent = sentTraffic(read, from, page, format)
+  context.stats.fetched(topic.name, sent.records, sent.bytes)
   const compacted = read.isCompacted ? { compacted: true } : {}
-  return { items, next, start: read.start, end: read.end, partitions, ...compacted }
+  return { ...page, start: read.start, end: read.end, partitions, ...compacted }
 }
