@@ -76,6 +76,6 @@ export function logDirMetrics(families: Families, sources: LogDirSources): void 
     'logloom_sort_backlog_bytes',
     "Estimated size of the directory's log files that are yet to be sorted by partition",
     labels,
-    rows(({ sortBacklogBytes = 0 }) => sortBacklogBytes),
+    rows(({ state, sortBacklogBytes = 0 }) => (state === 'offline' ? undefined : sortBacklogBytes)),
   )
 }

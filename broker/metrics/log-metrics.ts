@@ -173,9 +173,9 @@ function replicas(families: Families, replication: LogSources['replication']): v
   )
 }
 
-/** These series are absent unless `tierTo` is set. */
+/** These series are absent unless `tierTo` is set. Only the maintenance leader knows what is waiting. */
 function tiering(families: Families, broker: BrokerCore): void {
-  const pick = (value: (state: TieringState) => number) => () => {
+  const pick = (value: (state: TieringState) => number | undefined) => () => {
     const state = broker.tieringState
     return state === undefined ? undefined : value(state)
   }
@@ -192,12 +192,12 @@ function tiering(families: Families, broker: BrokerCore): void {
   families.scalarGauge(
     'logloom_tier_waiting_bytes',
     'Bytes waiting to move to tiered storage',
-    pick(({ waiting }) => waiting.bytes),
+    pick(({ waiting }) => (broker.isLeader ? waiting.bytes : undefined)),
   )
   families.scalarGauge(
     'logloom_tier_oldest_wait_seconds',
     'How long the oldest segment has waited for tiering',
-    pick(({ waiting }) => waiting.ms / 1000),
+    pick(({ waiting }) => (broker.isLeader ? waiting.ms / 1000 : undefined)),
   )
 }
 

@@ -12,11 +12,13 @@ export function topicMetrics(families: Families, options: MetricSources): void {
   const topics = (): Iterable<TopicState> => (broker.isLeader ? broker.topics() : [])
   const sums = (pick: (topic: TopicState) => number): Series<'topic'> =>
     cappedSeries('topic', topics(), topicsMax, pick)
-  families.scalarGauge('logloom_topics', 'Number of topics', () => countOf(broker.topics()))
+  families.scalarGauge('logloom_topics', 'Number of topics', () =>
+    broker.isLeader ? countOf(broker.topics()) : undefined,
+  )
   families.scalarGauge(
     'logloom_metrics_overflow_topics',
     'Topics without series of their own, because metricsTopicsMax was reached',
-    () => Math.max(0, countOf(broker.topics()) - topicsMax),
+    () => (broker.isLeader ? Math.max(0, countOf(broker.topics()) - topicsMax) : undefined),
   )
   families.gauge('logloom_topic_partitions', 'Number of partitions', ['topic'], () =>
     sums(topic => topic.partitions.length),
