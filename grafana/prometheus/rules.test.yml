@@ -203,11 +203,11 @@ tests:
               runbook_url: docs/operate/alerts.md#logloomunderminreplicas
   - interval: 1m
     input_series:
-      - series: 'logloom_fsync_duration_seconds_bucket{instance="a:1",loglet_kind="file",le="0.5"}'
+      - series: 'logloom_fsync_duration_seconds_bucket{job="logloom",instance="a:1",loglet_kind="file",le="0.5"}'
         values: '0x40'
-      - series: 'logloom_fsync_duration_seconds_bucket{instance="a:1",loglet_kind="file",le="1"}'
+      - series: 'logloom_fsync_duration_seconds_bucket{job="logloom",instance="a:1",loglet_kind="file",le="1"}'
         values: '0+60x40'
-      - series: 'logloom_fsync_duration_seconds_bucket{instance="a:1",loglet_kind="file",le="+Inf"}'
+      - series: 'logloom_fsync_duration_seconds_bucket{job="logloom",instance="a:1",loglet_kind="file",le="+Inf"}'
         values: '0+60x40'
     alert_rule_test:
       - alertname: LogloomFsyncSlow
@@ -215,6 +215,7 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: warning
+              job: 'logloom'
               instance: 'a:1'
             exp_annotations:
               summary: 'p99 fsync latency on a:1 is 995ms'
@@ -236,7 +237,7 @@ tests:
               runbook_url: docs/operate/alerts.md#logloomreconfigurationloop
   - interval: 1m
     input_series:
-      - series: 'logloom_requests_total{instance="a:1",api="produce",code="STORAGE_FULL"}'
+      - series: 'logloom_requests_total{job="logloom",instance="a:1",api="produce",code="STORAGE_FULL"}'
         values: '0+60x20'
     alert_rule_test:
       - alertname: LogloomRequestErrors
@@ -244,6 +245,7 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: critical
+              job: 'logloom'
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 is failing 1 requests per second'
@@ -339,7 +341,7 @@ tests:
               runbook_url: docs/operate/alerts.md#logloomeventloopblocked
   - interval: 1m
     input_series:
-      - series: 'logloom_shed_total{instance="a:1",reason="queue"}'
+      - series: 'logloom_shed_total{job="logloom",instance="a:1",reason="queue"}'
         values: '0+600x20'
     alert_rule_test:
       - alertname: LogloomShedding
@@ -347,6 +349,7 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: warning
+              job: 'logloom'
               instance: 'a:1'
               reason: queue
             exp_annotations:

@@ -132,6 +132,7 @@ export function stat(
     .reduceOptions(new common.ReduceDataOptionsBuilder().calcs(['lastNotNull']))
     .graphMode(common.BigValueGraphMode.None)
     .colorMode(common.BigValueColorMode.None)
+    .noValue('Unknown')
 }
 
 /** A green or red value. Without data it is red, where Grafana would use the lowest threshold's color. */

@@ -26,9 +26,12 @@ export const brokerUp = onlyBrokers(
   `(${recentBrokers(ofCluster('logloom_build_info'))} or up{job="logloom"})`,
 )
 
-/** 0 where `expr` has no value although a broker is up. Unlike `or vector(0)`, it does not hide an outage. */
-export function orZero(expr: string): string {
-  return `${expr} or 0 * max(${ofCluster('logloom_build_info')})`
+/**
+ * For an aggregate over things of which a cluster may have none, such as topics: 0 if `expr` has no value although
+ * `witness` has one. The witness must be absent whenever `expr` is unknown, so that of a rate is a rate.
+ */
+export function zeroIfNone(expr: string, witness: string): string {
+  return `${expr} or 0 * max(${witness})`
 }
 
 /** `by` is a comma-separated list of labels. */
@@ -55,7 +58,10 @@ export const stateReporter = 'logloom_transactions_open'
 /** The rate of a counter whose series appear with their first increment. */
 export function rateFromZero(series: string, by = '', witness = 'logloom_build_info'): string {
   const first = newSeries(series, '$__rate_interval', ofCluster(witness))
-  const rates = `(${first}) * 1000 / $__rate_interval_ms or rate(${series}[$__rate_interval])`
+  // If the window has too few scrapes for `rate()`, the new series alone would pass for the sum of all.
+  const hasRates = `rate(${ofCluster(witness)}[$__rate_interval])`
+  const firstRates = `(${first} and on (job, instance) ${hasRates}) * 1000 / $__rate_interval_ms`
+  const rates = `${firstRates} or rate(${series}[$__rate_interval])`
   return aggregate('sum', rates, by)
 }
 

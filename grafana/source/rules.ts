@@ -1,5 +1,5 @@
 // Prometheus recording and alerting rules. An alert's value and condition are separate, so that a test can evaluate the
-// value on a healthy cluster.
+// value on a healthy cluster. Each cluster has its own scrape job, so each aggregation and each match keeps `job`.
 
 import {
   newSeries,
@@ -27,7 +27,7 @@ export interface Recording {
 }
 
 const p99 = (metric: string, by: string, selector = ''): string =>
-  `histogram_quantile(0.99, sum by (${by}, le) (rate(${metric}_bucket${selector}[5m])))`
+  `histogram_quantile(0.99, sum by (job, ${by}, le) (rate(${metric}_bucket${selector}[5m])))`
 
 const openSegmentIndex = 'logloom_log_open_segment_index'
 const restarts = onlyBrokers(
@@ -72,11 +72,11 @@ function perDisk(of: (freeBytes: string) => string): string {
 export const recordings: readonly Recording[] = [
   {
     record: 'logloom:produce_records:rate1m',
-    expr: 'sum by (topic) (rate(logloom_produce_records_total[1m]))',
+    expr: 'sum by (job, topic) (rate(logloom_produce_records_total[1m]))',
   },
   {
     record: 'logloom:fetch_records:rate1m',
-    expr: 'sum by (topic) (rate(logloom_fetch_records_total[1m]))',
+    expr: 'sum by (job, topic) (rate(logloom_fetch_records_total[1m]))',
   },
   {
     record: 'logloom:produce_duration_seconds:p99_5m',
@@ -89,8 +89,8 @@ export const recordings: readonly Recording[] = [
   {
     record: 'logloom:request_errors:ratio5m',
     expr:
-      'sum by (instance) (rate(logloom_requests_total{code!="ok"}[5m])) / ' +
-      'sum by (instance) (rate(logloom_requests_total[5m]))',
+      'sum by (job, instance) (rate(logloom_requests_total{code!="ok"}[5m])) / ' +
+      'sum by (job, instance) (rate(logloom_requests_total[5m]))',
   },
 ]
 
@@ -183,7 +183,7 @@ export const alerts: readonly Alert[] = [
   {
     name: 'LogloomRequestErrors',
     value:
-      'sum by (instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m]))',
+      'sum by (job, instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m]))',
     condition: '> 0',
     for: '2m',
     severity: 'critical',
@@ -298,7 +298,7 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomShedding',
-    value: 'sum by (instance, reason) (rate(logloom_shed_total[5m]))',
+    value: 'sum by (job, instance, reason) (rate(logloom_shed_total[5m]))',
     condition: '> 0',
     for: '5m',
     severity: 'warning',

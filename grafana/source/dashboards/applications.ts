@@ -22,14 +22,14 @@ export const applications = baseDashboard(
     graph('Rows', 'Rows in each table.', 'short', {
       '{{table}}': ofTables('logloom_table_rows'),
     })
-      .noValue('No tables')
+      .noValue('No tables reported')
       .span(6),
   )
   .withPanel(
     stackedGraph('Table size', 'Keys and values; each broker stores a copy.', 'bytes', {
       '{{table}}': ofTables('logloom_table_size_bytes'),
     })
-      .noValue('No tables')
+      .noValue('No tables reported')
       .span(6),
   )
   .withPanel(
@@ -41,7 +41,7 @@ export const applications = baseDashboard(
     graph('Operations', 'Successful table, lease, job, stream and SQL requests.', 'reqps', {
       '{{op}}': `${rate(ofBrokers('logloom_operations_total', 'code="ok"'), 'op')} > 0`,
     })
-      .noValue('No table, job, stream or SQL requests')
+      .noValue('No table, job, stream or SQL requests reported')
       .span(6),
   )
   .withPanel(
@@ -105,7 +105,7 @@ export const applications = baseDashboard(
           '{{topic}}': state('logloom_verifiable_lag_records'),
         })
           .span(12)
-          .noValue('No verifiable topics'),
+          .noValue('No verifiable topics reported'),
       )
       .withPanel(
         graph('Hashed records', 'Records added to the Merkle trees.', 'recps', {

@@ -28,8 +28,8 @@ const partitionLag = byTopic(
   'group, topic, partition',
 )
 const members = ofCluster('', '__name__=~"logloom_(consumer|share)_group_members"')
-const noGroups = 'No consumer groups'
-const noQueues = 'No queues'
+const noGroups = 'No consumer groups reported'
+const noQueues = 'No queues reported'
 
 export const groups = baseDashboard(
   'logloom-groups',
@@ -81,7 +81,7 @@ export const groups = baseDashboard(
         ),
       },
     )
-      .noValue('No failures')
+      .noValue('No failures reported')
       .span(12),
   )
   .withPanel(
@@ -147,7 +147,7 @@ export const groups = baseDashboard(
             '{{transactional_id}}': `max by (transactional_id) (${ofCluster('logloom_transaction_oldest_age_seconds')})`,
           },
         )
-          .noValue('No open transactions')
+          .noValue('No open transactions reported')
           .span(12),
       ),
   )

@@ -3,7 +3,7 @@
 import { eventGraph, graph, table, usageGraph } from '../presets.ts'
 import { aggregate, ofCluster, quantile, rate } from '../queries.ts'
 
-const noJobs = 'No job queues'
+const noJobs = 'No job queues reported'
 const byTopic = (metric: string, ...matchers: readonly string[]): string =>
   aggregate('max', ofCluster(metric, 'topic=~"$topic"', ...matchers), 'topic')
 const inState = (state: string): string => byTopic('logloom_jobs', `state="${state}"`)

@@ -24,7 +24,6 @@ import {
   mean,
   ofBrokers,
   ofCluster,
-  orZero,
   produceLatency,
   quantile,
   rate,
@@ -50,6 +49,8 @@ import {
   switchTable,
 } from './switches.ts'
 
+const needsBackend = 'Requires a log on a storage backend'
+const needsTiering = 'Requires --tier-to'
 const needsMirror = 'Requires a mirror: logloom log mirror'
 
 /** Each broker reports the counters of all log servers. */
@@ -350,13 +351,13 @@ export const log = baseDashboard(
       )
       .withPanel(
         graph('Checkpoint lag', 'What a new broker replays. Grows if uploads fail.', 'bytes', {
-          lag: orZero(max('logloom_checkpoint_lag_bytes')),
-        }),
+          lag: max('logloom_checkpoint_lag_bytes'),
+        }).noValue(needsBackend),
       )
       .withPanel(
         graph('Checkpoint uploads', 'Checkpoint files sent to the storage backend.', 'Bps', {
-          uploaded: orZero(rate(ofCluster('logloom_checkpoint_uploaded_bytes_total'))),
-        }),
+          uploaded: rate(ofCluster('logloom_checkpoint_uploaded_bytes_total')),
+        }).noValue(needsBackend),
       ),
   )
 
@@ -364,23 +365,31 @@ export const log = baseDashboard(
     collapsedRow('Tiered storage (requires --tier-to)')
       .withPanel(
         graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
-          moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
-        }).span(6),
+          moved: rate(ofCluster('logloom_tier_moved_bytes_total')),
+        })
+          .noValue(needsTiering)
+          .span(6),
       )
       .withPanel(
         graph('Tiering backlog', 'Grows if tiered storage is down or too slow.', 'bytes', {
-          waiting: orZero(max('logloom_tier_waiting_bytes')),
-        }).span(6),
+          waiting: max('logloom_tier_waiting_bytes'),
+        })
+          .noValue(needsTiering)
+          .span(6),
       )
       .withPanel(
         graph('Tiering lag', 'How long the oldest segment has been overdue.', 's', {
-          wait: orZero(max('logloom_tier_oldest_wait_seconds')),
-        }).span(6),
+          wait: max('logloom_tier_oldest_wait_seconds'),
+        })
+          .noValue(needsTiering)
+          .span(6),
       )
       .withPanel(
         graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
-          failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
-        }).span(6),
+          failures: rate(ofCluster('logloom_tier_failures_total')),
+        })
+          .noValue(needsTiering)
+          .span(6),
       ),
   )
 

@@ -19,12 +19,12 @@ import {
   mean,
   ofBrokers,
   ofCluster,
-  orZero,
   produceLatency,
   quantile,
   rate,
   rateFromZero,
   reconfigurations,
+  zeroIfNone,
 } from '../queries.ts'
 import { directoryDiskUsed, directoryOnline, diskUsedMax } from './log-dirs.ts'
 import { lastGain, lastP50, lastP99, lastSwitch, lastThroughput } from './switches.ts'
@@ -34,6 +34,8 @@ const dataDiskUsed = `1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${of
 const recordsIn = rateFromZero(ofBrokers('logloom_produce_records_total'))
 const recordsOut = rateFromZero(ofBrokers('logloom_fetch_records_total'))
 const bytesIn = rateFromZero(ofBrokers('logloom_produce_bytes_total'))
+/** A cluster without topics has no series of traffic. */
+const traffic = (expr: string): string => zeroIfNone(expr, rate(ofBrokers('logloom_build_info')))
 const needsCanary = 'Requires --canary-interval-ms'
 
 export const overview = baseDashboard(
@@ -45,9 +47,9 @@ export const overview = baseDashboard(
   .withPanel(
     healthStat(
       'Log available',
-      'No if a broker cannot append to or read the log, or if no broker is up.',
+      'No if a broker cannot append to or read the log, and unknown if none can be scraped.',
       'bool_yes_no',
-      `min(${ofCluster('logloom_log_available')}) or vector(0)`,
+      `min(${ofCluster('logloom_log_available')})`,
       redBelow(1),
     ).span(3),
   )
@@ -65,7 +67,7 @@ export const overview = baseDashboard(
       'Brokers up',
       'Brokers that Prometheus can scrape.',
       'short',
-      `sum(${brokerUp}) or vector(0)`,
+      `sum(${brokerUp})`,
       redBelow(1),
     ).span(3),
   )
@@ -83,8 +85,9 @@ export const overview = baseDashboard(
       'Missing replicas',
       'Replicas that are down or behind, in the worst segment. Always 0 on a standalone broker.',
       'short',
-      orZero(
+      zeroIfNone(
         `max(${ofCluster('logloom_loglet_replicas')} - ${ofCluster('logloom_loglet_replicas_in_sync')})`,
+        buildInfo,
       ),
       redFrom(1),
     ).span(3),
@@ -103,7 +106,7 @@ export const overview = baseDashboard(
       'Log dirs offline',
       'Log directories that are missing or have failed.',
       'short',
-      orZero(`sum(1 - ${directoryOnline})`),
+      zeroIfNone(`sum(1 - ${directoryOnline})`, buildInfo),
       redFrom(1),
     ).span(3),
   )
@@ -126,16 +129,16 @@ export const overview = baseDashboard(
   )
 
   .withRow(new RowBuilder('Load and latency'))
-  .withPanel(stat('Records in', 'Accepted from producers.', 'recps', orZero(recordsIn)))
-  .withPanel(stat('Records out', 'Sent to consumers.', 'recps', orZero(recordsOut)))
-  .withPanel(stat('Bytes in', 'Batch bytes per second, as stored.', 'Bps', orZero(bytesIn)))
+  .withPanel(stat('Records in', 'Accepted from producers.', 'recps', traffic(recordsIn)))
+  .withPanel(stat('Records out', 'Sent to consumers.', 'recps', traffic(recordsOut)))
+  .withPanel(stat('Bytes in', 'Batch bytes per second, as stored.', 'Bps', traffic(bytesIn)))
   .withPanel(
     stat(
       'Produce p50',
       'Time from request to response.',
       's',
       `${produceLatency(0.5)} >= 0`,
-    ).noValue('No writes'),
+    ).noValue('No writes reported'),
   )
   .withPanel(
     stat(
@@ -143,7 +146,7 @@ export const overview = baseDashboard(
       'Time from request to response.',
       's',
       `${produceLatency(0.99)} >= 0`,
-    ).noValue('No writes'),
+    ).noValue('No writes reported'),
   )
   .withPanel(
     stat(
@@ -151,7 +154,7 @@ export const overview = baseDashboard(
       'The age of the oldest record that a group has not committed.',
       's',
       `max(${ofCluster('logloom_consumer_group_lag_seconds')})`,
-    ).noValue('No groups'),
+    ).noValue('No groups reported'),
   )
   .withPanel(
     graph('Records', 'Records produced and consumed per second.', 'recps', {
@@ -218,7 +221,7 @@ export const overview = baseDashboard(
           '{{api}}': rateFromZero(ofBrokers('logloom_kafka_request_duration_seconds_count'), 'api'),
         })
           .span(6)
-          .noValue('No Kafka clients'),
+          .noValue('No Kafka clients reported'),
       )
       .withPanel(
         graph('Kafka fetch sessions', 'Evictions mean that the session cache is full.', 'short', {

@@ -15,7 +15,7 @@ import {
 } from '../presets.ts'
 import { aggregate, ofBrokers, ofCluster, rateFromZero } from '../queries.ts'
 
-const noTopics = 'No topics'
+const noTopics = 'No topics reported'
 const selected = 'topic=~"$topic"'
 const traffic = (metric: string): string => rateFromZero(ofBrokers(metric, selected), 'topic')
 /** Two brokers may report replicated state during a failover, so it is not summed. */
@@ -78,7 +78,7 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
   .withPanel(
     graph('Consumer lag (records)', 'Uncommitted records, summed over all groups.', 'short', {
       '{{topic}}': `sum by (topic) (${state('logloom_consumer_group_lag_records', 'topic, group')})`,
-    }).noValue('No consumer groups'),
+    }).noValue('No consumer groups reported'),
   )
 
   .withRow(
