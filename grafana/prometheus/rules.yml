@@ -3,15 +3,15 @@ groups:
   - name: logloom-recording
     rules:
       - record: logloom:produce_records:rate1m
-        expr: 'sum by (topic) (rate(logloom_produce_records_total[1m]))'
+        expr: 'sum by (job, topic) (rate(logloom_produce_records_total[1m]))'
       - record: logloom:fetch_records:rate1m
-        expr: 'sum by (topic) (rate(logloom_fetch_records_total[1m]))'
+        expr: 'sum by (job, topic) (rate(logloom_fetch_records_total[1m]))'
       - record: logloom:produce_duration_seconds:p99_5m
-        expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(logloom_request_duration_seconds_bucket{api="produce"}[5m])))'
+        expr: 'histogram_quantile(0.99, sum by (job, instance, le) (rate(logloom_request_duration_seconds_bucket{api="produce"}[5m])))'
       - record: logloom:append_duration_seconds:p99_5m
-        expr: 'histogram_quantile(0.99, sum by (loglet_kind, le) (rate(logloom_append_duration_seconds_bucket[5m])))'
+        expr: 'histogram_quantile(0.99, sum by (job, loglet_kind, le) (rate(logloom_append_duration_seconds_bucket[5m])))'
       - record: logloom:request_errors:ratio5m
-        expr: 'sum by (instance) (rate(logloom_requests_total{code!="ok"}[5m])) / sum by (instance) (rate(logloom_requests_total[5m]))'
+        expr: 'sum by (job, instance) (rate(logloom_requests_total{code!="ok"}[5m])) / sum by (job, instance) (rate(logloom_requests_total[5m]))'
   - name: logloom-alerts
     rules:
       - alert: LogloomBrokerDown
@@ -79,7 +79,7 @@ groups:
           summary: 'the open {{ $labels.loglet_kind }} segment has no quorum in sync'
           runbook_url: docs/operate/alerts.md#logloomunderminreplicas
       - alert: LogloomFsyncSlow
-        expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(logloom_fsync_duration_seconds_bucket[5m]))) > 0.5'
+        expr: 'histogram_quantile(0.99, sum by (job, instance, le) (rate(logloom_fsync_duration_seconds_bucket[5m]))) > 0.5'
         for: 10m
         labels:
           severity: warning
@@ -95,7 +95,7 @@ groups:
           summary: 'the log was reconfigured {{ $value }} times in 10 minutes, excluding restarts'
           runbook_url: docs/operate/alerts.md#logloomreconfigurationloop
       - alert: LogloomRequestErrors
-        expr: 'sum by (instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m])) > 0'
+        expr: 'sum by (job, instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m])) > 0'
         for: 2m
         labels:
           severity: critical
@@ -207,7 +207,7 @@ groups:
           summary: 'p99 event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook_url: docs/operate/alerts.md#logloomeventloopblocked
       - alert: LogloomShedding
-        expr: 'sum by (instance, reason) (rate(logloom_shed_total[5m])) > 0'
+        expr: 'sum by (job, instance, reason) (rate(logloom_shed_total[5m])) > 0'
         for: 5m
         labels:
           severity: warning
