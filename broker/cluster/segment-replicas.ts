@@ -137,11 +137,11 @@ export function underReplicatedSegments(
   })
 }
 
-/** Replica totals for all segments with the same spec and state. */
+/** The replicas of the leaf that lacks the most, among the segments with the same spec and state. */
 export interface ReplicaCount {
   readonly spec: string
   readonly state: 'open' | 'sealed'
-  /** Number of replicas that the segments were created with. */
+  /** Number of replicas that the leaf was created with. */
   readonly replicas: number
   /** Replicas that are up and have the entries and, for the open segment, space for new entries. */
   readonly inSync: number
@@ -183,13 +183,12 @@ export function replicaCounts(
   for (const { segment, leaves } of inSyncReplicas(view, segments, isLagging)) {
     const { spec } = segment
     const state = segment.end === undefined ? 'open' : 'sealed'
-    const { replicas = 0, inSync = 0 } = counts.get(`${spec} ${state}`) ?? {}
-    counts.set(`${spec} ${state}`, {
-      spec,
-      state,
-      replicas: replicas + sum(leaves.map(leaf => leaf.servers.length)),
-      inSync: inSync + sum(leaves.map(leaf => leaf.inSync.length)),
-    })
+    for (const leaf of leaves) {
+      const [replicas, inSync] = [leaf.servers.length, leaf.inSync.length]
+      const worst = counts.get(`${spec} ${state}`)
+      if (worst === undefined || replicas - inSync > worst.replicas - worst.inSync)
+        counts.set(`${spec} ${state}`, { spec, state, replicas, inSync })
+    }
   }
   return [...counts.values()]
 }

@@ -73,7 +73,8 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
       this.closeIfDone()
     }
     socket.onClose = () => {
-      this.end(1006)
+      // Kafka has no message that ends a connection, so a client that leaves just ends its input.
+      this.end(this.isInputEnded ? 1000 : 1006)
       this.output.onSocketClosed()
       onDisconnect(this)
     }

@@ -4,7 +4,7 @@ import type { HistoryWindow } from '../../wire/responses/history.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { Families } from './families.ts'
 
-export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'undo' | 'now'>): void {
+export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'undo' | 'now' | 'isLeader'>): void {
   const gauge = (
     name: string,
     help: string,
@@ -30,7 +30,8 @@ export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'und
   gauge(
     'logloom_history_bytes',
     'Log bytes that only the history window keeps',
-    ({ bytes }) => bytes,
+    // Only the maintenance leader searches for the oldest live data.
+    ({ bytes }) => (broker.isLeader ? bytes : undefined),
   )
   gauge(
     'logloom_history_limit_bytes',

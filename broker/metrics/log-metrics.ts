@@ -137,7 +137,7 @@ function replicas(families: Families, replication: LogSources['replication']): v
   replicaGauge('logloom_loglet_replicas', 'Replication factor of the segments', 'replicas')
   replicaGauge(
     'logloom_loglet_replicas_in_sync',
-    'Replicas whose log server is up and has the data',
+    'Replicas whose log server is up and has the data, in the segment or stripe that lacks the most',
     'inSync',
   )
   families.scalarGauge(

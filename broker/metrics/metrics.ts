@@ -1,7 +1,5 @@
 // Prometheus metrics (docs/reference/metrics.md). Hot paths update plain numbers, which a scrape reads in time slices.
-// prom-client provides only the metrics of the process.
 
-import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { Steps } from '../core/state/steps.ts'
 import type { MetricRegistry, RenderMetrics } from '../core/stats/metric-registry.ts'
 import { latencyBuckets } from '../core/stats/stats.ts'
@@ -17,6 +15,7 @@ import { type LinkSources, linkMetrics } from './link-metrics.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
+import { contentType, processPage } from './process-metrics.ts'
 import { runScrape } from './run-scrape.ts'
 import { type SecuritySources, securityMetrics } from './security-metrics.ts'
 import { type SortSources, sortMetrics } from './sort-metrics.ts'
@@ -55,16 +54,8 @@ export interface Metrics {
   list(): readonly MetricDescription[]
 }
 
-/** The collectors cannot be stopped, so the brokers of a process share them. */
-let processRegistry: Registry | undefined
-
 /** Several brokers can run in one process, each with its own metrics. */
 export function createMetrics(options: MetricsOptions): Metrics {
-  if (processRegistry === undefined) {
-    processRegistry = new Registry()
-    collectDefaultMetrics({ register: processRegistry })
-  }
-  const registry = processRegistry
   const { broker, gateway } = options
   const families = new Families()
   nodeMetrics(families, options)
@@ -92,9 +83,9 @@ export function createMetrics(options: MetricsOptions): Metrics {
       const steps =
         names === 'kafka_exporter'
           ? kafkaExporterPage(options)
-          : defaultPage(await registry.metrics(), families)
+          : defaultPage(await processPage(), families)
       const chunks = await runScrape(steps, isCancelled)
-      return chunks && { contentType: registry.contentType, chunks }
+      return chunks && { contentType, chunks }
     },
     list: () => families.list(),
   }

@@ -16,7 +16,7 @@ import type {
 import type { EventNote } from '../../core/state/undo/commands.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
-import { commitOf } from '../groups/groups.ts'
+import { commitOf, countCommit } from '../groups/groups.ts'
 import { rejectionError } from '../propose.ts'
 import type { ProduceRequest, PublishRequest } from '../requests.ts'
 import { classifyDeadLetters } from '../share/dead-letters.ts'
@@ -162,7 +162,7 @@ async function publishInSlot(
       topic.epochs.some(({ lsn }) => lsn >= decision.lsn)
     if (isRecords && prepared.targets.some(isGrown))
       prepared = await prepareRecords(context, request, caller, decision.lsn)
-  }
+  } else if (consumed !== undefined) countCommit(context, consumed.group)
   const written = prepared.batches.concat(added)
   const offsets = offsetsOf(context, decision, written, isRecords, action !== undefined)
   const response = {
