@@ -23,7 +23,7 @@ export function backendMetrics(
   )
   families.counter(
     'logloom_s3_requests_total',
-    'Requests to S3, including retries: ok, missing, conflict or error',
+    'Requests to S3, including retries: ok, missing, conflict, canceled or error',
     ['kind', 'outcome'],
     function* () {
       for (const [kind, outcomes] of Object.entries(s3.requests))

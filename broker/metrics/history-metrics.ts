@@ -4,7 +4,10 @@ import type { HistoryWindow } from '../../wire/responses/history.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { Families } from './families.ts'
 
-export function historyMetrics(families: Families, broker: Pick<BrokerCore, 'undo' | 'now' | 'isLeader'>): void {
+export function historyMetrics(
+  families: Families,
+  broker: Pick<BrokerCore, 'undo' | 'now' | 'isLeader'>,
+): void {
   const gauge = (
     name: string,
     help: string,

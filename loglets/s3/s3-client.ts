@@ -261,7 +261,8 @@ export class S3Client {
         signal,
       )
     } catch (error) {
-      stats?.count(permission, 'error', (error as HttpError).wasSent ? body : [])
+      const outcome = signal.aborted ? 'canceled' : 'error'
+      stats?.count(permission, outcome, (error as HttpError).wasSent ? body : [])
       signal.throwIfAborted()
       return { failure: classifyTransportError(error as HttpError), cause: error }
     }

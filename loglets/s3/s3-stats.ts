@@ -10,10 +10,19 @@ const kinds = {
 } as const
 
 export type S3RequestKind = (typeof kinds)[S3Permission]
-/** `missing`: no such object or range. `conflict`: a conditional write lost. `error`: rejected, or no response. */
-export type S3Outcome = 'ok' | 'missing' | 'conflict' | 'error'
+/**
+ * `missing`: no such object or range. `conflict`: a conditional write lost. `canceled`: the response was no longer
+ * needed, as when a hedge has won. `error`: rejected, or no response.
+ */
+export type S3Outcome = 'ok' | 'missing' | 'conflict' | 'canceled' | 'error'
 
-const zeros = (): Record<S3Outcome, number> => ({ ok: 0, missing: 0, conflict: 0, error: 0 })
+const zeros = (): Record<S3Outcome, number> => ({
+  ok: 0,
+  missing: 0,
+  conflict: 0,
+  canceled: 0,
+  error: 0,
+})
 
 export class S3Stats {
   readonly requests: Readonly<Record<S3RequestKind, Record<S3Outcome, number>>> = {

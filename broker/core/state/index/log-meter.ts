@@ -54,7 +54,8 @@ export class LogMeter {
   add(lsn: number, bytes: number): void {
     const last = this.marks.at(-1)
     const inLog = this.total - (this.marks[0]?.below ?? 0)
-    const distance = this.total - (last?.below ?? 0)
+    // A large entry gets a mark of its own, or an estimate would spread its bytes over the small ones before it.
+    const distance = Math.max(bytes, this.total - (last?.below ?? 0))
     if (
       last === undefined ||
       (markBytesMin.isReachedBy(distance) && distance >= inLog / marksPerLog)
