@@ -10,9 +10,16 @@ import type { Prometheus, Sample } from './prometheus.ts'
 
 export type Row = Readonly<Record<string, string | number>>
 
-/** Covers a whole test run, however slow the machine is. */
-const rateIntervalMs = 180_000
-const stepMs = 1000
+export interface ViewOptions {
+  /** Default: the first. */
+  readonly job?: string
+  /** The default covers a whole test run, however slow the machine is. */
+  readonly rateIntervalMs?: number
+  readonly stepMs?: number
+}
+
+/** A data source assumes a scrape every 15 s. That is the shortest step, and a rate covers four scrapes. */
+export const grafanaDefaults = { stepMs: 15_000, rateIntervalMs: 60_000 } as const
 
 export function readDashboard(name: string): model.Dashboard {
   const path = join(rootDirectory, `grafana/dashboards/${name}.json`)
@@ -37,8 +44,18 @@ function withLabels(format: string, metric: Sample['metric']): string {
 export class DashboardView {
   private readonly prometheus: Prometheus
   private readonly dashboard: model.Dashboard
+  private readonly job: string | undefined
+  private readonly rateIntervalMs: number
+  private readonly stepMs: number
 
-  constructor(prometheus: Prometheus, name: string) {
+  constructor(
+    prometheus: Prometheus,
+    name: string,
+    { job, rateIntervalMs = 180_000, stepMs = 1000 }: ViewOptions = {},
+  ) {
+    this.job = job
+    this.rateIntervalMs = rateIntervalMs
+    this.stepMs = stepMs
     this.prometheus = prometheus
     this.dashboard = readDashboard(name)
   }
@@ -62,7 +79,7 @@ export class DashboardView {
   /** Runs a query now. With `sinceMs`, the rate interval starts at that Unix time. */
   async query(expr: string, sinceMs?: number): Promise<readonly Sample[]> {
     const nowMs = Date.now()
-    const windowMs = sinceMs === undefined ? rateIntervalMs : nowMs - sinceMs
+    const windowMs = sinceMs === undefined ? this.rateIntervalMs : nowMs - sinceMs
     return this.prometheus.query(await this.interpolate(expr, windowMs), nowMs)
   }
 
@@ -91,7 +108,7 @@ export class DashboardView {
   /** The sum of a graph's bars since a Unix time. */
   async total(title: string, sinceMs: number): Promise<number> {
     const [{ expr }] = targetsOf(this.panel(title)) as [Dataquery]
-    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, stepMs)
+    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, this.stepMs)
     return series.flatMap(({ values }) => values).reduce((sum, [, value]) => sum + Number(value), 0)
   }
 
@@ -101,7 +118,7 @@ export class DashboardView {
     if (annotation === undefined)
       throw new Error(`${this.dashboard.title} has no annotation "${name}"`)
     const { expr = '', titleFormat = '' } = annotation
-    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, stepMs)
+    const series = await this.prometheus.range(await this.interpolate(expr), sinceMs, this.stepMs)
     return series.flatMap(({ metric, values }) =>
       values.filter(([, value]) => Number(value) !== 0).map(() => withLabels(titleFormat, metric)),
     )
@@ -143,11 +160,12 @@ export class DashboardView {
   }
 
   /** A variable defaults to "All" if it has that option, otherwise to its first. */
-  private async interpolate(expr: string, windowMs = rateIntervalMs): Promise<string> {
+  private async interpolate(expr: string, windowMs = this.rateIntervalMs): Promise<string> {
     let text = expr
       .replaceAll('$__rate_interval_ms', String(windowMs))
       .replaceAll('$__rate_interval', `${windowMs}ms`)
-      .replaceAll('$__interval', `${stepMs}ms`)
+      .replaceAll('$__interval', `${this.stepMs}ms`)
+      .replaceAll('$job', () => this.job ?? '$job')
     for (const { name, allValue } of this.variables())
       if (text.includes(`$${name}`))
         text = text.replaceAll(`$${name}`, allValue ?? (await this.options(name))[0] ?? '')

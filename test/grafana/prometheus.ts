@@ -1,7 +1,7 @@
 // A private Prometheus server for tests.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
@@ -20,8 +20,11 @@ export const rulesPath = join(rootDirectory, 'grafana/prometheus/rules.yml')
  * Retries an assertion until the scrape that satisfies it has happened. Instant queries always need this: a scrape that
  * takes over a second fails, which makes the target's series stale until the next one.
  */
-export function eventually<T>(probe: () => Promise<T>): ReturnType<typeof expect.poll<Promise<T>>> {
-  return expect.poll(probe, { timeout: 45_000, interval: 100 })
+export function eventually<T>(
+  probe: () => Promise<T>,
+  options = { timeout: 45_000, interval: 100 },
+): ReturnType<typeof expect.poll<Promise<T>>> {
+  return expect.poll(probe, options)
 }
 
 export interface Sample {
@@ -42,23 +45,22 @@ export class Prometheus {
     this.url = url
   }
 
-  /** Scrapes each job's `host:port` targets every second, with our rules. `self` is this server's address. */
+  /**
+   * Scrapes each job's `host:port` targets with the manual's configuration. `self` is this server's address. A `fast`
+   * server scrapes and evaluates its rules every second instead.
+   */
   static async start(
     directory: string,
     jobs: (self: string) => Readonly<Record<string, readonly string[]>>,
+    pace: 'fast' | 'manual' = 'fast',
   ): Promise<Prometheus> {
     await mkdir(directory, { recursive: true })
     const port = await freePort()
-    const config = {
-      global: { scrape_interval: '1s', evaluation_interval: '1s' },
-      rule_files: [rulesPath],
-      scrape_configs: Object.entries(jobs(`127.0.0.1:${port}`)).map(([job, targets]) => ({
-        job_name: job,
-        static_configs: [{ targets }],
-      })),
-    }
-    // JSON is YAML.
-    await writeFile(join(directory, 'prometheus.yml'), JSON.stringify(config))
+    let config = await manualConfig(jobs(`127.0.0.1:${port}`))
+    if (pace === 'fast')
+      config = `global: { evaluation_interval: 1s }\n${config.replaceAll(/(?<=scrape_interval: )\w+/g, '1s')}`
+    await writeFile(join(directory, 'prometheus.yml'), config)
+    await copyFile(rulesPath, join(directory, 'rules.yml'))
     const child = spawn(
       'prometheus',
       [
@@ -90,6 +92,12 @@ export class Prometheus {
     return result
   }
 
+  /** The rules whose last evaluation has failed, or that have had none. */
+  async failedRules(): Promise<readonly object[]> {
+    const { groups } = await this.get<{ groups: { rules: { health: string }[] }[] }>('rules', {})
+    return groups.flatMap(({ rules }) => rules.filter(({ health }) => health !== 'ok'))
+  }
+
   labelValues(label: string, series: string): Promise<readonly string[]> {
     return this.get(`label/${label}/values`, { 'match[]': series })
   }
@@ -117,6 +125,17 @@ export class Prometheus {
       await sleep(50)
     }
   }
+}
+
+/** The sample in the manual, without TLS, and with a copy of its job for each of `jobs`. */
+async function manualConfig(jobs: Readonly<Record<string, readonly string[]>>): Promise<string> {
+  const page = await readFile(join(rootDirectory, 'docs/operate/monitor.md'), 'utf8')
+  const [, head, job] = /```yaml\n(.*?scrape_configs:\n)(.*?) *# Only with TLS/s.exec(page) ?? []
+  if (head === undefined || job === undefined) throw new Error('the manual has no scrape job')
+  const copies = Object.entries(jobs).map(([name, targets]) =>
+    job.replace(/(?<=job_name: ).*/, name).replace(/(?<=targets: ).*/, JSON.stringify(targets)),
+  )
+  return head + copies.join('')
 }
 
 function seconds(ms: number): string {

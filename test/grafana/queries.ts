@@ -18,7 +18,7 @@ export function panelQueries(name: string): readonly NamedQuery[] {
   // An annotation matches for only one interval, so check whether it matched at any time.
   const annotations = (dashboard.annotations?.list ?? []).map(({ name: title, expr }) => ({
     by: `annotation ${title}`,
-    expr: `count_over_time((${expr})[3m:1s])`,
+    expr: `count_over_time((${expr})[10m:15s])`,
   }))
   const panels = panelsOf(dashboard).flatMap(panel =>
     targetsOf(panel).map(({ expr }) => ({ by: `${name}: ${panel.title}`, expr })),

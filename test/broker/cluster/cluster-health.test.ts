@@ -165,6 +165,19 @@ it('a node whose disk is full is named, and counts as in sync for sealed segment
   ])
 })
 
+it('the replica counts are those of the worst segment, which healthy ones do not hide', () => {
+  const { members } = view(['n1', 'n2', 'n3'])
+  const segments = [
+    segment(0, ['n1@d-n1', 'n2@d-n2', 'n3@d-n3'], true),
+    segment(1, ['n1@d-n1', 'n4@d-n4', 'n5@d-n5'], true),
+    segment(2, ['n1@d-n1', 'n2@d-n2', 'n5@d-n5'], true),
+  ]
+  const nodes = new Set([...all, 'n4', 'n5'])
+  expect(replicaCounts({ members: () => members, nodes: () => nodes }, segments)).toMatchObject([
+    { state: 'sealed', replicas: 3, inSync: 1 },
+  ])
+})
+
 it('a node with clock skew is named, with the amount', () => {
   const whole = view(all)
   const members = whole.members.map(member => ({

@@ -79,12 +79,14 @@ export async function runOperations(directory: string, count: number): Promise<S
     sends++
   }
 
-  // The log can be trimmed only once the small record has been relocated.
+  // The dead record's segment can be deleted only once the small record has been relocated.
   await send(client, 'early', 'relocated', 100)
   await send(client, 'deleted', 'dead', valueBytes)
   await admin.deleteTopic('deleted')
-  const { tail } = await admin.describeLog()
-  await until(async () => (await admin.describeLog()).trim >= tail)
+  await until(async () => {
+    const { segments } = await admin.describeLog()
+    return total(segments.map(({ bytes }) => bytes)) < valueBytes
+  })
 
   await expect(open(1, `lla_${'x'.repeat(43)}`)).rejects.toMatchObject({
     code: 'AUTHENTICATION_FAILED',

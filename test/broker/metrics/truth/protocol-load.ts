@@ -167,7 +167,7 @@ async function events(clients: Clients): Promise<void> {
   socket.close(4001)
 }
 
-/** A producer, a group that commits once and leaves, and a transaction that stays open. */
+/** A group that commits once and leaves, a queue that skips an aborted transaction, and one that stays open. */
 async function kafkaJs(clients: Clients): Promise<void> {
   const brokers = [`127.0.0.1:${clients.node().port}`]
   const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING })
@@ -178,14 +178,22 @@ async function kafkaJs(clients: Clients): Promise<void> {
   await producer.connect()
   onTestFinished(() => producer.disconnect())
   const send = async (topic: string, length: number) => {
-    await clients.sdk().admin().createTopic(topic)
+    await clients.sdk().admin().createTopic(topic, { ifNotExists: true })
     const transaction = await producer.transaction()
     await transaction.send({ topic, messages: Array.from({ length }, () => ({ value: 'kafka' })) })
     clients.wrote(topic, length)
     return transaction
   }
   await (await send('kafka-group', 23)).commit()
+  await (await send('kafka-aborted', 6)).abort()
+  await (await send('kafka-aborted', 2)).commit()
   await send('kafka-open', 9)
+  const options = { topics: 'kafka-aborted', autoOffsetReset: 'earliest' } as const
+  for await (const record of clients.sdk().queue({ group: 'skippers', ...options })) {
+    clients.read.add(record.topic)
+    await record.ack()
+    if (record.offset === 7) break
+  }
 
   const consumer = kafka.consumer({ groupId: 'kafka', maxWaitTimeInMs: 100 })
   consumer.on(consumer.events.REQUEST, count)

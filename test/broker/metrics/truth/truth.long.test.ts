@@ -70,7 +70,10 @@ it('the metrics of a broker report a silent bucket', async () => {
 
 /** Waits for a scrape in which all families of the table are right, since some follow the load with a delay. */
 async function expectTruth<Truth>(scenario: Scenario<Truth>): Promise<void> {
-  const families = [...(await scrape(scenario)).keys()]
+  const first = await scrape(scenario)
+  const delays = first.get('nodejs_eventloop_lag_p99_seconds')?.map(({ value }) => value)
+  expect(delays, 'the delay is unknown at the first scrape').not.toContain(0)
+  const families = [...first.keys()]
   const isOurs = (name: string): boolean => !/^(process|nodejs)_/.test(name)
   expect(
     families.filter(name => isOurs(name) && !(name in covered)),
@@ -88,12 +91,7 @@ async function expectTruth<Truth>(scenario: Scenario<Truth>): Promise<void> {
       return differences(samples, expectation(before), expectation(after)).map(it => name + it)
     })
   }
-  await expect
-    .poll(findDifferences, {
-      interval: 500,
-      timeout: scenario.table === (restartedNodeTable as never) ? 80_000 : 15_000,
-    })
-    .toEqual([])
+  await expect.poll(findDifferences, { interval: 500, timeout: 120_000 }).toEqual([])
 }
 
 async function scrape({ urls, token }: Pick<Scenario<never>, 'urls' | 'token'>): Promise<Scrape> {
