@@ -130,9 +130,17 @@ export const log = baseDashboard(
   .withRow(
     collapsedRow('Performance by loglet')
       .withPanel(
-        stackedGraph('Records appended by loglet', 'Acked records per second.', 'recps', {
-          '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_records_total'), 'loglet_kind'),
-        }),
+        stackedGraph(
+          'Records appended by loglet',
+          "Includes the broker's own records, and those that apply rejects.",
+          'recps',
+          {
+            '{{loglet_kind}}': rateFromZero(
+              ofBrokers('logloom_append_records_total'),
+              'loglet_kind',
+            ),
+          },
+        ),
       )
       .withPanel(
         graph('Produce latency', 'Time from request to response.', 's', {

@@ -83,7 +83,7 @@ export const overview = baseDashboard(
   .withPanel(
     healthStat(
       'Missing replicas',
-      'Replicas that are down or behind, in the worst segment. Always 0 on a standalone broker.',
+      'Replicas that are down or behind, in the worst segment or stripe. Always 0 on a standalone broker.',
       'short',
       zeroIfNone(
         `max(${ofCluster('logloom_loglet_replicas')} - ${ofCluster('logloom_loglet_replicas_in_sync')})`,

@@ -23,7 +23,7 @@ export const process = baseDashboard(
   .withPanel(
     graph(
       'Event loop delay',
-      'p99 over the last scrape interval. It adds to request latency.',
+      'p99 over the last scrape interval. It includes the sampling interval, so an idle broker has about 10 ms.',
       's',
       {
         '{{instance}}': gauge('nodejs_eventloop_lag_p99_seconds'),
