@@ -95,6 +95,11 @@ export class MirrorProgress {
     this.notify()
   }
 
+  /** Whether a new report shows that the mirror has grown or caught up. One that can only be read is reported too. */
+  isSuccess({ copied }: Pick<ShipperReport, 'copied'>): boolean {
+    return copied > (this.report?.copied ?? copied) || copied >= this.needed
+  }
+
   update(report: ShipperReport): void {
     // The mirror may have fallen behind long before this broker started.
     if (this.report === undefined && report.copied < this.neededAtReset && report.stamp > 0)

@@ -288,8 +288,12 @@ export class Mirroring {
       signal.throwIfAborted()
       progress.problem = status.problem
       if (status.report === undefined) await clock.sleep(electionMs, signal)
-      else progress.update(status.report)
-      if (status.report !== undefined && status.failures === 0) this.onProgress()
+      else {
+        // A new shipper has no failures yet. If that sufficed, brokers that take turns would never report one.
+        const isSuccess = progress.isSuccess(status.report) || config.isPaused === true
+        progress.update(status.report)
+        if (isSuccess && status.failures === 0) this.onProgress()
+      }
       this.gate.warnIfWaiting()
       status = await this.peers.ask(first.node, config.id, status.report, signal)
     }

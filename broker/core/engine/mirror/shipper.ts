@@ -313,8 +313,7 @@ export class Shipper {
     const isSeeding = seedingFrom !== undefined
     const report = { node: context.nodeId, copied, isSeeding, isSynchronous, stamp: this.stamp }
     const { progress } = context
-    const hasGrown = copied > (progress.report?.copied ?? copied)
-    if (hasGrown || copied >= progress.needed || this.config.isPaused) this.onSuccess()
+    if (progress.isSuccess(report) || this.config.isPaused) this.onSuccess()
     progress.update({ ...report, ...(tail !== undefined && { tail }), ...(extent && { extent }) })
   }
 }
