@@ -175,7 +175,7 @@ export const protocolTable: Table<Truth> = {
   logloom_kafka_fetch_session_partitions: () => sum(2),
   logloom_kafka_fetch_session_evictions_total: zero,
 
-  // Topics, groups, queues and transactions
+  // Topics, groups, queues and transactions. A queue's deliveries include the aborted offsets that it skips.
   logloom_topics: t => sum(t.topics.length),
   logloom_topic_partitions: t => byTopic(t, ({ partitions }) => partitions.length),
   logloom_topic_size_bytes: t => byTopic(t, ({ topic }) => sizeOf(t, topic)),
@@ -194,7 +194,7 @@ export const protocolTable: Table<Truth> = {
   logloom_share_group_lag_records: () => only({ holders: 5, absent: 7, sharers: 8, 'jobs.workers': 3 }, 'group'),
   logloom_share_group_held_records: () => only({ holders: 5, sharers: 8 }, 'group'),
   logloom_share_group_members: () => only({ holders: 1, sharers: 1 }, 'group'),
-  logloom_share_group_delivered_total: () => only({ workers: 13, droppers: 12, holders: 5, absent: 1, sharers: 8, skippers: 2, 'jobs.workers': 1 }, 'group'),
+  logloom_share_group_delivered_total: () => only({ workers: 13, droppers: 12, holders: 5, absent: 1, sharers: 8, skippers: 6 + 2, 'jobs.workers': 1 }, 'group'),
   logloom_share_group_redelivered_total: () => only({ workers: 1 }, 'group'),
   logloom_share_group_acknowledged_total: () => only({ workers: 10, droppers: 9, absent: 1, skippers: 2 }, 'group'),
   logloom_share_group_archived_total: () => only({ droppers: 3 }, 'group'),
