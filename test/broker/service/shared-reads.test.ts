@@ -79,7 +79,7 @@ describe('reads in one event loop iteration', () => {
     const all = Array.from({ length: 50 }, () => read() as PackedRead)
     expect(partition.reads).toBe(1)
     expect(new Set(all.map(({ packed }) => packed)).size).toBe(1)
-    expect(all[0]).toMatchObject({ next: 3, end: 3, records: 3, bytes: 3 * batch.length })
+    expect(all[0]).toMatchObject({ next: 3, end: 3, sent: { records: 3 }, bytes: 3 * batch.length })
   })
 
   it('are shared with a consumer whose smaller limit still fits', () => {

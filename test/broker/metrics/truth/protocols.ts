@@ -334,7 +334,7 @@ export const protocolTable: Table<Truth> = {
   logloom_background_job_failures_total: zero,
   logloom_log_lines_dropped_total: zero,
 
-  // The process. Of prom-client's metrics, these are the ones that dashboards and rules use.
+  // The process. Of prom-client's metrics, these are the ones that dashboards and rules use, except for GC time.
   logloom_build_info: t => each(t.nodes, { [`version=${t.version}`]: 1 }),
   logloom_node_info: t => each(t.nodes, ({ name }) => ({ [name ? `node=${name} role=broker,logserver` : 'role=broker']: 1 })),
   process_start_time_seconds: t => each(t.nodes, [t.started[0] - 1, t.started[1] + 1]),
