@@ -286,10 +286,10 @@ export class Mirroring {
     this.options.reporter.succeeded()
     for (let status: PeerStatus | undefined = first; status?.isShipping === true; ) {
       signal.throwIfAborted()
-      progress.problem = status.problem
+      // A new shipper has not failed yet, which is no success. Brokers that take turns would forget each failure.
+      progress.problem = status.problem ?? progress.problem
       if (status.report === undefined) await clock.sleep(electionMs, signal)
       else {
-        // A new shipper has no failures yet. If that sufficed, brokers that take turns would never report one.
         const isSuccess = progress.isSuccess(status.report) || config.isPaused === true
         progress.update(status.report)
         if (isSuccess && status.failures === 0) this.onProgress()

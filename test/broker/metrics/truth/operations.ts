@@ -33,7 +33,7 @@ interface Truth {
   readonly nodes: readonly Node[]
   readonly certificate: X509Certificate
   readonly log: LogDescription
-  /** The requests that the bucket has received, and those that it has denied. */
+  /** The requests that the bucket has received, and those that it has denied. A broker may cancel one meanwhile. */
   readonly requests: readonly FakeRequest[]
   readonly denied: number
   /** The acknowledged produce requests, and how long their clients waited in total. */
@@ -200,7 +200,7 @@ export const operationTable: Table<Truth> = {
   logloom_key_index_bytes: t => each(t.nodes, [4 * t.kept, 200 * 60]),
   logloom_key_index_lag_records: zero,
   logloom_log_trim_position: t => each(t.nodes, t.log.trim),
-  logloom_s3_requests_total: t => sum({ 'kind=put': countOf(t, 'PUT'), 'kind=get': countOf(t, 'GET'), 'kind=list': countOf(t, 'GET', true), 'kind=put outcome=error': t.denied, 'kind=get outcome=error': 0, 'kind=list outcome=error': 0, 'kind=delete': countOf(t, 'DELETE') + countOf(t, 'POST') }),
+  logloom_s3_requests_total: t => sum({ 'kind=put': countOf(t, 'PUT'), 'kind=get': countOf(t, 'GET'), 'kind=list': countOf(t, 'GET', true), 'kind=put outcome=error': [t.denied / 2, t.denied], 'kind=get outcome=error': 0, 'kind=list outcome=error': 0, 'kind=delete': countOf(t, 'DELETE') + countOf(t, 'POST') }),
   logloom_s3_bytes_total: t => sum({ 'direction=sent': bodyBytes(t), 'direction=received': [valueBytes, 10 * bodyBytes(t)] }),
   logloom_tier_moved_bytes_total: t => sum([valueBytes - errorBytes, bodyBytes(t, 'tier')]),
   logloom_tier_failures_total: t => sum([1, t.denied]),
