@@ -25,12 +25,13 @@ export async function startLoad(urls: readonly string[], perSecond: number): Pro
   await expect(rows.put('taken', 'again', { ifRevision: null })).rejects.toThrow('rows')
   const leaveKafka = await useKafka(urls)
   let stopped: Promise<void> | undefined
+  const isRunning = (): boolean => stopped === undefined
   const ackedAt: number[] = []
   const producers = urls.map(async url => {
     await using own = await connect(url)
     const producer = own.producer()
     const start = performance.now()
-    for (let sent = 0; stopped === undefined; await sleep(100)) {
+    for (let sent = 0; isRunning(); await sleep(100)) {
       const due = ((performance.now() - start) / 1000) * (perSecond / urls.length)
       const sends: Promise<unknown>[] = []
       for (; sent < due; sent++)

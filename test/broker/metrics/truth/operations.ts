@@ -27,7 +27,8 @@ import {
 const valueBytes = 200_000
 /** The sizes of parts of the log are estimates. */
 const errorBytes = 65_536
-const canaryIntervalMs = 250
+const flags = `--tier-after-ms 2s --history-ms 0 --canary-interval-ms 250ms --log-cleaner-backoff-ms 200ms
+  --metrics-topics-max 2 --retention-check-interval-ms 1s --state-commit-interval-ms 1s`
 
 interface Truth {
   readonly nodes: readonly Node[]
@@ -53,13 +54,7 @@ export async function runOperations(directory: string, count: number): Promise<S
   const startedAt = performance.now()
   const { nodes } = await startBrokers(directory, count, {
     env: fakeS3Env,
-    args: [
-      ...args,
-      ...['--tier-to', specOf(bucket, 'tier'), '--tier-after-ms', '2s', '--history-ms', '0'],
-      ...['--canary-interval-ms', `${canaryIntervalMs}ms`, '--log-cleaner-backoff-ms', '200ms'],
-      ...['--metrics-topics-max', '2', '--retention-check-interval-ms', '1s'],
-      ...['--state-commit-interval-ms', '1s'],
-    ],
+    args: [...args, '--tier-to', specOf(bucket, 'tier'), ...flags.split(/\s+/)],
   })
   const urls = nodes.map(({ port }) => `https://127.0.0.1:${port}`)
   const open = async (node: number, token: string): Promise<Client> => {

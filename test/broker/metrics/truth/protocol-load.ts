@@ -3,7 +3,7 @@
 
 import { on } from 'node:events'
 import { Kafka, logLevel, type RequestEvent } from 'kafkajs'
-import pg from 'pg'
+import { Client as PostgresClient } from 'pg'
 import { expect, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import type { Api } from '../../../../wire/kafka/codec/api.ts'
@@ -12,7 +12,6 @@ import { fetch as kafkaFetch } from '../../../../wire/kafka/messages/records.ts'
 import { shareFetch, shareGroupHeartbeat } from '../../../../wire/kafka/messages/share.ts'
 import { ZooKeeperClient } from '../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../support/broker/applications/zookeeper/requests.ts'
-import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
 import { RawClient } from '../../../support/kafka/raw-client.ts'
 import {
   fetchLimits,
@@ -214,7 +213,7 @@ async function kafkaSessions(clients: Clients): Promise<void> {
   onTestFinished(() => raw.close())
   const send = async <Q, R>(api: Api<Q, R>, version: number, request: Loose<Q>) => {
     clients.kafkaRequests.add(api.name)
-    return ((await raw.send(api as AnyApi, version, request)) as { answer: Decoded<R> }).answer
+    return ((await raw.send(api, version, request)) as { answer: Decoded<R> }).answer
   }
   await clients.sdk().admin().createTopic('kafka-middle', { partitions: 2 })
   const name = await clients.fill('kafka-middle')
@@ -310,7 +309,7 @@ async function sql(clients: Clients): Promise<void> {
   await clients.fill('sql', 60)
   const query = 'SELECT count(n) AS records FROM sql'
   const { port } = clients.node()
-  const postgres = new pg.Client({ host: '127.0.0.1', port, user: 'test' })
+  const postgres = new PostgresClient({ host: '127.0.0.1', port, user: 'test' })
   await postgres.connect()
   clients.read.add('sql', Number((await postgres.query(query)).rows[0].records))
   await postgres.end()
