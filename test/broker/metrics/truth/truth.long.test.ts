@@ -47,7 +47,9 @@ describe.each([1, 3])('the metrics of %i nodes', count => {
   it('agree with the clients of each protocol', async () => {
     const directory = temporaryDirectory()
     const args = [
-      ...['--sql', '--metrics-per-partition', '--proof-key-file', writeFixtureKey(directory)],
+      '--sql',
+      '--metrics-per-partition',
+      `--proof-key-file=${writeFixtureKey(directory)}`,
       ...Object.entries(limits).flatMap(([name, bytes]) => [`--${name}`, String(bytes)]),
     ]
     await expectTruth(await runProtocols(await startBrokers(directory, count, { args })))
