@@ -34,6 +34,7 @@ export type {
   LoadPoint,
   LoadWindow,
   SwitchComparison,
+  SwitchVerdict,
 } from '../wire/load-history.ts'
 export type {
   BrokerDescription,

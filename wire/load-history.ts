@@ -12,7 +12,7 @@ export interface LoadPoint {
   readonly bytes: number
   /** Records that were sent to readers. */
   readonly fetchRecords: number
-  /** Writes that were admitted and then failed. */
+  /** Writes that the log could not store. Rejections for their content, such as a conflict, do not count. */
   readonly failed: number
   /** Latency of the successful writes; null if there were none. */
   readonly p50Ms: number | null
@@ -41,7 +41,19 @@ export interface LoadWindow {
   readonly bottleneck?: Bottleneck
 }
 
-/** The load before and after a switch. The windows grow to five minutes each, and never span another switch. */
+/**
+ * What a switch did to the throughput that the log sustains. `reason` is a sentence without the final period. Only a
+ * gain or a loss has a `ratio`: the records per second after the switch, divided by those before it.
+ */
+export type SwitchVerdict =
+  | { readonly outcome: 'gain' | 'loss'; readonly ratio: number; readonly reason: string }
+  | {
+      readonly outcome: 'no-difference' | 'not-measurable'
+      readonly ratio?: undefined
+      readonly reason: string
+    }
+
+/** The load before and after a switch. The windows never span another switch. */
 export interface SwitchComparison {
   /** Index of the segment that the switch opened. */
   readonly index: number
@@ -52,11 +64,13 @@ export interface SwitchComparison {
   readonly to: string
   readonly before: LoadWindow
   readonly after: LoadWindow
-  /** True once the windows have stopped growing. */
+  /** True once the windows have stopped growing. The comparison never changes after that. */
   readonly complete: boolean
+  /** Absent until the comparison is complete. */
+  readonly verdict?: SwitchVerdict
   /** Brokers whose load is missing from some or all of the seconds. */
   readonly missing: readonly string[]
-  /** What limits the comparison, such as an unsaturated log; sentences without the final period. */
+  /** Failed writes and missing brokers; sentences without the final period. */
   readonly notes: readonly string[]
 }
 
@@ -85,7 +99,7 @@ export interface LoadDescription {
   readonly nodes?: readonly NodeLoad[]
   /** Up to 15 minutes, oldest first. */
   readonly points: readonly LoadPoint[]
-  /** Up to 20 switches since the broker started, oldest first. */
+  /** The last 20 switches, oldest first. */
   readonly switches: readonly SwitchComparison[]
   /** The last 100, oldest first. */
   readonly events: readonly LoadEvent[]
@@ -93,7 +107,8 @@ export interface LoadDescription {
   readonly missing: readonly { readonly node: string; readonly reason: string }[]
 }
 
-/** The longest window of a {@link SwitchComparison}. */
+/** The length of each window of a {@link SwitchComparison}, unless the switch asks for another, and its limit. */
+export const windowSecondsDefault = 10
 export const windowSecondsMax = 300
 /** Seconds that a window leaves out after a switch: the one in which it happened, and one for warm-up. */
 export const settleSeconds = 2

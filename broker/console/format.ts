@@ -37,9 +37,9 @@ export function milliseconds(ms: number | null | undefined): string {
   return ms < 1000 ? `${Number(ms.toPrecision(ms < 1 ? 2 : 3))} ms` : seconds(ms / 1000)
 }
 
-/** Formats milliseconds since 1970 as the local time of day. */
+/** Formats milliseconds since 1970 as the time of day in UTC, like all times in the console. */
 export function clockTime(ms: number): string {
-  return new Date(ms).toTimeString().slice(0, 8)
+  return time(ms).slice(11, 19)
 }
 
 /** Formats milliseconds since 1970. */

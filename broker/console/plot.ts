@@ -2,7 +2,7 @@
 
 import UPlot from 'uplot'
 import type { LoadPoint } from '../../client/index.ts'
-import { clockTime } from './format.ts'
+import { clockTime, dateTime } from './format.ts'
 import { drawMarks } from './plot-marks.ts'
 import type { Stats } from './stats.ts'
 import { colorOf } from './theme.ts'
@@ -48,7 +48,7 @@ export class Plot {
         // Timestamps are in milliseconds.
         ms: 1,
         series: [
-          {},
+          { label: 'time', value: (_, at: number | null) => (at === null ? '–' : dateTime(at)) },
           ...lines.map(({ name, color }) => ({
             label: name,
             stroke: () => colorOf(color),
@@ -58,7 +58,15 @@ export class Plot {
           })),
         ],
         axes: [
-          { ...axis, space: 80, values: (_, ticks) => ticks.map(clockTime) },
+          {
+            ...axis,
+            space: 80,
+            label: 'UTC',
+            labelSize: 14,
+            labelFont: '12px system-ui',
+            size: 32,
+            values: (_, ticks) => ticks.map(clockTime),
+          },
           { ...axis, size: 70, values: (_, values) => values.map(value => show(value)) },
         ],
         // Leave room for the last time label, and for the labels of marks above the lines.
@@ -78,7 +86,9 @@ export class Plot {
 
   update(): void {
     this.plot.setData(this.data())
-    const marks = this.stats.timeline.marks.map(({ at, label }) => `${label} at ${clockTime(at)}`)
+    const marks = this.stats.timeline.marks.map(
+      ({ at, label }) => `${label} at ${clockTime(at)} UTC`,
+    )
     this.element.setAttribute('aria-label', [this.title, ...marks].join('; '))
   }
 

@@ -6,6 +6,7 @@ import type {
   BrokerDescription,
   BrokerHealth,
   LoadDescription,
+  LoadPoint,
   LogDescription,
   SwitchComparison,
 } from '../../client/index.ts'
@@ -14,6 +15,8 @@ import { Timeline } from './timeline.ts'
 export type ClusterOperation = NonNullable<BrokerHealth['caller']>['clusterOperations'][number]
 
 const pollIntervalMs = 1000
+/** A broker that hangs keeps its connection, and a request to it fails much later than this. */
+const outdatedAfterMs = 3000
 
 export class Stats {
   readonly timeline = new Timeline()
@@ -30,6 +33,11 @@ export class Stats {
   /** Unknown to users who may not describe the cluster, like the log and the load. */
   broker: BrokerDescription | undefined
   log: LogDescription | undefined
+  /**
+   * False from a lost connection, a failed poll or one that takes too long, until the next poll succeeds. The broker's
+   * figures are then unknown, and only the plots and the verdicts still apply.
+   */
+  isLoadCurrent = false
   /** Why the last poll failed. */
   error: unknown
   /** Resolves once the first health check has ended. Never rejects. */
@@ -57,6 +65,18 @@ export class Stats {
   /** Call this when the connection is lost, because a poll fails only after its timeout. */
   onDisconnected(): void {
     this.isHealthCurrent = false
+    this.forgetLoad()
+  }
+
+  /** The latest second, unless it may be outdated. */
+  get currentLoad(): LoadPoint | undefined {
+    return this.isLoadCurrent ? this.timeline.points.at(-1) : undefined
+  }
+
+  private forgetLoad(): void {
+    this.isLoadCurrent = false
+    this.bottleneck = undefined
+    this.nodes = []
     this.notify()
   }
 
@@ -67,6 +87,7 @@ export class Stats {
   private async poll(onChecked: () => void): Promise<void> {
     for (;;) {
       let hasResponded = false
+      const outdated = setTimeout(() => this.forgetLoad(), outdatedAfterMs)
       try {
         const previous = this.isHealthCurrent ? this.health?.status : undefined
         this.health = await this.admin.health()
@@ -80,8 +101,10 @@ export class Stats {
       } catch (error) {
         this.error = error
         this.isHealthCurrent &&= hasResponded
+        this.forgetLoad()
         onChecked()
       }
+      clearTimeout(outdated)
       this.notify()
       await new Promise(resolve => setTimeout(resolve, pollIntervalMs))
     }
@@ -101,6 +124,8 @@ export class Stats {
     const since = this.timeline.since
     const history = await this.admin.describeLoad({ since })
     this.timeline.add(history)
+    // A new process has no second yet, and the timeline still ends with that of the previous one.
+    this.isLoadCurrent = this.timeline.since > 0
     this.nodes = history.nodes ?? []
     this.bottleneck = history.bottleneck
     this.switches = history.switches

@@ -28,6 +28,7 @@ import type { DeliveryLimit } from './state/share/delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from './state/share/share-group.ts'
 import { stateVersion } from './state/state-hash.ts'
 import type { StateMachine } from './state/state-machine.ts'
+import type { SwitchRecord } from './state/switch-records.ts'
 import { isInactiveIn } from './state/topics/copies.ts'
 import type { ManagedTopicIndex } from './state/topics/managed-topics.ts'
 import { countSkipped, shiftOffset } from './state/topics/offset-jumps.ts'
@@ -67,6 +68,11 @@ export class StateView {
 
   get history(): History {
     return this.machine.history
+  }
+
+  /** The last switches of the log, oldest first. */
+  get switchRecords(): readonly SwitchRecord[] {
+    return this.machine.switches.all
   }
 
   /** See {@link findDivergence}. */

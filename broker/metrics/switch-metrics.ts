@@ -1,7 +1,8 @@
-// The load before and after each recent switch. The figures are for the whole cluster, so only the maintenance leader
-// exports them; having the oldest session, it usually has the longest history too.
+// The verdict on each recent switch, and the load before and after it. They concern the whole cluster, so only the
+// maintenance leader exports them.
 
 import type { LoadWindow, SwitchComparison } from '../../wire/load-history.ts'
+import { describeVerdict } from '../../wire/text/switch-verdict.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { GatewayStats } from '../core/stats/stats.ts'
 import type { Families } from './families.ts'
@@ -34,6 +35,34 @@ export function switchMetrics(families: Families, broker: BrokerCore, gateway: G
     'Unix time of a log switch',
     switchLabels,
     () => comparisons().map(comparison => [labelsOf(comparison), comparison.at / 1000]),
+  )
+  families.gauge(
+    'logloom_switch_verdict',
+    '1 for the verdict on a switch: gain, loss, no-difference, not-measurable, or measuring',
+    [...switchLabels, 'verdict', 'reason'],
+    () =>
+      comparisons().map(comparison => {
+        const verdict = comparison.verdict?.outcome ?? 'measuring'
+        const { reason } = describeVerdict(comparison)
+        return [{ ...labelsOf(comparison), verdict, reason }, 1]
+      }),
+  )
+  families.gauge(
+    'logloom_switch_gain_ratio',
+    'Records per second after a switch divided by those before it; only for a gain or a loss',
+    switchLabels,
+    function* () {
+      for (const comparison of comparisons()) {
+        const ratio = comparison.verdict?.ratio
+        if (ratio !== undefined) yield [labelsOf(comparison), ratio]
+      }
+    },
+  )
+  families.counterBy(
+    'logloom_log_unplanned_segments_total',
+    'Segments that any broker has opened for a failover or a new placement',
+    'cause',
+    () => gateway.history?.events.counts ?? new Map(),
   )
   gauge('logloom_switch_window_seconds', 'Seconds of load measured around a switch', w => w.seconds)
   underLoad(

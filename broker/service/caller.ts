@@ -3,6 +3,7 @@
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
+import type { WriteOutcome } from '../core/load/history/sample.ts'
 import type { ReadQuota } from '../core/load/read-quota.ts'
 import type { Reservation, ResponseBudget } from '../core/load/response-memory.ts'
 import type { Access } from '../core/security/authorizer.ts'
@@ -25,7 +26,7 @@ export interface Call extends Reservation {
   /** Monotonic time at which the state machine applied a produce request. */
   decidedAt?: number
   /** Set if a write reports an error inside its response, as Kafka's does for each partition. */
-  hasFailed?: boolean
+  writeOutcome?: WriteOutcome
   /** Set if the handler makes requests of its own, whose denials have already been reported. */
   reportsDenials?: boolean
 }

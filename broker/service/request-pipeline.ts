@@ -10,7 +10,7 @@ import { isOutOfFiles, tooManyFiles } from '../core/host/file-limit.ts'
 import { withoutStack } from '../core/host/without-stack.ts'
 import { type Account, controlByteRateMax } from '../core/load/account.ts'
 import type { Api } from '../core/load/apis.ts'
-import { beginWrite, endWrite } from '../core/load/client-writes.ts'
+import { beginWrite, endWrite, outcomeOfError } from '../core/load/client-writes.ts'
 import { requestOverheadBytes } from '../core/load/memory-budget.ts'
 import { type LaneBatch, ShedLanes } from '../core/load/shed-lanes.ts'
 import { clusterName } from '../core/security/grant.ts'
@@ -261,8 +261,8 @@ export class RequestPipeline<C extends Caller> {
       this.caller.reportDenied(op, error)
     context.stats.request(api, error?.code ?? 'ok', (now - start) / 1000)
     context.stats.operation(op, error?.code ?? 'ok')
-    const hasFailed = error !== undefined || call.hasFailed === true
-    if (isAdmitted) endWrite(context, account, bytes, start, now, hasFailed)
+    const outcome = error === undefined ? (call.writeOutcome ?? 'applied') : outcomeOfError(error)
+    if (isAdmitted) endWrite(context, account, bytes, start, now, outcome)
     return { reply, error, throttleMs }
   }
 

@@ -399,7 +399,11 @@ export interface Requests {
     readonly application?: string | undefined
     readonly page?: Uint8Array | undefined
   }
-  readonly switchLog: { readonly spec: string; readonly expectedIndex?: number | undefined }
+  readonly switchLog: {
+    readonly spec: string
+    readonly expectedIndex?: number | undefined
+    readonly measureSeconds?: number | undefined
+  }
   readonly checkSwitch: { readonly spec: string }
   readonly describeLoad: { readonly since?: number | undefined }
   readonly adviseLog: NoParams

@@ -10,6 +10,7 @@ import { packageCommit, packageVersion } from '../core/host/package-version.ts'
 import { BottleneckMonitor } from '../core/load/bottleneck/monitor.ts'
 import { startUsageMeter } from '../core/load/bottleneck/usage-meter.ts'
 import { LoadHistory } from '../core/load/history/load-history.ts'
+import { switchStoreOf } from '../core/load/history/switch-store.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { runCanary } from '../metrics/canary.ts'
 import type { Core } from './open-core.ts'
@@ -119,7 +120,7 @@ async function runBackgroundWork(
   })
   const history = new LoadHistory(
     gatewayStats.meter,
-    { chain: log.chain, cluster, monitor },
+    { chain: log.chain, store: switchStoreOf(broker, logger), cluster, monitor },
     broker.clock,
   )
   gatewayStats.history = history

@@ -49,7 +49,7 @@ export const adminOptions = {
     names: { topic: true, group: true, limit: true },
     selectors: ['topic', 'group'],
   },
-  switchLog: { names: { expectedIndex: true }, selectors: ['expectedIndex'] },
+  switchLog: { names: { expectedIndex: true, measureSeconds: true }, selectors: ['expectedIndex'] },
   describeLoad: { names: { since: true } },
   mirrorLog: { names: { acks: true } },
   drainLogDir: { names: { node: true } },

@@ -376,16 +376,17 @@ export class Admin {
   /**
    * Seals the active loglet and continues the log in a new one built from `spec`. With `expectedIndex`, the switch
    * happens only if that segment is still the active one.
+   * `measureSeconds` is the length of the windows that the verdict compares, from 1 to 300; the default is 10.
    * @throws INVALID_SPEC, RECONFIGURE_CONFLICT; OUTCOME_UNKNOWN (check {@link describeLog} before retrying)
    */
   async switchLog(
     spec: string,
-    options: AdminOptions & { expectedIndex?: number } = {},
+    options: AdminOptions & { expectedIndex?: number; measureSeconds?: number } = {},
   ): Promise<LogSwitch> {
-    const { expectedIndex } = options
+    const { expectedIndex, measureSeconds } = options
     return this.#sender.sendOnce(
       'switchLog',
-      { spec, ...withoutUndefined({ expectedIndex }) },
+      { spec, ...withoutUndefined({ expectedIndex, measureSeconds }) },
       commonOptions('switchLog', options),
     )
   }

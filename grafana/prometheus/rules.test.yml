@@ -224,6 +224,8 @@ tests:
     input_series:
       - series: 'logloom_log_open_segment_index{instance="a:1",loglet_kind="native"}'
         values: '0+1x20'
+      - series: 'logloom_log_unplanned_segments_total{instance="a:1",cause="failover"}'
+        values: '0+1x20'
       - series: 'process_start_time_seconds{instance="a:1"}'
         values: '0x20'
     alert_rule_test:
@@ -233,7 +235,7 @@ tests:
           - exp_labels:
               severity: warning
             exp_annotations:
-              summary: 'the log was reconfigured 10 times in 10 minutes, excluding restarts'
+              summary: 'the log failed over or moved 10 times in 10 minutes, excluding restarts'
               runbook_url: docs/operate/alerts.md#logloomreconfigurationloop
   - interval: 1m
     input_series:
@@ -650,11 +652,15 @@ tests:
             exp_annotations:
               summary: 'a:1 cannot be scraped'
               runbook_url: docs/operate/alerts.md#logloombrokerdown
-  # Neither a second cluster, nor a node with a stale chain, nor a rolling restart is a reconfiguration loop.
+  # Neither an operator's switches, nor a node with a stale chain, nor a rolling restart is a reconfiguration loop.
   - interval: 1m
     input_series:
       - series: 'logloom_log_open_segment_index{job="old",instance="a:1"}'
-        values: '100x20'
+        values: '100+5x20'
+      - series: 'logloom_log_unplanned_segments_total{job="old",instance="a:1",cause="failover"}'
+        values: '7x20'
+      - series: 'logloom_log_unplanned_segments_total{job="new",instance="c:1",cause="failover"}'
+        values: '0x10 3 6 9x10'
       - series: 'logloom_log_open_segment_index{job="old",instance="b:1"}'
         values: '90x20'
       - series: 'process_start_time_seconds{job="old",instance="a:1"}'

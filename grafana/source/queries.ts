@@ -91,12 +91,13 @@ const openSegmentIndex = ofCluster('logloom_log_open_segment_index')
  * The number of reconfigurations within `window`, per job. Each adds 1 to the index of the open segment, which all
  * brokers share and restarts preserve, so the count is exact where `increase()` of a counter would extrapolate.
  */
-export function reconfigurations(window: string, index = openSegmentIndex): string {
-  return `clamp_min(max by (job) (${index}) - ${indexBefore(window, index)}, 0)`
+export function reconfigurations(window: string): string {
+  return `clamp_min(max by (job) (${openSegmentIndex}) - ${indexBefore(window)}, 0)`
 }
 
 /** The index of the open segment `window` ago. If no broker was up then, the last one before or the first one after. */
-function indexBefore(window: string, index = openSegmentIndex): string {
+function indexBefore(window: string): string {
+  const index = openSegmentIndex
   const candidates = [
     `max by (job) (${index} offset ${window})`,
     `max by (job) (max_over_time(${index}[1h] offset ${window}))`,

@@ -1,13 +1,7 @@
 // Prometheus recording and alerting rules. An alert's value and condition are separate, so that a test can evaluate the
 // value on a healthy cluster. Each cluster has its own scrape job, so each aggregation and each match keeps `job`.
 
-import {
-  newSeries,
-  onlyBrokers,
-  recentBrokers,
-  reconfigurations,
-  stateReporter,
-} from './queries.ts'
+import { newSeries, onlyBrokers, recentBrokers, stateReporter } from './queries.ts'
 
 export interface Alert {
   readonly name: string
@@ -30,6 +24,9 @@ const p99 = (metric: string, by: string, selector = ''): string =>
   `histogram_quantile(0.99, sum by (job, ${by}, le) (rate(${metric}_bucket${selector}[5m])))`
 
 const openSegmentIndex = 'logloom_log_open_segment_index'
+/** Each broker counts those of the whole cluster. Switches and maintenance are not among them. */
+const unplannedSegments =
+  'sum by (job, instance) (increase(logloom_log_unplanned_segments_total[10m]))'
 const restarts = onlyBrokers(
   'changes(process_start_time_seconds[10m])',
   `present_over_time(${openSegmentIndex}[10m])`,
@@ -174,11 +171,11 @@ export const alerts: readonly Alert[] = [
   {
     name: 'LogloomReconfigurationLoop',
     // Each node restart causes up to three reconfigurations.
-    value: `${reconfigurations('10m', openSegmentIndex)} - 3 * sum by (job) ${restarts}`,
+    value: `round(max by (job) (${unplannedSegments})) - 3 * sum by (job) ${restarts}`,
     condition: '> 5',
     for: '0m',
     severity: 'warning',
-    summary: 'the log was reconfigured {{ $value }} times in 10 minutes, excluding restarts',
+    summary: 'the log failed over or moved {{ $value }} times in 10 minutes, excluding restarts',
   },
   {
     name: 'LogloomRequestErrors',

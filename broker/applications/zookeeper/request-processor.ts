@@ -187,7 +187,7 @@ export class RequestProcessor implements Reader {
     const { attached, watches, machine, renewals, context } = this.dependencies
     for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
     this.channel.memory.release(this.reservation)
-    this.throttle.end('failed', this.clock.now())
+    this.throttle.end('rejected', this.clock.now())
     if (attached.get(this.session) === this) attached.delete(this.session)
     // After the caller: apply may be ending or moving the session, and `setWatches` may still be adding watches.
     queueMicrotask(() => {

@@ -46,12 +46,12 @@ export class WriteThrottle {
   }
 
   /** Ends the admitted run, if there is one. A response such as NodeExists counts as applied. */
-  end(outcome: 'applied' | 'failed', now: number): void {
+  end(outcome: 'applied' | 'rejected', now: number): void {
     const { context, writes, bytes } = this
     if (writes === 0) return
     this.writes = 0
-    endWrite(context, this.account, bytes, this.receivedAt, now, outcome === 'failed')
-    if (outcome === 'failed') return
+    endWrite(context, this.account, bytes, this.receivedAt, now, outcome)
+    if (outcome === 'rejected') return
     context.stats.meter.records += writes
     context.stats.meter.bytes += bytes
   }

@@ -69,6 +69,17 @@ export function addLogCommand(program: Command): void {
     .option('--expected-index <n>', 'fail unless the open segment still has this index', integer(0))
     .action((spec: string, _, command: Command) => switchTo(spec, command.optsWithGlobals()))
   add(
+    'switches',
+    'show the verdicts on the last switches: gain, loss, no difference or not measurable',
+    'switches',
+    'switches 3',
+  )
+    .argument('[segment]', 'show the figures of the switch that opened this segment', integer(0))
+    .action(async (segment: number | undefined, _, command: Command) => {
+      const { logSwitches } = await import('./log-switches.ts')
+      await logSwitches(segment, globalsOf(command))
+    })
+  add(
     'advise',
     'show the bottleneck under the current load, and suggest a log switch that would help',
     'advise',

@@ -124,7 +124,7 @@ function showProgress(
 
 function formatTrial(trial: Trial, { afterwards }: SwitchCheck, undo: string): string {
   const { outcome, openSpec, index, comparison } = trial
-  const lost = index === undefined ? '' : 'no figures: the broker has restarted since the switch\n'
+  const lost = index === undefined ? '' : 'no verdict: the broker does not list the switch\n'
   const state = {
     unchanged: `the log was not switched, and is still on ${openSpec}`,
     kept: `the log stays on ${openSpec}; to switch back: ${undo}`,

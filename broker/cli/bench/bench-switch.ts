@@ -1,6 +1,7 @@
 // Implements `logloom bench switch`: runs a load while the log is switched to each spec and back.
 
 import type { Client, SwitchComparison } from '../../../client/index.ts'
+import { settleSeconds, windowSecondsMax } from '../../../wire/load-history.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { withProgress } from '../base/progress.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
@@ -57,7 +58,12 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
     }
     const results = phases.map((phase, i) => resultOf(phase, phases[i + 1]?.from ?? end, load, o))
     const indexes = phases.flatMap(({ index }) => index ?? [])
-    await print(results, await comparisonsOf(admin, indexes, 0), load, o)
+    await print(
+      results,
+      await comparisonsOf(admin, indexes, stop.signal.aborted ? 0 : undefined),
+      load,
+      o,
+    )
     if (session.supersededBy !== undefined) throw supersededError(session.supersededBy)
     assertAllAcked(load)
   }).finally(release)
@@ -71,18 +77,26 @@ async function runPhases(
   signal: AbortSignal,
 ): Promise<readonly Phase[]> {
   const phases: Phase[] = []
+  const measureSeconds = Math.min(
+    Math.max(1, Math.floor(seconds) - settleSeconds),
+    windowSecondsMax,
+  )
   const run = (spec: string, switched?: Switched): Promise<void> => {
     phases.push({ spec, from: load.second, ...switched })
     return session.hold(seconds * 1000, signal)
   }
   await run(session.originalSpec)
-  const restored = await undoing(session, async () => {
-    for (const spec of specs) {
-      const switched = signal.aborted ? undefined : await session.switchTo(spec)
-      if (switched !== undefined) await run(spec, switched)
-    }
-    return false
-  })
+  const restored = await undoing(
+    session,
+    async () => {
+      for (const spec of specs) {
+        const switched = signal.aborted ? undefined : await session.switchTo(spec, measureSeconds)
+        if (switched !== undefined) await run(spec, switched)
+      }
+      return false
+    },
+    measureSeconds,
+  )
   if (restored !== undefined) await run(session.originalSpec, restored)
   return phases
 }

@@ -1,29 +1,30 @@
-// Formats the load before and after a switch for a terminal.
+// Formats the load before and after a switch, and the verdict on it, for a terminal.
 
 import type { LoadWindow, SwitchComparison } from '../../../client/index.ts'
 import { formatBottleneck } from '../../../wire/bottleneck.ts'
+import { describeVerdict } from '../../../wire/text/switch-verdict.ts'
 import { printableLine } from '../base/printable.ts'
 import { type Cell, formatTable } from '../base/table.ts'
 
 const header = ['', 'SPEC', 'SECONDS', 'RECORDS/S', 'MB/S', 'P50-MS', 'P99-MS', 'SATURATED']
 const firstNumericColumn = 2
 
-/** A row for each window, a row with their ratios, the bottlenecks and the notes. */
-export function formatComparison({ from, to, before, after, notes }: SwitchComparison): string {
-  const ratios = (['recordsPerSecond', 'bytesPerSecond', 'p50Ms', 'p99Ms'] as const).map(key =>
-    ratioOf(before[key], after[key]),
-  )
+/** A row for each window, the bottlenecks, the notes and the verdict. */
+export function formatComparison(comparison: SwitchComparison): string {
+  const { from, to, before, after, notes } = comparison
+  const { summary, reason } = describeVerdict(comparison)
   const rows = [
     ['before', from, ...cellsOf(before)],
     ['after', to, ...cellsOf(after)],
-    ...(before.seconds > 0 && after.seconds > 0 ? [['ratio', '', '', ...ratios, '']] : []),
   ]
   const bottlenecks = Object.entries({ before, after }).flatMap(([when, { bottleneck }]) =>
     bottleneck ? `bottleneck ${when}: ${formatBottleneck(bottleneck)}: ${bottleneck.reason}` : [],
   )
-  const lines = [...bottlenecks, ...notes.map(note => `note: ${note}`)].map(
-    line => `${printableLine(line)}\n`,
-  )
+  const lines = [
+    ...bottlenecks,
+    ...notes.map(note => `note: ${note}`),
+    `verdict: ${summary}: ${reason}`,
+  ].map(line => `${printableLine(line)}\n`)
   return formatTable(header, rows, firstNumericColumn) + lines.join('')
 }
 
@@ -32,10 +33,4 @@ function cellsOf(load: LoadWindow): readonly Cell[] {
   const { seconds, recordsPerSecond: records, bytesPerSecond, p50Ms, p99Ms, saturated } = load
   const rate = records < 100 ? records : Math.round(records)
   return [seconds, rate, (bytesPerSecond / 1e6).toFixed(2), p50Ms, p99Ms, saturated ? 'yes' : 'no']
-}
-
-function ratioOf(before: number | null, after: number | null): Cell {
-  return before === null || after === null || before === 0
-    ? null
-    : `${(after / before).toFixed(2)}x`
 }

@@ -76,25 +76,30 @@ export class SwitchSession {
   }
 
   /** Cannot be aborted, so that its outcome is known. @returns undefined if the session is superseded */
-  switchTo(spec: string): Promise<Switched | undefined> {
-    return this.switchWithRetry(spec, switchRetryCodes)
+  switchTo(spec: string, measureSeconds?: number): Promise<Switched | undefined> {
+    return this.switchWithRetry(spec, switchRetryCodes, measureSeconds)
   }
 
   /** Switches back to the original spec. @returns undefined if there was nothing to undo, or it is superseded */
-  async restore(): Promise<Switched | undefined> {
+  async restore(measureSeconds?: number): Promise<Switched | undefined> {
     if (this.inDoubt !== undefined) await withRetry(() => this.refresh(), restoreRetryCodes)
     if (!this.hasSwitched) return undefined
-    return this.switchWithRetry(this.originalSpec, restoreRetryCodes)
+    return this.switchWithRetry(this.originalSpec, restoreRetryCodes, measureSeconds)
   }
 
-  private switchWithRetry(spec: string, codes: readonly string[]): Promise<Switched | undefined> {
+  private switchWithRetry(
+    spec: string,
+    codes: readonly string[],
+    measureSeconds: number | undefined,
+  ): Promise<Switched | undefined> {
     const before = this.own
     return withRetry(async () => {
       const expectedIndex = await this.refresh()
       if (this.own !== before) return { index: this.own.index, pauseMs: null }
       if (this.supersededBy !== undefined) return undefined
       try {
-        const { opened, pauseMs } = await this.admin.switchLog(spec, { expectedIndex })
+        const options = { expectedIndex, ...(measureSeconds !== undefined && { measureSeconds }) }
+        const { opened, pauseMs } = await this.admin.switchLog(spec, options)
         this.adopt(opened)
         return { index: opened.index, pauseMs }
       } catch (error) {

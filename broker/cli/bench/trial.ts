@@ -1,10 +1,10 @@
-// Measure, switch, measure, switch back: the core of `logloom log try` and `logloom bench switch`. The brokers do the
-// measuring (broker/core/load/history/), so the figures are those that the console and the metrics show.
+// Measure, switch, measure, switch back: the core of `logloom log try` and `logloom bench switch`. The brokers measure
+// and judge (broker/core/load/history/), so the verdict is the one that the console and the metrics show.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin, LoadPoint, SwitchComparison } from '../../../client/index.ts'
 import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
-import { settleSeconds, windowSecondsMax } from '../../../wire/load-history.ts'
+import { settleSeconds } from '../../../wire/load-history.ts'
 import { type SwitchAdmin, type Switched, SwitchSession } from './switch-session.ts'
 
 export type TrialAdmin = SwitchAdmin & Pick<Admin, 'describeLoad'>
@@ -34,14 +34,14 @@ export interface Trial {
   /** The first segment of the new spec; undefined if there was no switch. */
   readonly index: number | undefined
   readonly pauseMs: number | null
-  /** Undefined if there was no switch, or if the broker has restarted since. */
+  /** Undefined if there was no switch, or if the broker no longer lists it. */
   readonly comparison: SwitchComparison | undefined
 }
 
 /** Seconds in a row with nothing but failed writes that end a trial. */
 const rejectingSecondsMax = 2
-/** How long to wait for the last seconds of a window, which the brokers exchange with a delay. */
-const reportWaitMs = 5000
+/** How long to wait for a verdict: the brokers exchange the last seconds of a window with a delay. */
+const reportWaitMs = 15_000
 const reportPollMs = 100
 
 /** Compares `spec` with the current loglet under the live load. */
@@ -60,7 +60,7 @@ export async function trySpec(admin: TrialAdmin, spec: string, o: TrialOptions):
   await undoing(session, async () => {
     if (signal?.aborted === true) return false
     onPhase?.('switching')
-    switched = await session.switchTo(spec)
+    switched = await session.switchTo(spec, seconds)
     if (switched === undefined) return false
     onPhase?.('after')
     const wasAccepting = load.rejectingSeconds === 0
@@ -75,9 +75,9 @@ export async function trySpec(admin: TrialAdmin, spec: string, o: TrialOptions):
   })
   const { supersededBy, originalSpec } = session
   const { index, pauseMs = null } = switched ?? {}
-  const keptSeconds = signal?.aborted === true ? 0 : seconds
-  const waitSeconds = isKept ? keptSeconds : windowSecondsMax
-  const [comparison] = index === undefined ? [] : await comparisonsOf(admin, [index], waitSeconds)
+  // An interrupted trial that keeps its spec leaves the window open.
+  const waitMs = isKept && signal?.aborted === true ? 0 : reportWaitMs
+  const [comparison] = index === undefined ? [] : await comparisonsOf(admin, [index], waitMs)
   const outcome = index === undefined ? 'unchanged' : isKept ? 'kept' : 'restored'
   return {
     outcome: supersededBy === undefined ? outcome : 'superseded',
@@ -103,9 +103,10 @@ export function supersededError(openSpec: string): LogloomError {
 export async function undoing(
   session: SwitchSession,
   work: () => Promise<boolean>,
+  measureSeconds?: number,
 ): Promise<Switched | undefined> {
   const restore = (): Promise<Switched | undefined> =>
-    session.restore().catch((error: unknown) => {
+    session.restore(measureSeconds).catch((error: unknown) => {
       if (!(error instanceof LogloomError)) throw error
       const message = `the log may not be back on ${session.originalSpec}: ${error.message}`
       const hint = 'check `logloom log describe`, and switch back with `logloom log switch`'
@@ -118,25 +119,18 @@ export async function undoing(
   return isKept ? undefined : restore()
 }
 
-/**
- * The comparisons for the switches that opened these segments, once the last is complete or spans `seconds`. An older
- * broker has none.
- */
+/** The comparisons for the switches that opened these segments, once all have a verdict or `waitMs` has passed. */
 export async function comparisonsOf(
   admin: Pick<Admin, 'describeLoad'>,
   indexes: readonly number[],
-  seconds: number,
+  waitMs = reportWaitMs,
 ): Promise<readonly SwitchComparison[]> {
-  const deadline = performance.now() + reportWaitMs
+  const deadline = performance.now() + waitMs
   for (let since = 0; ; await sleep(reportPollMs)) {
     const load = await admin.describeLoad({ since })
     const found = load.switches.filter(({ index }) => indexes.includes(index))
-    const last = found.at(-1)
     since = load.points.at(-1)?.at ?? since
-    if (last === undefined || last.complete || seconds === 0) return found
-    // `since` is the start of the latest second.
-    const isLongEnough = since > last.at + (settleSeconds + seconds - 2) * 1000
-    if (isLongEnough || performance.now() > deadline) return found
+    if (found.every(({ complete }) => complete) || performance.now() >= deadline) return found
   }
 }
 

@@ -10,7 +10,7 @@ import { formatComparison } from '../bench/comparison-table.ts'
 import { trySpec } from '../bench/trial.ts'
 import { type DemoCluster, disksPerNode, initialSpec } from './demo-cluster.ts'
 import type { ExtraCheck, LoadReport } from './order-load.ts'
-import { type Findings, formatCount, formatRecords, verdictOf } from './summary.ts'
+import { type Findings, formatCount, formatRecords } from './summary.ts'
 
 export interface StepContext {
   readonly format: Format
@@ -100,13 +100,11 @@ async function switchLog(
     return writeResult(format, { event: 'unmeasured', spec: openSpec, reason }, text)
   }
   const pause = pauseMs === null ? '' : `The switch paused writes for ${pauseMs} ms.\n`
-  const { from, to, before, after } = comparison
-  const verdict = verdictOf(from, before.recordsPerSecond, after.recordsPerSecond)
-  findings.switched = { from, to, before, after }
+  findings.switched = comparison
   await writeResult(
     format,
-    { event: 'measured', ...comparison, pauseMs, verdict },
-    `${formatComparison(comparison)}\n${pause}${verdict}\n`,
+    { event: 'measured', ...comparison, pauseMs },
+    `${formatComparison(comparison)}\n${pause}`,
   )
 }
 

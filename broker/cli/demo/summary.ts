@@ -1,12 +1,13 @@
-// The demo's verdicts and its summary. They state what was measured, whether or not it is the expected result.
+// The demo's summary. It states what was measured, whether or not it is the expected result.
 
 import type { SwitchComparison } from '../../../client/index.ts'
+import { describeVerdict } from '../../../wire/text/switch-verdict.ts'
 import { diskMegabytesPerSecond, disksPerNode, initialSpec } from './demo-cluster.ts'
 import type { LoadReport } from './order-load.ts'
 
 /** The results of the steps that have finished. */
 export interface Findings {
-  switched?: Pick<SwitchComparison, 'from' | 'to' | 'before' | 'after'>
+  switched?: SwitchComparison
   killed?: { readonly node: string; readonly ackGapMsMax: number }
 }
 
@@ -14,18 +15,15 @@ export const emulation =
   `The disks: ` +
   `each node has ${disksPerNode} directories that sync at most ${diskMegabytesPerSecond} MB/s each.`
 
-/** Smaller ratios are within the noise of a short measurement. */
-const significantRatio = 1.1
-
-/** Compares the records per second before and after a switch from the spec `from`. */
-export function verdictOf(from: string, before: number, after: number): string {
-  if (before === 0 || after === 0)
-    return 'No result: no records were acked on one side of the switch.'
-  const change = `${(after / before).toFixed(2)}× the throughput`
-  const durability = from === initialSpec ? ', with the same durability' : ''
-  return after / before >= significantRatio
-    ? `Gain: ${change}${durability}.`
-    : `No gain on this machine: ${change}. \`logloom log advise\` looks for the bottleneck.`
+/** The broker's verdict, and what it means for the demo. */
+export function verdictOf(
+  comparison: Pick<SwitchComparison, 'from' | 'verdict' | 'complete'>,
+): string {
+  const { summary, reason } = describeVerdict(comparison)
+  if (comparison.verdict?.outcome !== 'gain')
+    return `Verdict: ${summary}: ${reason}. \`logloom log advise\` looks for the bottleneck.`
+  const durability = comparison.from === initialSpec ? ', with the same durability' : ''
+  return `Verdict: ${summary} in records per second${durability}.`
 }
 
 export function formatRecords(report: LoadReport): string {
@@ -49,7 +47,7 @@ export function formatSummary({ switched, killed }: Findings, load: LoadReport):
     const rates = `from ${formatCount(before)} to ${formatCount(after)} records/s`
     lines.push(
       `Switch    ${switched.from} to ${switched.to}: ${rates}.`,
-      `          ${verdictOf(switched.from, before, after)}`,
+      `          ${verdictOf(switched)}`,
     )
   }
   if (killed !== undefined)

@@ -69,7 +69,7 @@ function withLoad({ nodes: loads }: Stats, nodes: readonly ClusterNodeStatus[]):
     .sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }))
 }
 
-function standalone({ health, timeline }: Stats, broker: BrokerDescription): Node {
+function standalone({ health, currentLoad }: Stats, broker: BrokerDescription): Node {
   return {
     node: 'standalone',
     up: true,
@@ -79,7 +79,7 @@ function standalone({ health, timeline }: Stats, broker: BrokerDescription): Nod
     version: broker.version,
     featureLevel: broker.featureLevel,
     logDirs: health?.logDirs ?? [],
-    load: timeline.points.at(-1),
+    load: currentLoad,
   }
 }
 

@@ -25,10 +25,15 @@ export const overviewView: View = context => {
   let queues: readonly JobQueueListing[] = []
   let nodes: readonly ClusterNodeStatus[] = []
   const render = (): void => {
-    const { broker, health, log, timeline } = stats
-    const last = timeline.points.at(-1)
+    const { health, isHealthCurrent, currentLoad: last } = stats
+    const { broker, log } = stats.isLoadCurrent ? stats : {}
     const open = log?.segments.at(-1)
-    const visible = [['Total lag', lag], ['Topics', topics], ...failedJobsTile(queues)] as const
+    const visible: readonly Tile[] = isHealthCurrent
+      ? [['Total lag', lag], ['Topics', topics], ...failedJobsTile(queues)]
+      : [
+          ['Total lag', '–'],
+          ['Topics', '–'],
+        ]
     refill(
       numbers,
       tiles(
@@ -42,17 +47,18 @@ export const overviewView: View = context => {
               ['Produce p50', milliseconds(last?.p50Ms)],
               ['Produce p99', milliseconds(last?.p99Ms)],
               ...visible,
-              ['Connections', count(broker?.connections ?? 0)],
+              ['Connections', broker === undefined ? '–' : count(broker.connections)],
               ['Loglet', open?.spec ?? '–'],
-              ...diskTile(stats, nodes),
-              ['Memory', bytes(broker?.rssBytes ?? 0)],
-              ['Uptime', seconds((broker?.uptimeMs ?? 0) / 1000)],
+              ...(isHealthCurrent ? diskTile(stats, nodes) : []),
+              ['Memory', broker === undefined ? '–' : bytes(broker.rssBytes)],
+              ['Uptime', broker === undefined ? '–' : seconds(broker.uptimeMs / 1000)],
             ],
       ),
     )
     refill(
       problems,
-      health !== undefined &&
+      isHealthCurrent &&
+        health !== undefined &&
         health.problems.length > 0 &&
         h(
           'section',

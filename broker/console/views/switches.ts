@@ -1,28 +1,27 @@
-// The broker's comparison of throughput and latency before and after each recent switch.
+// The broker's verdict on each recent switch, with the throughput and latency before and after it.
 
 import type { LoadWindow, SwitchComparison } from '../../../client/index.ts'
+import { describeVerdict } from '../../../wire/text/switch-verdict.ts'
 import { card, h, refill } from '../dom.ts'
-import { bytes, clockTime, count, milliseconds } from '../format.ts'
+import { bytes, count, dateTime, milliseconds } from '../format.ts'
 import type { ViewContext } from '../view.ts'
 
 interface Figure {
   readonly name: string
   readonly value: (window: LoadWindow) => number | null
   readonly show: (value: number) => string
-  readonly better: 'higher' | 'lower'
 }
 
 const rate = (n: number): string => count(n < 10 ? n : Math.round(n))
 const figures: readonly Figure[] = [
-  { name: 'Records/s', value: w => w.recordsPerSecond, show: rate, better: 'higher' },
-  { name: 'Bytes/s', value: w => w.bytesPerSecond, show: bytes, better: 'higher' },
-  { name: 'Produce p50', value: w => w.p50Ms, show: milliseconds, better: 'lower' },
-  { name: 'Produce p99', value: w => w.p99Ms, show: milliseconds, better: 'lower' },
+  { name: 'Records/s', value: w => w.recordsPerSecond, show: rate },
+  { name: 'Bytes/s', value: w => w.bytesPerSecond, show: bytes },
+  { name: 'Produce p50', value: w => w.p50Ms, show: milliseconds },
+  { name: 'Produce p99', value: w => w.p99Ms, show: milliseconds },
 ]
 /** Older switches are collapsed. */
 const expandedMax = 3
-/** Smaller changes are not colored, because they are usually noise. */
-const significantRatio = 1.1
+const colors = { gain: 'good', loss: 'bad', 'no-difference': '', 'not-measurable': 'dim' } as const
 
 export function switchesCard({ stats, signal }: ViewContext): HTMLElement {
   const recent = h('div')
@@ -39,8 +38,9 @@ export function switchesCard({ stats, signal }: ViewContext): HTMLElement {
 }
 
 function switchItem(comparison: SwitchComparison): HTMLElement {
-  const { index, at, from, to, after, complete, notes } = comparison
-  const span = complete ? `measured for ${after.seconds} s` : `measuring, ${after.seconds} s so far`
+  const { index, at, from, to, before, after, verdict, notes } = comparison
+  const { summary, reason } = describeVerdict(comparison)
+  const span = `${before.seconds} s of load before, ${after.seconds} s after`
   return h(
     'article',
     { class: 'switch' },
@@ -48,29 +48,22 @@ function switchItem(comparison: SwitchComparison): HTMLElement {
       'div',
       {},
       h('h3', {}, `${from} → ${to}`),
-      h('p', { class: 'dim note' }, `${clockTime(at)} · segment ${index} · ${span}`),
+      h('p', { class: 'dim note' }, `${dateTime(at)} · segment ${index} · ${span}`),
     ),
     h('dl', {}, ...figures.map(figure => figureItem(figure, comparison))),
+    h(
+      'p',
+      { class: 'verdict' },
+      h('strong', { class: verdict === undefined ? 'dim' : colors[verdict.outcome] }, summary),
+      h('span', { class: 'dim' }, ` · ${reason}`),
+    ),
     ...notes.map(note => h('p', { class: 'warn note' }, `Note: ${note}.`)),
   )
 }
 
-function figureItem({ name, value, show, better }: Figure, comparison: SwitchComparison): Node {
+function figureItem({ name, value, show }: Figure, comparison: SwitchComparison): Node {
   const { before, after } = comparison
   const [from = null, to = null] = [before, after].map(w => (w.seconds === 0 ? null : value(w)))
   const text = [from, to].map(each => (each === null ? '–' : show(each))).join(' → ')
-  const ratio = from !== null && from > 0 && to !== null ? to / from : undefined
-  return h(
-    'div',
-    {},
-    h('dt', {}, name),
-    h('dd', {}, text),
-    ratio !== undefined && h('dd', { class: colorOf(ratio, better) }, `${ratio.toFixed(2)}×`),
-  )
-}
-
-function colorOf(ratio: number, better: Figure['better']): string {
-  const gain = better === 'higher' ? ratio : 1 / ratio
-  if (gain >= significantRatio) return 'good'
-  return gain <= 1 / significantRatio ? 'bad' : 'dim'
+  return h('div', {}, h('dt', {}, name), h('dd', {}, text))
 }

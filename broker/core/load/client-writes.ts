@@ -3,17 +3,26 @@
 //
 // All subjects of a minter have one share, so that minting more of them does not displace other principals.
 
-import type { LogloomError } from '../../../wire/errors.ts'
+import type { ErrorCode, LogloomError } from '../../../wire/errors.ts'
 import type { Account } from './account.ts'
 import type { Admission } from './admission.ts'
 import type { WriteMeter } from './bottleneck/write-meter.ts'
-import type { LoadMeter } from './history/sample.ts'
+import type { LoadMeter, WriteOutcome } from './history/sample.ts'
 import { requestOverheadBytes } from './memory-budget.ts'
 
 export interface WriteContext {
   readonly load: { readonly admission: Admission }
   readonly stats: { readonly meter: LoadMeter; readonly writes: WriteMeter }
 }
+
+/** The errors of a write that say something about the log. */
+export const logFailureCodes: readonly ErrorCode[] = [
+  'INTERNAL',
+  'LOG_LOST',
+  'LOG_UNAVAILABLE',
+  'OUTCOME_UNKNOWN',
+  'STORAGE_FULL',
+]
 
 /**
  * Admits a write, which must later be passed to {@link endWrite}, or returns THROTTLED. See `Admission.admit` for
@@ -45,9 +54,13 @@ export function endWrite(
   bytes: number,
   receivedAt: number,
   now: number,
-  hasFailed: boolean,
+  outcome: WriteOutcome,
 ): void {
   load.admission.release(account.parent ?? account, bytes + requestOverheadBytes)
-  stats.meter.writeEnded(bytes, now - receivedAt, hasFailed)
-  stats.writes.onEnded(bytes, now - receivedAt, now, hasFailed)
+  stats.meter.writeEnded(bytes, now - receivedAt, outcome)
+  stats.writes.onEnded(bytes, now - receivedAt, now, outcome !== 'applied')
+}
+
+export function outcomeOfError({ code }: LogloomError): WriteOutcome {
+  return logFailureCodes.some(each => each === code) ? 'failed' : 'rejected'
 }

@@ -7,6 +7,7 @@ import {
   groupStatusLevel,
   minimumLevel,
   safeDefaultsLevel,
+  switchVerdictsLevel,
   undoInPlaceLevel,
 } from './feature-level.ts'
 
@@ -31,6 +32,7 @@ const groupStatusCommands: ReadonlySet<Command['type']> = new Set([
 /** The level that a broker needs to read the command. Applications state the levels of their own commands. */
 export function levelOf(command: Command): number {
   if (groupStatusCommands.has(command.type)) return groupStatusLevel
+  if (command.type === 'recordSwitch') return switchVerdictsLevel
   if (isForUndoInPlace(command)) return undoInPlaceLevel
   const isNew = newFieldsOf(command).some(field => field !== undefined)
   return isNew ? safeDefaultsLevel : minimumLevel

@@ -19,6 +19,7 @@ import type { ProducerIdentity } from './producers/producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'
 import type { ShareAck, ShareCommand } from './share/commands.ts'
+import type { RecordSwitch } from './switch-records.ts'
 import type { CorrectTime, Downtime, ReportClock } from './time/commands.ts'
 import type { TopicIdPartition } from './topics/topics.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
@@ -219,6 +220,7 @@ type CommandFields<B extends SummarizedBatch> =
   | BeginTimeline
   | ReportClock
   | CorrectTime
+  | RecordSwitch
   | ApplicationCommand
   | GroupCommand
   | GroupStatusCommand

@@ -20,6 +20,8 @@ export const undoInPlaceLevel = 36
 export const stripeUnitsLevel = 37
 /** The status of groups (groups/group-status.ts), and the deletion of their offsets in single topics. */
 export const groupStatusLevel = 37
+/** The `recordSwitch` command. */
+export const switchVerdictsLevel = 37
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

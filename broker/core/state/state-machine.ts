@@ -50,6 +50,7 @@ import { type HashSample, StateHash } from './state-hash.ts'
 import type { Steps } from './steps.ts'
 import { metaKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
+import { SwitchRecords } from './switch-records.ts'
 import type { CorrectTime } from './time/commands.ts'
 import { correctState } from './time/correct-state.ts'
 import { LogTime } from './time/log-time.ts'
@@ -116,6 +117,7 @@ export class StateMachine {
   readonly replays: ReplayMachine
   readonly meter: LogMeter
   readonly history: History
+  readonly switches: SwitchRecords
   readonly undo: UndoMachine
   /** Changed partitions. The caller clears it. */
   readonly touched = new TouchedPartitions()
@@ -159,6 +161,7 @@ export class StateMachine {
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, statusOf)
     this.history = new History(store)
+    this.switches = new SwitchRecords(store, hash)
     const producers = new Producers(store, this.history, caches)
     const registry = new GroupRegistry(store, topic => flags().isolatesCopies && isCopy(topic))
     const groups = new GroupMachine(registry, topics, hash, flags, () =>
@@ -347,6 +350,7 @@ export class StateMachine {
     this.security.registry.takeChanges(ops)
     this.meter.takeChanges(ops)
     this.history.takeChanges(ops)
+    this.switches.takeChanges(ops)
     this.undo.takeChanges(ops)
     ops.push({
       type: 'put',
@@ -644,6 +648,9 @@ export class StateMachine {
         break
       case 'beginTimeline':
         beginTimeline(this.recoveryParts, command, context)
+        break
+      case 'recordSwitch':
+        this.switches.apply(command)
         break
       case 'reportClock': {
         const session = this.sessions.live.get(context.session)

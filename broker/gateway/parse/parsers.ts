@@ -52,6 +52,7 @@ export const parsers: Parsers = {
   switchLog: frame => ({
     spec: str(frame, 'spec'),
     expectedIndex: optUint(frame, 'expectedIndex'),
+    measureSeconds: optUint(frame, 'measureSeconds'),
   }),
   checkSwitch: frame => ({ spec: str(frame, 'spec') }),
   describeLoad: frame => ({ since: optUint(frame, 'since') }),

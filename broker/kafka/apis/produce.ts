@@ -4,10 +4,12 @@
 // A batch gets its own only if it has to wait: for the broker to catch up, or for its records to be decoded.
 
 import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { isDecision, type ProposalOutcome } from '../../core/engine/proposal.ts'
+import { logFailureCodes } from '../../core/load/client-writes.ts'
 import { requireWrite } from '../../core/security/record-key.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import { rejectionError } from '../../service/propose.ts'
@@ -57,6 +59,10 @@ interface ProposedTopic {
   readonly outcomes: Promise<readonly ProposalOutcome[]>
 }
 
+const logFailures: ReadonlySet<number> = new Set(
+  logFailureCodes.map(code => kafkaCodeOf(new LogloomError(code, code))),
+)
+
 export const produce = defineHandler({
   api,
   // Clients never send version 0, but older ones disable compression unless it is advertised.
@@ -65,7 +71,10 @@ export const produce = defineHandler({
   async handle(ctx, request) {
     const results = await proposeInOrder(ctx, request)
     const hasFailed = results.some(({ partitions }) => partitions.some(p => p.errorCode !== 0))
-    if (hasFailed) ctx.call.hasFailed = true
+    if (hasFailed) {
+      const codes = results.flatMap(({ partitions }) => partitions.map(p => p.errorCode))
+      ctx.call.writeOutcome = codes.some(code => logFailures.has(code)) ? 'failed' : 'rejected'
+    }
     if (request.acks !== 0) return { topics: results }
     // With acks=0, closing the connection is the only way to report an error.
     if (hasFailed) ctx.closeConnection()

@@ -4,6 +4,7 @@ import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
 import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { windowSecondsDefault, windowSecondsMax } from '../../../wire/load-history.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../core/engine/log-operations.ts'
 import type { VerifyResult } from '../../core/engine/verify-log.ts'
@@ -71,8 +72,12 @@ export const snapshot: OpHandler<'snapshot', ClusterContext & AdminContext> = as
 
 export const switchLog: OpHandler<'switchLog', ClusterContext & AdminContext> = async (
   { broker, applications, stats },
-  { spec, expectedIndex },
+  { spec, expectedIndex, measureSeconds = windowSecondsDefault },
 ) => {
+  if (measureSeconds < 1 || measureSeconds > windowSecondsMax) {
+    const message = `measureSeconds must be from 1 to ${windowSecondsMax}`
+    throw new LogloomError('INVALID_REQUEST', message, { field: 'measureSeconds' })
+  }
   await checkLoglet(applications.rules, spec)
   let sequencer: string | undefined
   try {
@@ -80,7 +85,9 @@ export const switchLog: OpHandler<'switchLog', ClusterContext & AdminContext> = 
   } catch (error) {
     throw operatorError(error)
   }
-  return { ...(await broker.switchLog(spec, expectedIndex, sequencer)) }
+  const result = await broker.switchLog(spec, expectedIndex, sequencer)
+  stats.history?.switches.onRequested(result.opened.index, measureSeconds)
+  return { ...result }
 }
 
 export const checkSwitch: OpHandler<'checkSwitch', ClusterContext & AdminContext> = async (

@@ -46,6 +46,7 @@ import {
   lastSaturated,
   lastSwitch,
   lastThroughput,
+  lastVerdict,
   switchTable,
 } from './switches.ts'
 
@@ -100,6 +101,7 @@ export const log = baseDashboard(
   .withPanel(bottleneck)
   .withPanel(pastBottlenecks)
   .withRow(new RowBuilder('Before and after a switch'))
+  .withPanel(lastVerdict())
   .withPanel(lastSwitch().span(6))
   .withPanel(lastGain())
   .withPanel(lastThroughput())

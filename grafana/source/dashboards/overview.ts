@@ -27,7 +27,7 @@ import {
   zeroIfNone,
 } from '../queries.ts'
 import { directoryDiskUsed, directoryOnline, diskUsedMax } from './log-dirs.ts'
-import { lastGain, lastP50, lastP99, lastSwitch, lastThroughput } from './switches.ts'
+import { lastGain, lastP50, lastP99, lastSwitch, lastThroughput, lastVerdict } from './switches.ts'
 
 const buildInfo = ofCluster('logloom_build_info')
 const dataDiskUsed = `1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${ofCluster('logloom_storage_disk_total_bytes')}`
@@ -177,6 +177,7 @@ export const overview = baseDashboard(
   )
 
   .withRow(new RowBuilder('Last switch of the log'))
+  .withPanel(lastVerdict())
   .withPanel(lastSwitch().span(6))
   .withPanel(lastGain())
   .withPanel(lastThroughput())

@@ -1,5 +1,5 @@
-// Panels for the load before and after each switch. The broker computes the figures, so they equal those of `log try`
-// and the console; quantiles from Prometheus's histograms would be coarser.
+// Panels for the verdict on each switch, and the load before and after it. The broker computes both, so they equal
+// those of the CLI and the console; quantiles from Prometheus's histograms would be coarser.
 
 import {
   BigValueTextMode,
@@ -10,18 +10,26 @@ import type { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sd
 import { type Column, stat, table, type Unit } from '../presets.ts'
 import { aggregate, ofCluster } from '../queries.ts'
 
+const switchLabels = 'segment, from_kind, to_kind'
 const perSwitch = (metric: string, ...matchers: readonly string[]): string =>
-  aggregate('max', ofCluster(metric, ...matchers), 'segment, from_kind, to_kind')
+  aggregate('max', ofCluster(metric, ...matchers), switchLabels)
 const before = (metric: string): string => perSwitch(metric, 'window="before"')
 const after = (metric: string): string => perSwitch(metric, 'window="after"')
 
-const bytes = 'logloom_switch_bytes_per_second'
 const records = 'logloom_switch_records_per_second'
 const p50 = 'logloom_switch_latency_p50_seconds'
 const p99 = 'logloom_switch_latency_p99_seconds'
 const saturated = 'logloom_switch_saturated'
 const time = perSwitch('logloom_switch_timestamp_seconds')
-const gain = `${after(bytes)} / (${before(bytes)} > 0)`
+const gain = perSwitch('logloom_switch_gain_ratio')
+const verdict = aggregate(
+  'max',
+  ofCluster('logloom_switch_verdict'),
+  `${switchLabels}, verdict, reason`,
+)
+/** Adds the label `verdict`, which becomes a column of the table. */
+const withVerdict = (expr: string): string =>
+  `${expr} * on (${switchLabels}) group_left (verdict) topk by (segment) (1, ${verdict})`
 const last = `topk(1, ${time})`
 const ofLast = (expr: string): string => `${expr} and ${last}`
 const notMeasured = 'Not measured'
@@ -36,53 +44,59 @@ export function lastSwitch(): StatBuilder {
     .noValue('None')
 }
 
+export function lastVerdict(): StatBuilder {
+  const description = 'Whether it has changed the throughput that the log sustains, and why.'
+  const values = { '{{verdict}}: {{reason}}': `${verdict} and on (${switchLabels}) ${last}` }
+  return stat('Verdict on the last switch', description, 'short', values)
+    .span(24)
+    .height(2)
+    .textMode(BigValueTextMode.Name)
+    .noValue('None')
+}
+
 export function lastGain(): StatBuilder {
-  const description = 'Bytes produced per second after the last switch, divided by those before it.'
+  const description =
+    'Records per second after the last switch, divided by those before it. Only a gain or a loss has a figure.'
   return stat('Gain of the last switch', description, 'suffix:×', ofLast(gain))
     .height(4)
     .decimals(2)
-    .noValue(notMeasured)
+    .noValue('See the verdict')
 }
 
 export const lastThroughput = (): StatBuilder =>
-  beforeAndAfter('Throughput', 'Bytes produced per second.', 'Bps', bytes)
+  beforeAndAfter('Throughput', 'Records produced per second.', 'recps', records)
 export const lastP50 = (): StatBuilder =>
   beforeAndAfter('Latency p50', 'Median produce latency in the broker.', 's', p50)
 export const lastP99 = (): StatBuilder =>
   beforeAndAfter('Latency p99', '99th percentile of the produce latency in the broker.', 's', p99)
 export const lastSaturated = (): StatBuilder =>
-  beforeAndAfter(
-    'Log saturated',
-    'If not, the producers limited throughput, and the log could do more.',
-    'bool_yes_no',
-    saturated,
-  )
+  beforeAndAfter('Log saturated', 'Whether writes queued for the log.', 'bool_yes_no', saturated)
 
-/** The widths leave 220 px for each spec on a screen of 1,440 px. */
 export const switchTable = table(
   'Switches',
-  'The last 20, measured for up to 5 minutes on each side. The history is lost when the reporting broker restarts.',
-  { segment: 'Segment', from_kind: 'From', to_kind: 'To' },
+  'The last 20. `logloom log switches` also shows the reason for each verdict.',
+  { segment: 'Segment', from_kind: 'From', to_kind: 'To', verdict: 'Verdict' },
   [
     {
       header: 'Switched at',
       unit: 'dateTimeAsIso',
-      expr: `sort_desc(${time} * 1000)`,
+      expr: `sort_desc(${withVerdict(time)} * 1000)`,
       widthPx: 170,
     },
-    { header: 'Gain', unit: 'suffix:×', expr: gain, widthPx: 80 },
+    { header: 'Gain', unit: 'suffix:×', expr: withVerdict(gain), widthPx: 80 },
     ...columns('Records', 'recps', records, 135),
     ...columns('p99', 's', p99, 105),
     {
       header: 'Measured for',
       unit: 's',
-      expr: after('logloom_switch_window_seconds'),
+      expr: withVerdict(after('logloom_switch_window_seconds')),
       widthPx: 125,
     },
   ],
 )
   .height(6)
-  .noValue(notMeasured)
+  .noValue('–')
+  .overrideByName('verdict', [{ id: 'custom.width', value: 130 }])
   .overrideByName('segment', [{ id: 'custom.width', value: 90 }])
 
 function beforeAndAfter(
@@ -104,7 +118,7 @@ function beforeAndAfter(
 
 function columns(name: string, unit: Unit, metric: string, widthPx: number): readonly Column[] {
   return [
-    { header: `${name} before`, unit, expr: before(metric), widthPx },
-    { header: `${name} after`, unit, expr: after(metric), widthPx },
+    { header: `${name} before`, unit, expr: withVerdict(before(metric)), widthPx },
+    { header: `${name} after`, unit, expr: withVerdict(after(metric)), widthPx },
   ]
 }

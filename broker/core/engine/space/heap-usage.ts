@@ -244,6 +244,7 @@ const estimates: { readonly [T in CommandType]: Estimate<T> | null } = {
   addRestorePoint: null,
   cutHistory: null,
   recordEvent: null,
+  recordSwitch: null,
   startRestore: null,
   updateRestore: null,
   indexBatches: null,

@@ -45,6 +45,7 @@ const essential: ReadonlySet<Command['type']> = new Set([
   'updateRestore',
   'endRestore',
   'stamp',
+  'recordSwitch',
   'reportClock',
   'correctTime',
   'expire',

@@ -61,7 +61,7 @@ export function diagnose(observation: Observation): Bottleneck {
 }
 
 /** Whether the producers would send more if their acks came sooner; see write-meter.ts. */
-function areProducersWaiting({ nodes, isRateConstant, isUnbatched }: Observation): boolean {
+export function areProducersWaiting({ nodes, isRateConstant, isUnbatched }: Observation): boolean {
   const waitShare = meanByWrites(nodes, node => node.waitShare)
   if (isUnbatched && waitShare >= fullShare) return true
   const isSteady = meanByWrites(nodes, node => node.steadyWaitShare) >= 0.7 * waitShare

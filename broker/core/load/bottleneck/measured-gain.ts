@@ -1,30 +1,30 @@
-// Takes the gain of a spec from a recent switch between it and the current one, such as that of `log try`. Pure.
+// Takes the gain of a spec from the verdict on a recent switch between it and the current one. Pure.
 //
 // A measurement overrules the model, which does not know what stripes cost in CPU time, or how slow an idle disk or
 // link is. The advice therefore does not lead back to a spec that has just proved slower.
 
-import type { LoadWindow, SwitchComparison } from '../../../../wire/load-history.ts'
+import type { SwitchComparison } from '../../../../wire/load-history.ts'
 import type { Assessment } from './advise.ts'
 import { type Estimate, roundGain } from './gain.ts'
 import { totalWriteRate } from './observation.ts'
 
 /** The hardware may have changed since an older switch. */
 export const measurementAgeMsMax = 86_400_000
-const windowSecondsMin = 3
 /** The load counts as the same while the throughput differs by at most this factor. */
 const rateRatioMax = 1.25
 const measurementError = 0.1
 
-/** `switches` are oldest first. Undefined unless the latest one between the two specs shows the gain at this load. */
+/** `switches` are oldest first. Undefined unless the latest measurable one between the specs had this load. */
 export function findMeasuredGain(
   { spec: current, observation }: Assessment,
   spec: string,
   switches: readonly SwitchComparison[],
 ): Estimate | undefined {
   const found = switches.findLast(
-    ({ from, to, before, after }) =>
+    ({ from, to, verdict }) =>
       (to === current ? from === spec || spec === current : from === current && to === spec) &&
-      Math.min(before.seconds, after.seconds) >= windowSecondsMin,
+      verdict !== undefined &&
+      (verdict.outcome !== 'not-measurable' || spec === current),
   )
   if (observation === undefined || found === undefined || found.missing.length > 0) return undefined
   const { before, after } = found
@@ -33,17 +33,11 @@ export function findMeasuredGain(
   if (!(change <= rateRatioMax && change >= 1 / rateRatioMax)) return undefined
   // The switch to the current spec has chosen the sequencer for this load already.
   if (spec === current) return { gain: { low: 1, high: 1 }, nextBottleneck: 'link' }
-  const gain = other.bytesPerSecond / own.bytesPerSecond
-  // If the slower spec had capacity left, the difference came from the producers.
-  if (!isLimited(gain > 1 ? own : other)) return undefined
+  const ratio = found.verdict?.ratio ?? 1
+  const gain = found.to === current ? 1 / ratio : ratio
   const [low, high] = [gain * (1 - measurementError), gain * (1 + measurementError)]
   return {
     gain: { low: roundGain(low), high: roundGain(high) },
     nextBottleneck: other.bottleneck?.resource ?? 'unknown',
   }
-}
-
-function isLimited({ bottleneck, saturated }: LoadWindow): boolean {
-  const { resource = 'unknown' } = bottleneck ?? {}
-  return saturated || (resource !== 'producers' && resource !== 'unknown')
 }

@@ -4,11 +4,11 @@
 import { lastSegment } from '../../../../loglets/chain.ts'
 import { type Net, type NodeId } from '../../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { median, sumBy } from '../../../../wire/statistics.ts'
+import { sumBy } from '../../../../wire/statistics.ts'
 import type { ClusterSecond } from '../history/compare.ts'
 import { mergeLatencies, quantileMs } from '../history/latencies.ts'
 import { describePollError } from '../history/peer-samples.ts'
-import { isSaturated, type Sample } from '../history/sample.ts'
+import { countWrites, isRateConstant, isSaturated, type Sample } from '../history/sample.ts'
 import type { Assessment } from './advise.ts'
 import { chooseSequencer } from './choose-sequencer.ts'
 import { diagnose } from './diagnose.ts'
@@ -35,7 +35,6 @@ export const windowSeconds = 10
 const windowMsMin = 1500
 /** After this many seconds without a write the log is idle, and a node without a report is missing. */
 const silentSecondsMax = 3
-const constantTolerance = 0.02
 
 export class BottleneckMonitor {
   private readonly options: MonitorOptions
@@ -160,17 +159,4 @@ export class BottleneckMonitor {
       known.problem = describePollError(error)
     }
   }
-}
-
-function countWrites({ latencies }: Sample): number {
-  return sumBy(latencies.counts, Number)
-}
-
-/** A second may have one write more or less, which matters at a low rate. */
-function isRateConstant(samples: readonly Sample[]): boolean {
-  const usual = median(samples.map(({ records }) => records)) ?? 0
-  const writes = median(samples.map(countWrites)) || 1
-  const tolerance = usual * (constantTolerance + 1 / writes)
-  const close = samples.filter(({ records }) => Math.abs(records - usual) <= tolerance)
-  return close.length > 0.6 * samples.length
 }

@@ -1,4 +1,4 @@
-// Compares the load before and after a switch. Pure functions of the cluster's samples, so all brokers agree.
+// Cuts the windows before and after a switch out of the cluster's seconds, and has them judged. Pure.
 //
 //   seconds   . S w . . . b b b b S w a a a a S w . .      S: a switch    w: warm-up
 //                         before      after
@@ -8,13 +8,11 @@
 
 import type { Bottleneck } from '../../../../wire/bottleneck.ts'
 import { count } from '../../../../wire/count.ts'
-import {
-  type LoadWindow,
-  type SwitchComparison,
-  windowSecondsMax,
-} from '../../../../wire/load-history.ts'
+import type { LoadWindow } from '../../../../wire/load-history.ts'
 import { maxBy } from '../../../../wire/statistics.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
+import type { SwitchResult } from '../../state/switch-records.ts'
+import { judge, notMeasurable, type Pressure, type Side } from './judge.ts'
 import { mergeLatencies, quantileMs } from './latencies.ts'
 import { isSaturated, type Sample } from './sample.ts'
 
@@ -24,6 +22,7 @@ export interface ClusterSecond {
   /** The brokers that are not in the sample. */
   readonly missing: ReadonlySet<string>
   readonly bottleneck?: Bottleneck
+  readonly pressure?: Pressure
 }
 
 /** A switch, with the segment indexes at which the previous and the next one happened. */
@@ -32,38 +31,55 @@ export interface SwitchBounds {
   readonly index: number
   /** Infinity for the last switch. */
   readonly next: number
+  /** The limit of each window. */
+  readonly windowSeconds: number
+  /** The switch has changed neither the spec nor the placement. */
+  readonly isSameLoglet: boolean
 }
 
-export type Comparison = Pick<
-  SwitchComparison,
-  'before' | 'after' | 'complete' | 'missing' | 'notes'
->
-
-/** A smaller change in throughput is within the noise of a live load. */
-const changeMin = 1.1
+export interface Comparison extends SwitchResult {
+  /** False while the windows still grow, and the verdict could change. */
+  readonly complete: boolean
+}
 
 /** `seconds` are in order. */
 export function compare(seconds: readonly ClusterSecond[], bounds: SwitchBounds): Comparison {
-  const { previous, index, next } = bounds
+  const { previous, index, next, windowSeconds, isSameLoglet } = bounds
   const between = (from: number, to: number): readonly ClusterSecond[] =>
     seconds.filter(({ sample }) => sample.firstIndex >= from && sample.lastIndex < to).slice(1)
-  const later = between(index, next).slice(0, windowSecondsMax)
+  const later = between(index, next).slice(0, windowSeconds)
   const earlier = later.length === 0 ? [] : between(previous, index).slice(-later.length)
   const complete =
-    later.length === windowSecondsMax || (seconds.at(-1)?.sample.lastIndex ?? index) >= next
-  const missing = [...new Set([...earlier, ...later].flatMap(each => [...each.missing]))].sort()
-  const [before, after] = [windowOf(earlier), windowOf(later)]
-  const notes =
-    earlier.length > 0
-      ? [...loadNotes(before, after), ...failureNotes(before, after), ...missingNotes(missing)]
-      : complete || later.length > 0
-        ? ['too close to another switch or to the start of the broker to compare']
-        : []
-  return { before, after, complete, missing, notes }
+    later.length === windowSeconds || (seconds.at(-1)?.sample.lastIndex ?? index) >= next
+  const both = [...earlier, ...later]
+  const missing = [...new Set(both.flatMap(each => [...each.missing]))].sort()
+  // A broker that is missing from all seconds affects both sides alike.
+  const partial = missing.filter(node => both.some(each => !each.missing.has(node)))
+  const [before, after] = [sideOf(earlier), sideOf(later)]
+  const verdict =
+    earlier.length === 0
+      ? notMeasurable('the switch was too close to another one, or to the start of the broker')
+      : partial.length > 0
+        ? notMeasurable(`${partial.join(', ')} did not report the load for a part of the time`)
+        : judge(before, after, isSameLoglet)
+  const notes = [...failureNotes(before.window, after.window), ...missingNotes(missing)]
+  return { before: before.window, after: after.window, complete, missing, notes, verdict }
 }
 
-function windowOf(seconds: readonly ClusterSecond[]): LoadWindow {
+/** The result for a switch whose seconds are gone. */
+export function unmeasured(): SwitchResult {
+  const { window } = sideOf([])
+  const verdict = notMeasurable('the measurements were lost in a restart')
+  return { before: window, after: window, missing: [], notes: [], verdict }
+}
+
+function sideOf(seconds: readonly ClusterSecond[]): Side {
   const samples = underLoad(seconds.map(({ sample }) => sample))
+  const pressures = seconds.flatMap(({ pressure }) => pressure ?? [])
+  return { window: windowOf(seconds, samples), samples, pressures }
+}
+
+function windowOf(seconds: readonly ClusterSecond[], samples: readonly Sample[]): LoadWindow {
   const sum = (key: 'records' | 'bytes' | 'backlogBytes'): number =>
     samples.reduce((total, sample) => total + sample[key], 0)
   const mean = (total: number): number => Math.round((10 * total) / (samples.length || 1)) / 10
@@ -99,29 +115,6 @@ function underLoad(samples: readonly Sample[]): readonly Sample[] {
     [i - 1, i, i + 1].every(at => samples[at]?.isActive !== false),
   )
   return whole.length >= active.length / 2 ? whole : active
-}
-
-function loadNotes(before: LoadWindow, after: LoadWindow): readonly string[] {
-  if (before.seconds === 0 || after.seconds === 0) {
-    const when = before.seconds > 0 ? 'after' : after.seconds > 0 ? 'before' : 'before or after'
-    return [`there was no load ${when} the switch, so there is nothing to compare`]
-  }
-  if (before.saturated)
-    return after.saturated || after.failed > 0
-      ? []
-      : ['the load no longer saturates the log, so the new loglet may sustain more than this']
-  const gain = after.recordsPerSecond / before.recordsPerSecond
-  if (!(gain > changeMin || gain < 1 / changeMin))
-    return [
-      'the load did not saturate the log, and throughput did not change: compare the latencies',
-    ]
-  if (after.saturated || after.failed > 0) return []
-  const isFaster = (after.p50Ms ?? 0) < (before.p50Ms ?? 0)
-  return [
-    isFaster === gain > 1
-      ? 'throughput followed the latency, as it does when producers wait for acks; both loglets can take more'
-      : 'the load saturated neither loglet, so the change in throughput comes from the producers or the CPU',
-  ]
 }
 
 function failureNotes(before: LoadWindow, after: LoadWindow): readonly string[] {

@@ -2,6 +2,7 @@
 
 import type { Segment } from '../../../../loglets/chain.ts'
 import type { NodeId } from '../../../../loglets/ports/net.ts'
+import { count } from '../../../../wire/count.ts'
 import type { LoadEvent } from '../../../../wire/load-history.ts'
 
 export const eventsKept = 100
@@ -14,6 +15,11 @@ const typeByReason: ReadonlyMap<string, LoadEvent['type']> = new Map([
 ])
 
 export class LoadEvents {
+  /** The failovers and new placements since the broker started. */
+  readonly counts = new Map<LoadEvent['type'], number>([
+    ['failover', 0],
+    ['placement', 0],
+  ])
   private readonly events: LoadEvent[] = []
   private readonly unreachable = new Set<NodeId>()
 
@@ -23,9 +29,11 @@ export class LoadEvents {
   }
 
   /** Ignores a segment that was opened by a switch or for maintenance. */
-  onSegment({ createdAt: at, reason = '' }: Segment): void {
+  onSegment({ createdAt: at, reason = '' }: Segment, isBeforeStart = false): void {
     const type = typeByReason.get(reason.split(':', 1)[0] ?? '')
-    if (type !== undefined && at !== undefined) this.add({ at, type })
+    if (type === undefined) return
+    if (!isBeforeStart) count(this.counts, type)
+    if (at !== undefined) this.add({ at, type })
   }
 
   /** Notes a change of the node's state, which is reachable at first. `at` is Unix time in ms. */

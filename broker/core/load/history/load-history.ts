@@ -1,36 +1,36 @@
-// The recent load of the whole cluster, second by second, and the comparison for each switch of the log. It is the one
-// source for `log try`, the console and the metrics. It lives in memory, and starts when the broker does.
+// The recent load of the whole cluster, second by second. It is the one source for `log try`, the console and the
+// metrics of switches. It lives in memory, and starts when the broker does; switch-tracker.ts stores the verdicts.
 
 import { type Chain, lastSegment, type Segment } from '../../../../loglets/chain.ts'
 import type { Net, NodeId } from '../../../../loglets/ports/net.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { sleepUnref } from '../../../../loglets/ports/timers.ts'
 import type { Bottleneck } from '../../../../wire/bottleneck.ts'
-import {
-  type LoadDescription,
-  type LoadPoint,
-  type NodeLoad,
-  type SwitchComparison,
-  windowSecondsMax,
+import type {
+  LoadDescription,
+  LoadPoint,
+  NodeLoad,
+  SwitchComparison,
 } from '../../../../wire/load-history.ts'
+import { sumBy } from '../../../../wire/statistics.ts'
+import { areProducersWaiting } from '../bottleneck/diagnose.ts'
 import { type BottleneckMonitor, windowSeconds } from '../bottleneck/monitor.ts'
-import { type Comparison, compare } from './compare.ts'
 import { LoadEvents } from './events.ts'
+import type { Pressure } from './judge.ts'
 import { quantileMs } from './latencies.ts'
 import { PeerSamples, type SampleReport, serveSamples } from './peer-samples.ts'
 import { isSaturated, type LoadMeter, mergeSamples, type Sample } from './sample.ts'
+import { type SwitchStore, SwitchTracker } from './switch-tracker.ts'
 
 export const secondsKept = 900
-export const switchesKept = 20
 /** How long a second is withheld while a reachable broker has not reported it. */
 const reportWaitSeconds = 3
-/** The age at which a comparison is stored: after late reports, and before its first second is dropped. */
-const finalAfterSeconds = secondsKept - windowSecondsMax - 60
 /** Gives the other brokers time to end the same second. */
 const pollDelayMs = 100
 
 export interface HistorySources {
   readonly chain: Chain
+  readonly store: SwitchStore
   readonly monitor?: BottleneckMonitor
   readonly cluster?: { readonly net: Net; otherBrokers(): readonly NodeId[] } | undefined
 }
@@ -41,17 +41,13 @@ interface Second {
   sample: Sample
   readonly missing: Set<NodeId>
   bottleneck?: Bottleneck
-}
-
-interface Switch extends Omit<SwitchComparison, keyof Comparison> {
-  readonly second: number
-  /** Index of the previous switch. */
-  readonly previous: number
-  final?: Comparison
+  pressure?: Pressure
 }
 
 export class LoadHistory {
   readonly monitor: BottleneckMonitor | undefined
+  readonly switches: SwitchTracker
+  readonly events = new LoadEvents()
   private readonly meter: LoadMeter
   private readonly cluster: HistorySources['cluster']
   private readonly clock: Clock
@@ -59,15 +55,14 @@ export class LoadHistory {
   private readonly now: () => number
   /** Consecutive, and ending before `current`. */
   private readonly seconds: Second[] = []
-  private readonly switches: Switch[] = []
-  private readonly events = new LoadEvents()
   private readonly peers = new Map<NodeId, PeerSamples>()
   /** The second that the meter is counting, and the segment that was open at its start. */
   private current: number
   private firstIndex: number
   private open: Segment
 
-  constructor(meter: LoadMeter, { chain, cluster, monitor }: HistorySources, clock: Clock) {
+  constructor(meter: LoadMeter, { chain, store, cluster, monitor }: HistorySources, clock: Clock) {
+    this.switches = new SwitchTracker(store, chain)
     this.monitor = monitor
     this.meter = meter
     this.cluster = cluster
@@ -78,7 +73,7 @@ export class LoadHistory {
     this.open = lastSegment(chain)
     this.firstIndex = this.open.index
     // A console that stayed open shows the failover that this broker's own crash has caused.
-    for (const segment of chain.segments) this.events.onSegment(segment)
+    for (const segment of chain.segments) this.events.onSegment(segment, true)
   }
 
   /** Takes a sample each second and exchanges it with the other brokers, until `signal` aborts. */
@@ -86,9 +81,11 @@ export class LoadHistory {
     const pause = (ms: number): Promise<void> => sleepUnref(this.clock, ms)
     signal.addEventListener('abort', this.serve(), { once: true })
     while (!signal.aborted) {
-      await pause(1001 - (this.now() % 1000))
+      // A timer may fire early. If the second then ended before the next timer is set, it would last for two.
+      const endMs = (this.current + 1) * 1000
+      while (this.now() < endMs) await pause(Math.ceil(endMs - this.now()))
       this.advance()
-      if (!signal.aborted) void this.findBottleneck()
+      if (!signal.aborted) void this.assess()
       if (this.cluster === undefined) continue
       await pause(pollDelayMs)
       if (!signal.aborted) void this.poll()
@@ -101,18 +98,13 @@ export class LoadHistory {
     return serveSamples(this.cluster.net, count => this.report(count))
   }
 
-  /** Notes the switches and events in a new chain. Seals, failovers and tiering keep the spec, and are not switches. */
+  /** Notes the switches and events in a new chain. */
   onChain({ segments }: Chain): void {
     this.advance()
     for (const segment of segments.filter(({ index }) => index > this.open.index)) {
-      const { index, spec: to, reason, createdAt: at = this.clock.wall() } = segment
-      const { spec: from } = this.open
-      this.open = segment
+      this.switches.onSegment(this.open, segment, this.clock.wall())
       this.events.onSegment(segment)
-      if (to === from && reason !== 'operator') continue
-      const previous = this.switches.at(-1)?.index ?? 0
-      this.switches.push({ index, at, from, to, previous, second: this.current })
-      if (this.switches.length > switchesKept) this.switches.shift()
+      this.open = segment
     }
   }
 
@@ -135,28 +127,18 @@ export class LoadHistory {
   }
 
   comparisons(): readonly SwitchComparison[] {
-    const seconds = this.reported()
-    return this.switches.map((each, i) => {
-      const { index, at, from, to } = each
-      const comparison = each.final ?? this.compare(i, seconds)
-      if (comparison.complete && comparison.missing.length === 0) each.final = comparison
-      return { index, at, from, to, ...comparison }
-    })
+    return this.switches.list(this.reported())
   }
 
   /** The comparisons of the switches in the last `ms`. */
   comparisonsWithin(ms: number): readonly SwitchComparison[] {
-    const first = this.switches.findIndex(({ second }) => this.current - second <= ms / 1000)
-    return first < 0 ? [] : this.comparisons().slice(first)
+    return this.comparisons().filter(({ at }) => this.clock.wall() - at <= ms)
   }
 
   /** Ends the seconds that have passed. */
   advance(): void {
     const now = Math.floor(this.now() / 1000)
     if (now <= this.current) return
-    for (const [i, each] of this.switches.entries())
-      if (now - each.second > finalAfterSeconds)
-        each.final ??= { ...this.compare(i, this.seconds), complete: true }
     const others = this.cluster?.otherBrokers() ?? []
     for (let second = Math.max(this.current, now - secondsKept); second < now; second++) {
       const own = this.meter.take(this.firstIndex, this.open.index)
@@ -186,13 +168,21 @@ export class LoadHistory {
     )
   }
 
-  /** Notes the bottleneck as of the second that has just ended. */
-  async findBottleneck(): Promise<void> {
+  /** Notes the bottleneck as of the second that has just ended, and judges the switches whose windows are complete. */
+  async assess(): Promise<void> {
     const latest = this.seconds.at(-1)
-    if (this.monitor === undefined || latest === undefined) return
-    await this.monitor.collect(this.reported().slice(-windowSeconds))
-    const { bottleneck, isWarmingUp } = this.monitor.assess()
-    if (!isWarmingUp) latest.bottleneck = bottleneck
+    if (this.monitor !== undefined && latest !== undefined) {
+      await this.monitor.collect(this.reported().slice(-windowSeconds))
+      const { bottleneck, isWarmingUp, observation } = this.monitor.assess()
+      if (!isWarmingUp) latest.bottleneck = bottleneck
+      if (observation !== undefined)
+        latest.pressure = {
+          areProducersWaiting: areProducersWaiting(observation),
+          isShedding: observation.nodes.some(node => node.isShedding),
+          usedCores: sumBy(observation.nodes, node => node.usedCores),
+        }
+    }
+    this.switches.update(this.reported())
   }
 
   private clockJumpSeconds(): number {
@@ -232,12 +222,6 @@ export class LoadHistory {
       })
     const awaited = this.seconds.findIndex(isAwaited)
     return awaited < 0 ? this.seconds : this.seconds.slice(0, awaited)
-  }
-
-  private compare(i: number, seconds: readonly Second[]): Comparison {
-    const { previous, index } = this.switches[i] as Switch
-    const next = this.switches[i + 1]?.index ?? Number.POSITIVE_INFINITY
-    return compare(seconds, { previous, index, next })
   }
 }
 

@@ -131,6 +131,7 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   endRestore: 109,
   forgetRestores: 110,
   reserveTrim: 111,
+  recordSwitch: 125,
   reportClock: 122,
   correctTime: 123,
   beginTimeline: 124,

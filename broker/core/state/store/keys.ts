@@ -24,6 +24,7 @@
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
 //   24                               progress of the index migration (index-migration.ts)
+//   25                               the last switches of the log, and their verdicts (switch-records.ts)
 //   26 entity                        client quota, by its entity as JSON
 //   27 mechanism principal           SCRAM credential
 //   28 minter 0 subject              revocation of a subject
@@ -41,6 +42,7 @@ import { ContentHash } from '../checkpoints/content-hash.ts'
 
 export const metaKey = Uint8Array.of(1)
 export const migrationKey = Uint8Array.of(24)
+export const switchesKey = Uint8Array.of(25)
 export const historyKey = Uint8Array.of(29)
 export const allKeys = { low: Uint8Array.of(0), high: new Uint8Array(32).fill(0xff) }
 
