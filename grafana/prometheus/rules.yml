@@ -87,12 +87,12 @@ groups:
           summary: 'p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook_url: docs/operate/alerts.md#logloomfsyncslow
       - alert: LogloomReconfigurationLoop
-        expr: 'clamp_min(max by (job) (logloom_log_open_segment_index) - (max by (job) (logloom_log_open_segment_index offset 10m) or max by (job) (max_over_time(logloom_log_open_segment_index[1h] offset 10m)) or min by (job) (min_over_time(logloom_log_open_segment_index[10m]))), 0) - 3 * sum by (job) (changes(process_start_time_seconds[10m]) and on (job, instance) present_over_time(logloom_log_open_segment_index[10m])) > 5'
+        expr: 'round(max by (job) (sum by (job, instance) (increase(logloom_log_unplanned_segments_total[10m])))) - 3 * sum by (job) (changes(process_start_time_seconds[10m]) and on (job, instance) present_over_time(logloom_log_open_segment_index[10m])) > 5'
         for: 0m
         labels:
           severity: warning
         annotations:
-          summary: 'the log was reconfigured {{ $value }} times in 10 minutes, excluding restarts'
+          summary: 'the log failed over or moved {{ $value }} times in 10 minutes, excluding restarts'
           runbook_url: docs/operate/alerts.md#logloomreconfigurationloop
       - alert: LogloomRequestErrors
         expr: 'sum by (job, instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m])) > 0'
