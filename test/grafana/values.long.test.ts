@@ -279,7 +279,7 @@ describe.skipIf(!hasPrometheus)(
       })
     })
 
-    it('show the figures of `log try` for a switch under load', async () => {
+    it('show the verdict and the figures of `log switches` for a switch under load', async () => {
       const admin = client.admin()
       const producer = client.producer({ lingerMs: 0 })
       const comparison = async (): Promise<SwitchComparison> =>
@@ -305,30 +305,32 @@ describe.skipIf(!hasPrometheus)(
       // The figures change until the windows include the last writes.
       await vi.waitFor(
         async () => {
-          const { before, after, at } = await comparison()
-          const gain = after.bytesPerSecond / before.bytesPerSecond
+          const { before, after, at, verdict } = await comparison()
+          const { outcome, reason } = verdict ?? expect.unreachable()
           expect((await log.table('Switches'))[0]).toMatchObject({
             From: 'striped:auto:file',
             To: 'file,sync=1000ms',
             'Switched at': expect.closeTo(at),
-            Gain: gain,
+            Verdict: 'not-measurable',
             'Records before': before.recordsPerSecond,
             'Records after': after.recordsPerSecond,
             'p99 before': ms(before.p99Ms),
             'p99 after': ms(after.p99Ms),
           })
           expect(await log.graph('Throughput')).toEqual({
-            before: before.bytesPerSecond,
-            after: after.bytesPerSecond,
+            before: before.recordsPerSecond,
+            after: after.recordsPerSecond,
           })
           expect(await log.graph('Latency p50')).toEqual({
             before: ms(before.p50Ms),
             after: ms(after.p50Ms),
           })
           expect(await log.graph('Log saturated')).toEqual({ before: 0, after: 0 })
-          expect(await view('overview').stat('Gain of the last switch')).toMatchObject({
-            value: gain,
+          const overview = view('overview')
+          expect(await overview.graph('Verdict on the last switch')).toEqual({
+            [`${outcome}: ${reason}`]: 1,
           })
+          expect(await overview.graph('Gain of the last switch')).toEqual({})
         },
         { timeout: 45_000, interval: 100 },
       )

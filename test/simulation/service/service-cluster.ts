@@ -24,6 +24,7 @@ import { withStoppedSlices } from '../stopped-slices.ts'
 import { type LogLines, Strict } from '../strict.ts'
 import { Process, type Rng, StalledError, World } from '../world.ts'
 import { ServiceNode } from './service-node.ts'
+import { recordVerdicts } from './switch-verdicts.ts'
 
 const runMsMax = 1_000_000
 /** On a network that drops many messages, the setup may last until the heal. */
@@ -199,8 +200,11 @@ export class ServiceCluster {
   private async switchLog(): Promise<void> {
     const node = await this.pick()
     await this.strict.call('switch', brokerErrors.switch, async () => {
-      await node.broker.switchLog(this.rng.pick(this.machines.specs))
+      const { opened } = await node.broker.switchLog(this.rng.pick(this.machines.specs))
       this.count('switch')
+      await this.strict.call('recordSwitch', brokerErrors.background, () =>
+        recordVerdicts(node.broker, opened),
+      )
     })
   }
 

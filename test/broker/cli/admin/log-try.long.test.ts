@@ -79,7 +79,7 @@ it('switches back on each signal, with a closed stdout and after a restart; or k
     const again = await startBroker({ data: broker.data, port: broker.port })
     expect(await trial.exited).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('restarted'),
+      stdout: expect.stringContaining('lost in a restart'),
     })
     expect((await specsOf(again)).at(-1)).toBe('file')
   }
@@ -89,7 +89,7 @@ it('switches back on each signal, with a closed stdout and after a restart; or k
     expect(JSON.parse((await broker.run(args)).stdout)).toMatchObject({
       outcome: 'kept',
       weaker: [expect.any(String)],
-      comparison: { from: 'file', to: 'memory', notes: [expect.stringContaining('no load')] },
+      comparison: { from: 'file', to: 'memory', verdict: { outcome: 'not-measurable' } },
     })
     expect(await specsOf(broker)).toEqual(['file', 'memory'])
   }

@@ -93,10 +93,10 @@ describe.concurrent('a trial', () => {
     const load = new OpenLoad([client], { topic, bytes: 100, rate: 100 })
     const trial = await trySpec(admin, 'memory', { seconds: 4 })
     await load.stop()
-    const { before, notes } = trial.comparison ?? expect.unreachable()
+    const { before, verdict } = trial.comparison ?? expect.unreachable()
     expect(before.seconds).toBeGreaterThan(0)
     expect(before.saturated).toBe(false)
-    expect(notes).toHaveLength(1)
+    expect(verdict?.outcome).toBe('not-measurable')
   })
 
   it('ends early on a loglet that rejects all writes, even with keep', async context => {

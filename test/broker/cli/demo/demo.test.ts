@@ -5,6 +5,7 @@ import { readBack } from '../../../../broker/cli/demo/read-back.ts'
 import { formatSummary, verdictOf } from '../../../../broker/cli/demo/summary.ts'
 import { Verifier } from '../../../../broker/cli/demo/verifier.ts'
 import { startBroker } from '../../../../broker/index.ts'
+import type { SwitchVerdict } from '../../../../client/index.ts'
 import { connect } from '../../../../client/index.ts'
 
 describe('the verifier', () => {
@@ -71,18 +72,22 @@ describe('the verifier', () => {
   })
 })
 
-it.each([
-  [1000, 2500, 'Gain: 2.50×'],
-  [1000, 1050, 'No gain on this machine: 1.05×'],
-  [1000, 500, 'No gain on this machine: 0.50×'],
-  [0, 500, 'No result'],
-])('a switch from %d to %d records/s is reported as "%s"', (from, to, verdict) => {
-  expect(verdictOf('native', from, to)).toContain(verdict)
+const verdictOn = (verdict: SwitchVerdict, from = 'native'): string =>
+  verdictOf({ from, verdict, complete: true })
+
+it.each<[SwitchVerdict, string]>([
+  [{ outcome: 'gain', ratio: 2.5, reason: 'why' }, 'gain 2.50×'],
+  [{ outcome: 'loss', ratio: 0.5, reason: 'why' }, 'loss 0.50×: why'],
+  [{ outcome: 'no-difference', reason: 'why' }, 'no difference: why'],
+  [{ outcome: 'not-measurable', reason: 'why' }, 'not measurable: why'],
+])('the verdict %o is reported as "%s"', (verdict, text) => {
+  expect(verdictOn(verdict)).toContain(text)
 })
 
 it('claims the same durability only for a switch from its own baseline', () => {
-  expect(verdictOf('native', 1, 2)).toContain('same durability')
-  expect(verdictOf('native,sync=1000ms', 1, 2)).not.toContain('durability')
+  const gain = { outcome: 'gain', ratio: 2, reason: '' } as const
+  expect(verdictOn(gain)).toContain('same durability')
+  expect(verdictOn(gain, 'native,sync=1000ms')).not.toContain('durability')
 })
 
 it('the summary reports a loss, and omits the steps that did not run', () => {

@@ -55,7 +55,10 @@ class Cluster {
     const [from, before] = [this.layout.spec, this.window()]
     this.layout = this.plan(to)
     const fixed = { index: 0, at: 0, complete: true, missing: [], notes: [] }
-    this.switches.push({ ...fixed, from, to, before, after: this.window() })
+    const after = this.window()
+    const ratio = after.bytesPerSecond / before.bytesPerSecond
+    const verdict = { outcome: ratio > 1 ? 'gain' : 'loss', ratio, reason: '' } as const
+    this.switches.push({ ...fixed, from, to, before, after, verdict })
   }
 
   private get busiest(): { readonly node: string; readonly load: number } {
