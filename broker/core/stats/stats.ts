@@ -186,6 +186,7 @@ export class GatewayStats {
     this.batchBytes.observe(bytes)
     this.meter.records += records
     this.meter.bytes += bytes
+    this.meter.batches++
   }
 
   /** Counts records that were sent to a reader. */

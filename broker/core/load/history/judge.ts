@@ -3,6 +3,7 @@
 // Throughput also changes when the producers, their records or the machine change. So a gain or a loss needs all of:
 // the log limited the slower side, the load stayed the same, and the difference exceeds the noise.
 
+import { batchHeaderBytes } from '../../../../wire/batches/batch-builder.ts'
 import type { LoadWindow, SwitchVerdict } from '../../../../wire/load-history.ts'
 import { ratio, sumBy } from '../../../../wire/statistics.ts'
 import { countWrites, isRateConstant, type Sample } from './sample.ts'
@@ -104,7 +105,7 @@ function findLoadChange(slow: Side, fast: Side, threshold: number): string | und
   const [low, high] = [slow.window, fast.window]
   if (!isLimited(slow) || isPaced(slow, fast)) return 'the log kept up with the lower rate'
   const change = high.recordsPerSecond / low.recordsPerSecond
-  const sizeRatio = high.bytesPerSecond / low.bytesPerSecond / change
+  const sizeRatio = recordBytes(fast) / recordBytes(slow)
   if (Math.max(sizeRatio, 1 / sizeRatio) > loadChangeMax) return 'the records had another size'
   if (isFull(slow)) return undefined
   // By Little's law, the same producers get more throughput only from a lower latency, and not from more in flight.
@@ -129,7 +130,8 @@ function isFull(side: Side): boolean {
 
 /** A producer on a timer is silent during its writes, so it can look as if it waited for them. */
 function isPaced(slow: Side, fast: Side): boolean {
-  const { backlogBytes, bytesPerSecond, seconds } = slow.window
+  const { backlogBytes, bytesPerSecond, seconds, saturated } = slow.window
+  if (saturated || isFailing(slow)) return false
   const writeBytes = ratio(bytesPerSecond * seconds, sumBy(slow.samples, countWrites))
   return (
     backlogBytes < pacedInFlightMax * writeBytes &&
@@ -137,8 +139,14 @@ function isPaced(slow: Side, fast: Side): boolean {
   )
 }
 
+/** Without the headers of batches, whose number depends on the latency. NaN if there are no records. */
+function recordBytes({ samples }: Side): number {
+  const bytes = sumBy(samples, ({ bytes, batches = 0 }) => bytes - batches * batchHeaderBytes)
+  return bytes / sumBy(samples, ({ records }) => records)
+}
+
 function isFailing({ window, samples }: Side): boolean {
-  const isStalled = samples.filter(sample => sample.isStalled).length > samples.length / 2
+  const isStalled = samples.filter(sample => sample.isStalled === true).length > samples.length / 2
   return isStalled || window.failed > failedShareMin * sumBy(samples, countWrites)
 }
 

@@ -7,6 +7,8 @@ import { type Latencies, LatencyRecorder, mergeLatencies } from './latencies.ts'
 export type Sample = {
   readonly records: number
   readonly bytes: number
+  /** The batches among `bytes`. Absent, like `isStalled`, from a broker below feature level 37. */
+  readonly batches?: number
   readonly fetchRecords: number
   readonly failed: number
   /** Mean size of the writes in flight. */
@@ -14,7 +16,7 @@ export type Sample = {
   /** True if a write was in flight at any time, so that a stalled log does not look idle. */
   readonly isActive: boolean
   /** True if writes were in flight all the time, and none ended. */
-  readonly isStalled: boolean
+  readonly isStalled?: boolean
   readonly latencies: Latencies
   readonly appendLatencies: Latencies
   /** Index of the open segment at the start and at the end of the second. */
@@ -58,6 +60,7 @@ export function isRateConstant(samples: readonly Sample[]): boolean {
 export class LoadMeter {
   records = 0
   bytes = 0
+  batches = 0
   fetchRecords = 0
   readonly appendLatencies = new LatencyRecorder()
   private readonly latencies = new LatencyRecorder()
@@ -83,10 +86,11 @@ export class LoadMeter {
 
   /** Ends the current second. */
   take(firstIndex: number, lastIndex: number): Sample {
-    const { records, bytes, fetchRecords, failed, isActive, isStalled } = this
+    const { records, bytes, batches, fetchRecords, failed, isActive, isStalled } = this
     const sample = {
       records,
       bytes,
+      batches,
       fetchRecords,
       failed,
       backlogBytes: Math.round(this.byteMs / 1000),
@@ -97,7 +101,7 @@ export class LoadMeter {
       firstIndex,
       lastIndex,
     }
-    this.records = this.bytes = this.fetchRecords = this.failed = this.byteMs = 0
+    this.records = this.bytes = this.batches = this.fetchRecords = this.failed = this.byteMs = 0
     this.isActive = this.isStalled = this.inFlight > 0
     return sample
   }
@@ -109,11 +113,12 @@ export function mergeSamples(a: Sample, b: Sample): Sample {
   return {
     records: a.records + b.records,
     bytes: a.bytes + b.bytes,
+    batches: (a.batches ?? 0) + (b.batches ?? 0),
     fetchRecords: a.fetchRecords + b.fetchRecords,
     failed: a.failed + b.failed,
     backlogBytes: a.backlogBytes + b.backlogBytes,
     isActive: a.isActive || b.isActive,
-    isStalled: (a.isStalled || b.isStalled) && a.records + b.records === 0,
+    isStalled: (a.isStalled === true || b.isStalled === true) && a.records + b.records === 0,
     latencies: mergeLatencies([a.latencies, b.latencies]),
     appendLatencies: mergeLatencies([a.appendLatencies, b.appendLatencies]),
     firstIndex: Math.min(...witnesses.map(sample => sample.firstIndex)),
