@@ -33,6 +33,7 @@ import { clusterSpace } from './cluster-space.ts'
 import { Decommission } from './decommission/decommission.ts'
 import { DiskMonitor } from './disks/disk-monitor.ts'
 import type { Fence } from './fence.ts'
+import { HeartbeatPolls } from './heartbeat-polls.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
 import type { LinkView } from './links/link-view.ts'
@@ -90,6 +91,7 @@ export class ClusterNode {
   readonly metaStore: ClusterMetaStore
   readonly provider: NativeLogletProvider
   readonly roster: Roster
+  readonly polls: HeartbeatPolls
   readonly preVote: PreVote
   readonly membership: NodeMembership
   readonly levels: NodeLevels
@@ -137,6 +139,8 @@ export class ClusterNode {
     const { storedPosition = 0 } = options
     const { clock, random } = options.ports
     this.net = net
+    const polls = new HeartbeatPolls(net, clock)
+    this.polls = polls
     this.self = config.self
     this.space = clusterSpace(members, options.logDirs, () => this.replication.isRejected)
     this.isNew = storedVersion === 0
@@ -192,6 +196,7 @@ export class ClusterNode {
       ...membership.view,
       topologyOf,
       net,
+      polls,
       clock,
       logger,
       signal: this.stopping.signal,
@@ -209,6 +214,7 @@ export class ClusterNode {
     this.disks = new DiskMonitor({ net, clock, logger, dirs: options.logDirs, unsealedIn })
     this.roster = new Roster({
       net,
+      polls,
       clock,
       disks: this.disks,
       isJoining: node => peers.joining.has(node),

@@ -1,5 +1,5 @@
 // Exchanges heartbeats with the other nodes: their descriptions, and their reports for the view of the links
-// (architecture.md 4.3, "members").
+// (architecture.md 4.3, "members"). The heartbeats also carry the periodic requests of other parts (heartbeat-polls.ts).
 //
 // It is only a hint: a node that appears dead may be alive. It is used to place new loglets and to advertise brokers to
 // clients, where a mistake costs a retry.
@@ -18,6 +18,7 @@ import type {
 import type { PeerReport } from '../core/load/bottleneck/usage.ts'
 import type { DiskMonitor } from './disks/disk-monitor.ts'
 import type { DiskReport } from './disks/disk-report.ts'
+import type { HeartbeatPolls } from './heartbeat-polls.ts'
 import { LinkMonitor, type LinkMonitorOptions, type MonitoredNet } from './links/link-monitor.ts'
 import { type LinkReport, parseLinkReport } from './links/link-report.ts'
 import { LinkView } from './links/link-view.ts'
@@ -31,6 +32,7 @@ export const describeVerb = 'cluster.describe'
 
 export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
+  readonly polls: HeartbeatPolls
   readonly nodes: () => readonly NodeId[]
   readonly isJoining: (node: NodeId) => boolean
   readonly absentNonVoter?: () => NodeId | undefined
@@ -44,9 +46,12 @@ export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly onChange: () => void
 }
 
-const pollMs = 500
-/** Large clusters poll less often, so that a node sends at most ten heartbeats per second. */
-const pollMsPerNode = 100
+/** Below `keepAliveShare` of the peer timeout, so that heartbeats and pings leave no silence for keepalives to fill. */
+const heartbeatMs = 600
+/** While a link is delayed, so that its samples accumulate sooner. */
+const urgentHeartbeatMs = 500
+/** A round exchanges descriptions. It spans one heartbeat for each this many nodes, because descriptions grow too. */
+const nodesPerHeartbeat = 6
 const refreshMsPerNode = 1
 const broadcastTimeoutMs = 1000
 /** Nothing waits for a periodic heartbeat, so it can measure a slow link. */
@@ -83,13 +88,15 @@ export class Roster implements PeerClockSource {
     this.unregisters = [
       net.handle(describeVerb, async (from, request) => {
         this.receive(from, request)
-        return { ...this.heartbeat(), ...this.clocks.fields(options.clockReading?.()) }
+        const polled = await options.polls.respond(request)
+        if (request.isBrief === true) return polled
+        return { ...this.heartbeat(), ...this.clocks.fields(options.clockReading?.()), ...polled }
       }),
       net.onConnectionChange(() => this.onConnectionChange()),
       this.monitor.close,
     ]
     this.updateView()
-    this.loop = this.poll()
+    this.loop = this.run()
   }
 
   /** This node, and those that it can send requests to. */
@@ -221,24 +228,26 @@ export class Roster implements PeerClockSource {
   async close(): Promise<void> {
     for (const stop of this.unregisters) stop()
     this.closing.abort()
+    this.options.polls.close()
     this.cancelRefresh?.()
     await this.loop
   }
 
-  private async poll(): Promise<void> {
-    const { clock, nodes } = this.options
+  private async run(): Promise<void> {
+    const { clock, disks, nodes, polls } = this.options
     // `onChange` needs the parts of the node that are constructed after this one.
     await Promise.resolve()
-    while (!this.closing.signal.aborted) {
-      this.monitor.runRound(this.reports)
-      this.options.disks?.runRound(this.serverDisks())
-      this.refresh()
-      this.sendHeartbeats()
-      await sleepUnless(
-        clock,
-        Math.max(pollMs, pollMsPerNode * nodes().length),
-        this.closing.signal,
-      )
+    for (let beat = 0; !this.closing.signal.aborted; beat++) {
+      const isRound = beat % Math.max(1, Math.floor(nodes().length / nodesPerHeartbeat)) === 0
+      if (isRound) {
+        this.monitor.runRound(this.reports)
+        disks?.runRound(this.serverDisks())
+        this.refresh()
+        this.sendHeartbeats()
+      } else this.sendBriefHeartbeats()
+      polls.flush()
+      const pauseMs = this.monitor.hasDelayedLink ? urgentHeartbeatMs : heartbeatMs
+      await sleepUnless(clock, pauseMs, this.closing.signal)
     }
   }
 
@@ -262,16 +271,28 @@ export class Roster implements PeerClockSource {
     }
   }
 
+  private sendBriefHeartbeats(): void {
+    for (const node of this.options.nodes().filter(each => !this.sending.has(each))) {
+      this.sending.set(node, false)
+      void this.sendHeartbeat(node, { isBrief: true })
+    }
+  }
+
   private async sendHeartbeat(node: NodeId, request: Message): Promise<void> {
-    await this.exchangeWith(node, request, heartbeatTimeoutMs)
+    const polls = this.options.polls.take(node)
+    polls.settle(await this.exchangeWith(node, { ...request, ...polls.fields }, heartbeatTimeoutMs))
     const isOutdated = this.sending.get(node) === true
     this.sending.delete(node)
     if (isOutdated && !this.closing.signal.aborted) this.sendHeartbeats([node])
   }
 
-  private async exchangeWith(node: NodeId, request: Message, timeoutMs: number): Promise<void> {
+  private async exchangeWith(
+    node: NodeId,
+    request: Message,
+    timeoutMs: number,
+  ): Promise<Message | undefined> {
     const { net, clock } = this.options
-    if (node === net.self) return
+    if (node === net.self) return undefined
     const sentAt = clock.now()
     let response: Message
     try {
@@ -281,11 +302,12 @@ export class Roster implements PeerClockSource {
       })
     } catch {
       // The node is unreachable or stopping, which its connection shows.
-      return
+      return undefined
     }
     const roundTripMs = clock.now() - sentAt
     this.monitor.onHeartbeat(node, roundTripMs)
     this.receive(node, response, roundTripMs)
+    return response
   }
 
   private receive(from: NodeId, message: Message, roundTripMs = Number.POSITIVE_INFINITY): void {

@@ -87,6 +87,8 @@ export class LengthPrefixedSocket implements ServerSocket {
 
   ping(): void {}
 
+  keepAlive(): void {}
+
   cork(): void {
     this.stream.cork()
   }

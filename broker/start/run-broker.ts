@@ -116,7 +116,7 @@ async function runBackgroundWork(
     self: nodeId,
     log,
     report: startUsageMeter({ dirs: core.logDirs?.dirs, stats: gatewayStats, cluster }),
-    cluster: cluster && { net: cluster.net, others: () => cluster.roster.runningPeers() },
+    cluster: cluster && { polls: cluster.polls, others: () => cluster.roster.runningPeers() },
   })
   const history = new LoadHistory(
     gatewayStats.meter,

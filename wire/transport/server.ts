@@ -28,6 +28,8 @@ export interface ServerSocket extends FrameSocket {
   cork(): void
   uncork(): void
   ping(): void
+  /** Sends an unsolicited pong, which gets no response (RFC 6455 5.5.3). */
+  keepAlive(): void
   terminate(): void
   /** Sends a TCP reset, which unlike a close does not wait behind unacknowledged data. Ignored on a client. */
   reset?(): void
@@ -254,6 +256,10 @@ export class WsStreamSocket implements ServerSocket {
 
   ping(): void {
     if (this.ws.readyState === this.ws.OPEN) this.ws.ping()
+  }
+
+  keepAlive(): void {
+    if (this.ws.readyState === this.ws.OPEN) this.ws.pong()
   }
 
   terminate(): void {

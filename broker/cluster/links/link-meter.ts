@@ -43,8 +43,12 @@ export class LinkMeter {
 
   /** A ping without a response counts with its age. */
   latencyMs(now: number): number | undefined {
-    const samples = this.pings.map(({ sentAt, latencyMs }) => latencyMs ?? now - sentAt)
-    return samples.sort((a, b) => b - a)[outliersMax]
+    return this.latencies(now)[outliersMax]
+  }
+
+  /** How much longer the slowest ping took than the best round trip. */
+  worstDelayMs(now: number): number {
+    return Math.max(0, (this.latencies(now)[0] ?? 0) - this.bestRoundTripMs)
   }
 
   /** How much longer the median ping took than the best round trip. */
@@ -102,6 +106,13 @@ export class LinkMeter {
       ...(failures > 0 && { failures }),
       ...(error !== undefined && { error }),
     }
+  }
+
+  /** Highest first. */
+  private latencies(now: number): readonly number[] {
+    return this.pings
+      .map(({ sentAt, latencyMs }) => latencyMs ?? now - sentAt)
+      .sort((a, b) => b - a)
   }
 
   private stateOf({ hasIncoming, hasOutgoing }: PeerStatus): LinkState {

@@ -62,6 +62,8 @@ const smallProbeBytesMax = 128 << 10
 
 export class LinkMonitor {
   readonly close: () => void
+  /** Whether a ping of the last rounds has waited for long. Its link may turn out to be slow. */
+  hasDelayedLink = false
   private readonly options: LinkMonitorOptions
   private readonly meters = new Map<NodeId, LinkMeter>()
   private readonly trafficMeter = new TrafficMeter()
@@ -114,6 +116,9 @@ export class LinkMonitor {
     const links = peers
       .flatMap(({ node }) => this.measureLink(node, reports) ?? [])
       .sort((a, b) => a.latencyMs - b.latencyMs)
+    this.hasDelayedLink = peers.some(
+      ({ node }) => this.meterOf(node).worstDelayMs(clock.now()) > confirmedMarginMs,
+    )
     const needed = majority(servers.length) - Number(servers.includes(net.self))
     const reference = links.filter(({ node }) => servers.includes(node))[needed - 1]
     const delayed = reference === undefined ? [] : findDelayed(links, reference, reports)

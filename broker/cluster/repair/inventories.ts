@@ -10,8 +10,9 @@ import {
   repairVerbs,
 } from '../../../loglets/native/backfill/repair-messages.ts'
 import type { LogServerId } from '../../../loglets/native/placement.ts'
-import { type Net, NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
+import { NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
 import { type Ranges, span } from '../../../loglets/ranges.ts'
+import type { PeerPoller, PollOptions } from '../../core/load/peer-poller.ts'
 import type { Leaf } from './leaves.ts'
 
 export interface ServerInventory extends LogServerId {
@@ -43,20 +44,20 @@ export interface ReplicaSurvey {
 const timeoutMs = 3000
 
 export class Inventories {
-  private readonly net: Net
+  private readonly poller: PeerPoller
   private last: Reports = new Map()
 
-  constructor(net: Net) {
-    this.net = net
+  constructor(poller: PeerPoller) {
+    this.poller = poller
   }
 
   /** Each inventory in the result is newer than the call. One call at a time. */
   async poll(
     servers: readonly LogServerId[],
     fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
-    signal?: AbortSignal,
+    options: Omit<PollOptions, 'timeoutMs'>,
   ): Promise<Reports> {
-    const found = await Promise.all(servers.map(server => this.fetch(server, fields, signal)))
+    const found = await Promise.all(servers.map(server => this.fetch(server, fields, options)))
     this.last = new Map(found.flatMap(each => (each === undefined ? [] : [[each.node, each]])))
     return this.last
   }
@@ -64,17 +65,18 @@ export class Inventories {
   private async fetch(
     { node, store }: LogServerId,
     fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
-    signal: AbortSignal | undefined,
+    options: Omit<PollOptions, 'timeoutMs'>,
   ): Promise<ServerInventory | undefined> {
     const before = this.last.get(node)
     const replicas = new Map(before?.replicas)
     let { incarnation = '', revision = 0 } = before ?? {}
     try {
-      for (;;) {
+      for (let pages = 0; ; pages++) {
         const request = { ...fields, store, incarnation, revision }
-        const page = (await this.net.call(node, repairVerbs.inventory, request, {
+        const page = (await this.poller.poll(node, repairVerbs.inventory, () => request, {
+          ...options,
           timeoutMs,
-          ...(signal && { signal }),
+          ...(pages > 0 && { expedite: AbortSignal.abort() }),
         })) as InventoryPage
         if (page.isFirst) replicas.clear()
         for (const status of page.replicas.map(parseStatus)) {

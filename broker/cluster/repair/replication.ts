@@ -1,6 +1,7 @@
 // A broker's part in keeping native loglets replicated (docs/internals/design/log.md). Each broker polls the log
 // servers' inventories for its health and metrics. The broker that monitors the placement also runs the repairs.
 
+import { setMaxListeners } from 'node:events'
 import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts'
 import type { RepairStats } from '../../../loglets/native/backfill/repair-messages.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
@@ -11,6 +12,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { LaggingReplicas } from '../../../wire/responses/log.ts'
 import type { VerifyResult } from '../../core/engine/verify-log.ts'
 import type { Finding } from '../../core/host/health.ts'
+import type { PeerPoller } from '../../core/load/peer-poller.ts'
 import type { ReplicaSummary } from '../../service/context.ts'
 import {
   isPlacementLeader,
@@ -51,6 +53,7 @@ import { verifyReplicas } from './verify-replicas.ts'
 
 export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions, 'log' | 'calls'> {
   readonly net: Net
+  readonly polls: PeerPoller
   readonly topologyOf: PlacementMonitorOptions['topologyOf']
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: () => readonly NodeId[]
@@ -78,11 +81,13 @@ export class Replication {
   private cached: { readonly summary: ReplicaSummary; readonly until: number } | undefined
   private refreshing: Promise<boolean> | undefined
   private wakeUp = new AbortController()
+  /** Aborts when the routine poll must not wait for the next heartbeat any longer. */
+  private expedite = new AbortController()
   private load = { at: 0, tail: Number.POSITIVE_INFINITY, isBusy: true }
 
   constructor(options: ReplicationOptions) {
     this.options = options
-    this.inventories = new Inventories(options.net)
+    this.inventories = new Inventories(options.polls)
     this.calls = new RepairCalls(options.net, options.signal, node =>
       options.members().some(member => member.node === node && member.disk === 'failed'),
     )
@@ -105,6 +110,7 @@ export class Replication {
       self: options.net.self,
       unusableOn: (segment: Segment) => this.unusableOn(segment),
     }
+    options.signal.addEventListener('abort', () => this.expedite.abort(), { once: true })
     const unsubscribe = log.onChain(() => this.wake())
     await Promise.all([
       this.runPolls(),
@@ -118,6 +124,7 @@ export class Replication {
   wake(): void {
     this.cached = undefined
     this.wakeUp.abort()
+    this.expedite.abort()
   }
 
   /** Asks the log servers which positions they hold intact; by default, of all segments. */
@@ -229,8 +236,10 @@ export class Replication {
   private async runPolls(): Promise<void> {
     const { clock, signal } = this.options
     for (let delayMs = pollMsMin; !signal.aborted; ) {
+      const isRoutine =
+        this.last !== undefined && !this.wakeUp.signal.aborted && this.lagging().length === 0
       this.wakeUp = new AbortController()
-      await this.poll().catch(this.logFailure('the replicas could not be checked'))
+      await this.poll(isRoutine).catch(this.logFailure('the replicas could not be checked'))
       await sleepUnless(
         clock,
         this.lagging().length > 0 ? delayMs : pollMs,
@@ -264,8 +273,14 @@ export class Replication {
     }
   }
 
-  private poll(): Promise<Observation> {
+  /** A routine poll waits for the next heartbeat, unless another poll or a change follows it. */
+  private poll(isRoutine = false): Promise<Observation> {
     const { clock, members, signal } = this.options
+    this.expedite.abort()
+    if (isRoutine) this.expedite = new AbortController()
+    const expedite = this.expedite.signal
+    // One listener per log server.
+    setMaxListeners(0, expedite)
     return this.polls.run(async () => {
       const log = this.log as VirtualLog
       const { chain } = log
@@ -278,7 +293,7 @@ export class Replication {
       const reports = await this.inventories.poll(
         servers,
         { version: chain.version, isBusy: this.load.isBusy, firstIndex },
-        signal,
+        { signal, expedite },
       )
       const observation = this.observe(chain, reports)
       const { leaves } = observation

@@ -26,7 +26,7 @@ interface Gap {
   readonly unchecked?: NodeId | undefined
 }
 
-type Cluster = Pick<ClusterNode, 'checkpoints' | 'links' | 'members' | 'net' | 'self'>
+type Cluster = Pick<ClusterNode, 'checkpoints' | 'links' | 'members' | 'polls' | 'self'>
 
 /**
  * Call it once the open segment is sealed at the LSN `tail`.
@@ -77,9 +77,10 @@ async function findNewestState(cluster: Cluster): Promise<readonly [NodeId, numb
 async function findGaps(cluster: Cluster, chain: Chain, tail: number): Promise<readonly Gap[]> {
   const members = cluster.members()
   const stores = new Map(members.map(({ node, store }) => [node, store]))
-  const reports = await new Inventories(cluster.net).poll(
+  const reports = await new Inventories(cluster.polls).poll(
     members.flatMap(({ node, store }) => (store === undefined ? [] : { node, store })),
     { version: chain.version, isBusy: false },
+    { expedite: AbortSignal.abort() },
   )
   return chain.segments
     .flatMap(nativeLeaves)

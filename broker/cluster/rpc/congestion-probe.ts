@@ -8,7 +8,7 @@
 const targetMs = 20
 const intervalMs = 150
 /** Occasional requests find the shortest round trip, even if the first one was delayed. */
-const baselineIntervalMs = 10_000
+const baselineIntervalMs = 30_000
 
 export class CongestionProbe {
   private readonly sendRequest: () => void

@@ -19,7 +19,7 @@ export class ConnectionPair {
   onEnd: (reason: string, isTimeout: boolean) => void = () => {}
   private readonly members: PeerConnection[] = []
   private readonly peerTimeoutMs: number
-  /** After this silence, a ping is late by half its interval. */
+  /** After this silence, a keepalive is late. */
   private readonly overdueMs: number
   private isEnded = false
   /** Why the first connection has ended. The other has `closeGraceMs` to deliver what was sent before that. */
@@ -80,7 +80,7 @@ export class ConnectionPair {
     this.onEnd(reason, false)
   }
 
-  /** Times out early if each connection has missed a ping. The dialer sends none until the pair is complete. */
+  /** Times out early if each connection has missed a keepalive. The dialer sends none until the pair is complete. */
   timeOutIfOverdue(reason: string): void {
     const isOverdue = this.members.every(({ silentMs }) => silentMs >= this.overdueMs)
     if (this.isComplete && isOverdue) this.timeOut(reason)

@@ -23,3 +23,10 @@ const controlVerbs: ReadonlySet<string> = new Set([
 export function isControlVerb(verb: string): boolean {
   return controlVerbs.has(verb)
 }
+
+/** The requests that a heartbeat may carry; see heartbeat-polls.ts. Their handlers ignore who calls. */
+const polledVerbs: ReadonlySet<string> = new Set(['load.samples', 'load.usage', 'log.inventory'])
+
+export function isPolledVerb(verb: string): boolean {
+  return polledVerbs.has(verb)
+}

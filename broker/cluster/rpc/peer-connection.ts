@@ -1,8 +1,9 @@
 // One end of an authenticated connection between two nodes (protocol.md 9.2 to 9.4).
 //
 // Frames from one event loop iteration are sent in one write, and stream messages immediately. The end is reported once
-// and immediately, whatever the cause. Both sides send pings and any byte ends a silence, so a peer whose requests are
-// held back by backpressure counts as alive. connection-pair.ts decides when a silence is too long.
+// and immediately, whatever the cause. A side that has sent nothing for a while sends a keepalive, and any byte ends a
+// silence, so a peer whose requests are held back by backpressure counts as alive. connection-pair.ts decides when a
+// silence is too long.
 
 import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -14,6 +15,7 @@ import { streamHeaderBytes, streamIdOf } from './messages.ts'
 import {
   closeGraceMs,
   corkedBytesMax,
+  keepAliveShare,
   peerFrameBytesMax,
   peerGuardLimits,
   peerOutputBytesMax,
@@ -48,7 +50,9 @@ export class PeerConnection {
   private receivedAt: number
   /** The stalls of this process since `receivedAt`. */
   private readonly stalls = { totalMs: 0, longestMs: 0 }
-  private pingedAt: number
+  private sentAt: number
+  /** `acceptedBytes` at the last tick. */
+  private tickedBytes = 0
 
   constructor(socket: ServerSocket, peer: Peer, peerTimeoutMs: number, now: () => number) {
     this.socket = socket
@@ -56,7 +60,7 @@ export class PeerConnection {
     this.peerTimeoutMs = peerTimeoutMs
     this.now = now
     this.receivedAt = now()
-    this.pingedAt = this.receivedAt
+    this.sentAt = this.receivedAt
     socket.watchBytes(bytes => {
       this.receivedBytes += bytes
       this.hasReceived = true
@@ -147,7 +151,7 @@ export class PeerConnection {
     this.socket.resume()
   }
 
-  /** Measures the silence and sends pings. `stalledMs`, a stall of this process, does not count as silence. */
+  /** Measures the silence and sends keepalives. `stalledMs`, a stall of this process, does not count as silence. */
   tick(now: number, stalledMs: number): void {
     if (this.hasReceived || this.paused) {
       this.hasReceived = false
@@ -160,9 +164,12 @@ export class PeerConnection {
     }
     const ignoredMs = Math.min(this.stalls.totalMs, ignoredStallsMax * this.stalls.longestMs)
     this.silentMs = now - this.receivedAt - ignoredMs
-    if (now - this.pingedAt >= this.peerTimeoutMs / 4) {
-      this.pingedAt = now
-      this.socket.ping()
+    if (this.acceptedBytes > this.tickedBytes) {
+      this.tickedBytes = this.acceptedBytes
+      this.sentAt = now
+    } else if (now - this.sentAt >= keepAliveShare * this.peerTimeoutMs) {
+      this.sentAt = now
+      this.socket.keepAlive()
     }
   }
 

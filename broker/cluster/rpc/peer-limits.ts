@@ -38,6 +38,8 @@ export const dialPauseMsMin = 50
 /** Interval between checks of deadlines, peer timeouts and backoffs. */
 export const tickMs = 25
 export const peerTimeoutMsDefault = 2000
+/** A connection on which nothing was sent for this share of the peer timeout gets a keepalive. */
+export const keepAliveShare = 5 / 16
 /** On a congested path, one connection may be silent for this many peer timeouts while the other is not. */
 export const stalledConnectionTimeouts = 5
 /** The padding of an MTU probe, which fills a jumbo frame. */

@@ -42,8 +42,8 @@ export interface PeerNetOptions {
   readonly random?: Random
   readonly transport?: PeerTransport
   /**
-   * A peer that sends nothing for this long is disconnected; default 2000. Each peer sends a ping every quarter of *its
-   * own* value.
+   * A peer that sends nothing for this long is disconnected; default 2000. Each peer sends keepalives according to
+   * *its own* value.
    */
   readonly peerTimeoutMs?: number
   /** Software version, shown to the other nodes. */

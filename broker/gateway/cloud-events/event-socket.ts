@@ -136,6 +136,10 @@ export class EventSocket implements ServerSocket {
     this.inner.ping()
   }
 
+  keepAlive(): void {
+    this.inner.keepAlive()
+  }
+
   terminate(): void {
     this.inner.terminate()
   }

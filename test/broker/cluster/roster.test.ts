@@ -1,6 +1,7 @@
 // A node's membership view, as learned from the other nodes.
 
 import { expect, it } from 'vitest'
+import { HeartbeatPolls } from '../../../broker/cluster/heartbeat-polls.ts'
 import { type NodeDescription, Roster, type RosterOptions } from '../../../broker/cluster/roster.ts'
 import { type Handler, NetError } from '../../../loglets/ports/net.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
@@ -31,6 +32,7 @@ function openRoster(options: Partial<RosterOptions> = {}): {
   } as unknown as RosterOptions['net']
   const roster = new Roster({
     net,
+    polls: new HeartbeatPolls(net, nodeClock),
     clock: nodeClock,
     isJoining: () => false,
     fetchedBytes: () => 0,

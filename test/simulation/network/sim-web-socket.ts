@@ -1,4 +1,4 @@
-// A WebSocket between two simulated nodes. Pings get no pong, since both ends send them.
+// A WebSocket between two simulated nodes. Pings get no pong, since nodes send only keepalives.
 
 import type { ChunkReceiver } from '../../../wire/transport/chunked-frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
@@ -53,6 +53,10 @@ export class SimWebSocket implements ServerSocket {
   }
 
   ping(): void {
+    this.socket.send(frameHeaderBytes)
+  }
+
+  keepAlive(): void {
     this.socket.send(frameHeaderBytes)
   }
 

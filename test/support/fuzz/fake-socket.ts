@@ -48,6 +48,7 @@ export class FakeSocket implements ServerSocket {
   cork(): void {}
   uncork(): void {}
   ping(): void {}
+  keepAlive(): void {}
   watchBytes(_listener: (bytes: number) => void): void {}
 
   discardInput(): void {}

@@ -2,13 +2,14 @@
 // history calls it once per second. An idle cluster exchanges no reports.
 
 import { lastSegment } from '../../../../loglets/chain.ts'
-import { type Net, type NodeId } from '../../../../loglets/ports/net.ts'
+import type { NodeId } from '../../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { sumBy } from '../../../../wire/statistics.ts'
 import type { ClusterSecond } from '../history/compare.ts'
 import { mergeLatencies, quantileMs } from '../history/latencies.ts'
 import { describePollError } from '../history/peer-samples.ts'
 import { countWrites, isRateConstant, isSaturated, type Sample } from '../history/sample.ts'
+import type { PeerPoller } from '../peer-poller.ts'
 import type { Assessment } from './advise.ts'
 import { chooseSequencer } from './choose-sequencer.ts'
 import { diagnose } from './diagnose.ts'
@@ -21,7 +22,7 @@ export interface MonitorOptions {
   readonly log: Pick<VirtualLog, 'chain' | 'registry' | 'place'>
   readonly report: () => UsageReport
   /** `others` are the other nodes that are not down, with or without a broker. */
-  readonly cluster?: { readonly net: Pick<Net, 'call'>; others(): readonly NodeId[] } | undefined
+  readonly cluster?: { readonly polls: PeerPoller; others(): readonly NodeId[] } | undefined
 }
 
 interface NodeReports {
@@ -149,7 +150,9 @@ export class BottleneckMonitor {
       const report =
         node === options.self
           ? options.report()
-          : ((await options.cluster?.net.call(node, usageVerb, {}, { timeoutMs })) as UsageReport)
+          : ((await options.cluster?.polls.poll(node, usageVerb, () => ({}), {
+              timeoutMs,
+            })) as UsageReport)
       const kept = known.reports.filter(
         each => each.report.run === report.run && each.round >= round - windowSeconds,
       )

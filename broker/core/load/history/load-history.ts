@@ -15,6 +15,7 @@ import type {
 import { sumBy } from '../../../../wire/statistics.ts'
 import { areProducersWaiting } from '../bottleneck/diagnose.ts'
 import { type BottleneckMonitor, windowSeconds } from '../bottleneck/monitor.ts'
+import type { PeerPoller } from '../peer-poller.ts'
 import { LoadEvents } from './events.ts'
 import type { Pressure } from './judge.ts'
 import { quantileMs } from './latencies.ts'
@@ -32,7 +33,9 @@ export interface HistorySources {
   readonly chain: Chain
   readonly store: SwitchStore
   readonly monitor?: BottleneckMonitor
-  readonly cluster?: { readonly net: Net; otherBrokers(): readonly NodeId[] } | undefined
+  readonly cluster?:
+    | { readonly net: Net; readonly polls: PeerPoller; otherBrokers(): readonly NodeId[] }
+    | undefined
 }
 
 interface Second {
@@ -152,12 +155,13 @@ export class LoadHistory {
   /** Adds the other brokers' new samples. */
   async poll(): Promise<void> {
     if (this.cluster === undefined) return
-    const { net } = this.cluster
+    const { polls } = this.cluster
     const nodes = this.cluster.otherBrokers()
     for (const node of this.peers.keys()) if (!nodes.includes(node)) this.peers.delete(node)
     await Promise.all(
       nodes.map(async node => {
-        const peer = this.peers.get(node) ?? new PeerSamples(net, node, this.now, this.current - 1)
+        const peer =
+          this.peers.get(node) ?? new PeerSamples(polls, node, this.now, this.current - 1)
         this.peers.set(node, peer)
         await peer.fetch((second, sample) => {
           const known = this.seconds[this.seconds.length - (this.current - second)]

@@ -1,11 +1,14 @@
-// Fetches the samples of the other brokers. Each broker polls the others, so a request for the history needs no
-// fan-out, and a broker's share outlives it. A broker that was unreachable is asked for the seconds that were missed.
+// Fetches the samples of the other brokers. Each broker polls the others in its heartbeats, so a request for the history
+// needs no fan-out, and a broker's share outlives it. One that was unreachable is asked for the missed seconds.
 
-import { type Net, type NodeId, RemoteError } from '../../../../loglets/ports/net.ts'
+import { type Message, type Net, type NodeId, RemoteError } from '../../../../loglets/ports/net.ts'
+import type { PeerPoller } from '../peer-poller.ts'
 import type { Sample } from './sample.ts'
 
 const samplesVerb = 'load.samples'
 const timeoutMs = 2000
+/** More samples, after an outage, use the data connection. */
+const heartbeatSamplesMax = 10
 /** The clock offset is rounded to seconds. It changes only beyond this error, so that it does not flap at 0.5. */
 const offsetErrorSecondsMax = 0.75
 /** A slower round trip says too little about the peer's clock. */
@@ -40,14 +43,14 @@ export class PeerSamples {
   hasResponded = false
   /** Its newest sample, unless the last request failed. */
   latest: Sample | undefined
-  private readonly net: Net
+  private readonly polls: PeerPoller
   private readonly node: NodeId
   private readonly now: () => number
   private offsetSeconds: number | undefined
   private isFetching = false
 
-  constructor(net: Net, node: NodeId, now: () => number, from: number) {
-    this.net = net
+  constructor(polls: PeerPoller, node: NodeId, now: () => number, from: number) {
+    this.polls = polls
     this.node = node
     this.now = now
     this.end = from
@@ -58,9 +61,15 @@ export class PeerSamples {
     if (this.isFetching) return
     this.isFetching = true
     try {
-      const sentMs = this.now()
-      const request = { count: Math.ceil(sentMs / 1000) - this.end + 1 }
-      const response = await this.net.call(this.node, samplesVerb, request, { timeoutMs })
+      let sentMs = this.now()
+      const count = (): number => Math.ceil(sentMs / 1000) - this.end + 1
+      const request = (): Message => {
+        sentMs = this.now()
+        return { count: count() }
+      }
+      const isLarge = count() > heartbeatSamplesMax
+      const options = { timeoutMs, ...(isLarge && { expedite: AbortSignal.abort() }) }
+      const response = await this.polls.poll(this.node, samplesVerb, request, options)
       const { nowMs, end, samples } = response as SampleReport
       this.end = end + this.offsetOf(nowMs, sentMs)
       for (const [i, sample] of samples.entries()) add(this.end - samples.length + i, sample)

@@ -26,6 +26,7 @@ import { crashDisk } from '../../../simulation/crash.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 import { SimNet } from '../../../simulation/sim-net.ts'
 import { Process, World } from '../../../simulation/world.ts'
+import { directPolls } from '../../../support/broker/cluster/direct-polls.ts'
 import { storedPositions } from '../../../support/loglets/native/stored-positions.ts'
 
 export interface RepairClusterOptions {
@@ -224,6 +225,7 @@ export class RepairCluster {
     )
     const replication = new Replication({
       net,
+      polls: directPolls(net),
       clock,
       members,
       nodes: () => new Set(this.nodes.keys()),

@@ -28,8 +28,8 @@ class Cluster {
     report: () => makeReport(this.nowMs, { writeBytes: this.nowMs }),
     cluster: {
       others: () => this.others,
-      net: {
-        call: async () => {
+      polls: {
+        poll: async () => {
           this.calls++
           return this.respond()
         },

@@ -16,6 +16,7 @@ import { type Handler, type Net, NetError, RemoteError } from '../../../../../lo
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import type { SwitchComparison } from '../../../../../wire/load-history.ts'
 import { describeVerdict } from '../../../../../wire/text/switch-verdict.ts'
+import { directPolls } from '../../../../support/broker/cluster/direct-polls.ts'
 
 /** One second of writes of one record each. */
 interface Writes {
@@ -60,7 +61,7 @@ class Cluster {
       {
         chain: this.chain,
         store: this.storeOf(node),
-        cluster: { net: this.netOf(node), otherBrokers },
+        cluster: { net: this.netOf(node), polls: directPolls(this.netOf(node)), otherBrokers },
       },
       { ...nodeClock, now: () => this.nowMs, wall: () => this.nowMs + (this.skews[node] ?? 0) },
     )
