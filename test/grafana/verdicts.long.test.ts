@@ -1,5 +1,5 @@
 // The tutorial's queries, the panels and the CLI show the same verdict on the last switch, also after a restart. The
-// tests are steps of one scenario, on an emulated slow disk.
+// tests are steps of one scenario, on emulated slow disks.
 //
 // Areas: broker/metrics
 
@@ -33,26 +33,26 @@ describe.skipIf(!hasPrometheus)('the verdict (needs Prometheus)', { timeout: 120
   let prometheus: Prometheus
 
   async function start(port: number): Promise<void> {
-    const disk = join(directory, 'disk')
-    mkdirSync(disk, { recursive: true })
+    const disks = ['a', 'b', 'c', 'd'].map(name => join(directory, name))
+    for (const disk of disks) mkdirSync(disk, { recursive: true })
     broker = await startBrokerProcess({
       data: join(directory, 'data'),
       port,
-      args: ['--loglet', 'file', '--log-dirs', disk],
+      args: ['--loglet', 'file', '--log-dirs', disks.join()],
       env: {
         NODE_OPTIONS: `--import ${withEmulatedDisks}`,
-        BENCH_DISKS: disk,
-        BENCH_DISKS_MB: '0.2',
+        BENCH_DISKS: disks.join(),
+        BENCH_DISKS_MB: '4',
       },
     })
     client = await connect(broker.url, { brokerTimeoutMs: 60_000 })
   }
 
-  /** The tutorial's two switches. Returns the comparison of the second. */
-  async function switchAndBack(shape: LoadShape): Promise<SwitchComparison> {
+  /** Two switches, as in the tutorial. Returns the comparison of the second. */
+  async function switchAndBack(tried: string, shape: LoadShape): Promise<SwitchComparison> {
     const load = new ShapedLoad(client, shape)
     const indexes: number[] = []
-    for (const spec of ['file,sync=1000ms', 'file']) {
+    for (const spec of [tried, 'file']) {
       await sleep(phaseMs)
       indexes.push((await client.admin().switchLog(spec, { measureSeconds })).opened.index)
     }
@@ -99,13 +99,17 @@ describe.skipIf(!hasPrometheus)('the verdict (needs Prometheus)', { timeout: 120
   it('claims nothing if the traffic triples at one switch, and falls to a third at the next', async () => {
     const size = (seconds: number): number =>
       Math.floor((1000 * seconds) / phaseMs) === 1 ? 90 : 30
-    const last = await switchAndBack({ kind: 'paced', size, bytes: 100 })
+    const last = await switchAndBack('file,sync=1000ms', { kind: 'paced', size, bytes: 100 })
     expect(last.verdict?.reason).toContain('the load changed')
     await expectEverywhere(last)
   })
 
-  it('is a loss for the way back to a slow disk, although the switch before it was a gain', async () => {
-    const last = await switchAndBack({ kind: 'waiting', size: () => 1, bytes: 2000 })
+  it('is a loss for the way back to one disk, although the switch before it was a gain', async () => {
+    const last = await switchAndBack('striped:4:file', {
+      kind: 'waiting',
+      size: () => 600,
+      bytes: 10_000,
+    })
     expect(last.verdict).toMatchObject({ outcome: 'loss', ratio: expect.toSatisfy(n => n < 0.5) })
     await expectEverywhere(last)
   })

@@ -140,7 +140,7 @@ async function timeDetection(name: string, cluster: LocalCluster): Promise<void>
 const timeout = 600_000
 
 it.each([3, 6])(
-  '%d idle nodes send at most 8 frames per second to each other',
+  '%d idle nodes send at most 8 frames per second to each other, on average',
   { timeout },
   async nodes => {
     const { cluster, rate } = await measure(`${nodes} nodes`, Array(nodes).fill(cliPath))

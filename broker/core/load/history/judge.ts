@@ -52,7 +52,7 @@ export function judge(before: Side, after: Side, isSameLoglet: boolean): SwitchV
   const threshold = Math.max(changeMin, noise)
   const loadChange = change < changeMin ? undefined : findLoadChange(slow, fast, threshold)
   if (loadChange !== undefined) return notMeasurable(`the load changed: ${loadChange}`)
-  if (change < threshold) return judgeSimilar(before, after, noise, isSameLoglet)
+  if (change < threshold) return judgeSimilar(before, after, { change, noise }, isSameLoglet)
   if (isSameLoglet)
     return notMeasurable(
       'the loglet and its placement are the same, so something else changed the throughput',
@@ -82,22 +82,24 @@ function findLackOfData(before: LoadWindow, after: LoadWindow): string | undefin
   return before.recordsPerSecond === 0 ? 'no write succeeded before the switch' : undefined
 }
 
+/** For a `change` within the noise. Both are factors of at least 1. */
 function judgeSimilar(
   before: Side,
   after: Side,
-  noise: number,
+  { change, noise }: { readonly change: number; readonly noise: number },
   isSameLoglet: boolean,
 ): SwitchVerdict {
-  if (!isSameLoglet && !(isLimited(before) && isLimited(after))) {
+  const isComparable = isSameLoglet || (isLimited(before) && isLimited(after))
+  if (!isComparable && change < changeMin) {
     const when = isLimited(before) ? 'after' : isLimited(after) ? 'before' : 'before and after'
     return notMeasurable(
       `the log kept up with the producers ${when} the switch, so only the latencies can be compared`,
     )
   }
   const percent = Math.round(100 * (Math.max(changeMin, noise) - 1))
-  return noise > noiseMax
-    ? notMeasurable(`throughput varied too much to show a change of less than ${percent}%`)
-    : { outcome: 'no-difference', reason: `throughput changed by less than ${percent}%` }
+  return isComparable && noise <= noiseMax
+    ? { outcome: 'no-difference', reason: `throughput changed by less than ${percent}%` }
+    : notMeasurable(`throughput varied too much to show a change of less than ${percent}%`)
 }
 
 /** Why the producers, and not the log, explain the difference between the sides. */
