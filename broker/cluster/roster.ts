@@ -1,5 +1,5 @@
 // Exchanges heartbeats with the other nodes: their descriptions, and their reports for the view of the links
-// (architecture.md 4.3, "members"). The heartbeats also carry the periodic requests of other parts (heartbeat-polls.ts).
+// (architecture.md 4.3, "members"). They also carry the periodic requests of other parts (heartbeat-polls.ts).
 //
 // It is only a hint: a node that appears dead may be alive. It is used to place new loglets and to advertise brokers to
 // clients, where a mistake costs a retry.

@@ -10,7 +10,6 @@ import { packageCommit, packageVersion } from '../core/host/package-version.ts'
 import { BottleneckMonitor } from '../core/load/bottleneck/monitor.ts'
 import { startUsageMeter } from '../core/load/bottleneck/usage-meter.ts'
 import { LoadHistory } from '../core/load/history/load-history.ts'
-import { switchStoreOf } from '../core/load/history/switch-store.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { runCanary } from '../metrics/canary.ts'
 import type { Core } from './open-core.ts'
@@ -19,6 +18,7 @@ import { requireNoDiskSettings } from './plan/directory-rules.ts'
 import type { ResourceStack } from './resource-stack.ts'
 import { stopBroker } from './stop-broker.ts'
 import { storeNodeIds } from './store-node-ids.ts'
+import { switchStoreOf } from './switch-store.ts'
 
 export interface RunningBroker {
   readonly url: string

@@ -11,7 +11,7 @@
 
 import type { Peer } from './handshake.ts'
 import type { PeerConnection } from './peer-connection.ts'
-import { closeGraceMs, stalledConnectionTimeouts } from './peer-limits.ts'
+import { closeGraceMs, overdueShare, stalledConnectionTimeouts } from './peer-limits.ts'
 
 export class ConnectionPair {
   readonly data: PeerConnection
@@ -19,7 +19,6 @@ export class ConnectionPair {
   onEnd: (reason: string, isTimeout: boolean) => void = () => {}
   private readonly members: PeerConnection[] = []
   private readonly peerTimeoutMs: number
-  /** After this silence, a keepalive is late. */
   private readonly overdueMs: number
   private isEnded = false
   /** Why the first connection has ended. The other has `closeGraceMs` to deliver what was sent before that. */
@@ -32,7 +31,7 @@ export class ConnectionPair {
   constructor(data: PeerConnection, peerTimeoutMs: number) {
     this.data = data
     this.peerTimeoutMs = peerTimeoutMs
-    this.overdueMs = (3 / 8) * peerTimeoutMs
+    this.overdueMs = overdueShare * peerTimeoutMs
     this.add(data)
   }
 

@@ -16,6 +16,7 @@ import {
   closeGraceMs,
   corkedBytesMax,
   keepAliveShare,
+  overdueShare,
   peerFrameBytesMax,
   peerGuardLimits,
   peerOutputBytesMax,
@@ -51,6 +52,7 @@ export class PeerConnection {
   /** The stalls of this process since `receivedAt`. */
   private readonly stalls = { totalMs: 0, longestMs: 0 }
   private sentAt: number
+  private pingedAt = Number.NEGATIVE_INFINITY
   /** `acceptedBytes` at the last tick. */
   private tickedBytes = 0
 
@@ -170,6 +172,11 @@ export class PeerConnection {
     } else if (now - this.sentAt >= keepAliveShare * this.peerTimeoutMs) {
       this.sentAt = now
       this.socket.keepAlive()
+    }
+    // The peer's keepalives are late, perhaps because its timeout is longer.
+    if (Math.min(this.silentMs, now - this.pingedAt) >= overdueShare * this.peerTimeoutMs) {
+      this.pingedAt = now
+      this.socket.ping()
     }
   }
 

@@ -40,6 +40,8 @@ export const tickMs = 25
 export const peerTimeoutMsDefault = 2000
 /** A connection on which nothing was sent for this share of the peer timeout gets a keepalive. */
 export const keepAliveShare = 5 / 16
+/** After a silence of this share of the peer timeout, a keepalive is late. */
+export const overdueShare = 3 / 8
 /** On a congested path, one connection may be silent for this many peer timeouts while the other is not. */
 export const stalledConnectionTimeouts = 5
 /** The padding of an MTU probe, which fills a jumbo frame. */

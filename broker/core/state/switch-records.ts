@@ -2,35 +2,16 @@
 // so the result is replicated: the first one that is applied for a switch stays, and all brokers report it.
 
 import { packFrame } from '../../../wire/frames/frame.ts'
-import type { SwitchComparison, SwitchVerdict } from '../../../wire/load-history.ts'
+import { isSameSwitch, type SwitchRecord, switchesKept } from '../load/history/switch-record.ts'
 import type { StateHash } from './state-hash.ts'
 import { switchesKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
 import { unpackRow } from './trusted-frame.ts'
 
-export const switchesKept = 20
-
-export interface SwitchResult
-  extends Pick<SwitchComparison, 'before' | 'after' | 'missing' | 'notes'> {
-  readonly verdict: SwitchVerdict
-}
-
-export interface SwitchRecord extends Pick<SwitchComparison, 'index' | 'at' | 'from' | 'to'> {
-  /** The length of each window, if the switch has asked for one. */
-  readonly windowSeconds?: number
-  /** Absent while the switch is being measured. */
-  readonly result?: SwitchResult
-}
-
 /** Adds a switch, or adds fields to one that has no result yet. */
 export interface RecordSwitch {
   readonly type: 'recordSwitch'
   readonly record: SwitchRecord
-}
-
-/** An index alone can occur again, after a restore from a backup or the promotion of a mirror. */
-export function isSameSwitch(a: SwitchRecord, b: SwitchRecord): boolean {
-  return a.index === b.index && a.at === b.at
 }
 
 export class SwitchRecords {

@@ -34,7 +34,7 @@ export const zookeeperServerBugs: readonly PlantedBug[] = [
   {
     name: 'zookeeper server: a closed connection keeps its admission',
     file: 'broker/applications/zookeeper/request-processor.ts',
-    find: "this.throttle.end('failed', this.clock.now())",
+    find: "this.throttle.end('rejected', this.clock.now())",
     replace: 'void this.throttle',
     scenario: 'zookeeper-server',
   },

@@ -1,4 +1,4 @@
-// A WebSocket between two simulated nodes. Pings get no pong, since nodes send only keepalives.
+// A WebSocket between two simulated nodes. Pings get no pong, since both ends send keepalives.
 
 import type { ChunkReceiver } from '../../../wire/transport/chunked-frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'

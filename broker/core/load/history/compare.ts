@@ -11,10 +11,10 @@ import { count } from '../../../../wire/count.ts'
 import type { LoadWindow } from '../../../../wire/load-history.ts'
 import { maxBy } from '../../../../wire/statistics.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import type { SwitchResult } from '../../state/switch-records.ts'
 import { judge, notMeasurable, type Pressure, type Side } from './judge.ts'
 import { mergeLatencies, quantileMs } from './latencies.ts'
 import { isSaturated, type Sample } from './sample.ts'
+import type { SwitchResult } from './switch-record.ts'
 
 /** A second of the whole cluster. */
 export interface ClusterSecond {

@@ -1,5 +1,6 @@
-// Fetches the samples of the other brokers. Each broker polls the others in its heartbeats, so a request for the history
-// needs no fan-out, and a broker's share outlives it. One that was unreachable is asked for the missed seconds.
+// Fetches the samples of the other brokers. Each broker polls the others in its heartbeats, so a request for the
+// history needs no fan-out, and a broker's share outlives it. A broker that was unreachable is asked for the seconds
+// that were missed.
 
 import { type Message, type Net, type NodeId, RemoteError } from '../../../../loglets/ports/net.ts'
 import type { PeerPoller } from '../peer-poller.ts'

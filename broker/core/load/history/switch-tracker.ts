@@ -8,13 +8,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Chain, Segment } from '../../../../loglets/chain.ts'
 import { type SwitchComparison, windowSecondsDefault } from '../../../../wire/load-history.ts'
+import { type ClusterSecond, type Comparison, compare, unmeasured } from './compare.ts'
 import {
   isSameSwitch,
   type SwitchRecord,
   type SwitchResult,
   switchesKept,
-} from '../../state/switch-records.ts'
-import { type ClusterSecond, type Comparison, compare, unmeasured } from './compare.ts'
+} from './switch-record.ts'
 
 export interface SwitchStore {
   /** Oldest first. */

@@ -102,7 +102,7 @@ it.each(Object.entries(writers))(
     recover()
     await written
     expect(meteredRecords()).toBe(1)
-    expect(writeEnded.mock.calls).toEqual([[expect.any(Number), expect.any(Number), false]])
+    expect(writeEnded.mock.calls).toEqual([[expect.any(Number), expect.any(Number), 'applied']])
     expect(admission.admittedBytes).toBe(0)
   },
 )

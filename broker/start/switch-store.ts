@@ -1,9 +1,9 @@
 // Connects the switch tracker to the broker's replicated state.
 
-import type { BrokerCore } from '../../api.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
-import { switchVerdictsLevel } from '../../state/feature-level.ts'
-import type { SwitchStore } from './switch-tracker.ts'
+import type { BrokerCore } from '../core/api.ts'
+import type { BrokerLogger } from '../core/host/logger.ts'
+import type { SwitchStore } from '../core/load/history/switch-tracker.ts'
+import { switchVerdictsLevel } from '../core/state/feature-level.ts'
 
 export function switchStoreOf(
   broker: Pick<BrokerCore, 'switchRecords' | 'isReadOnly' | 'levels' | 'isLeader' | 'propose'>,
