@@ -61,7 +61,7 @@ export function switchMetrics(families: Families, broker: BrokerCore, gateway: G
   families.counterBy(
     'logloom_log_unplanned_segments_total',
     'Segments that any broker has opened for a failover or a new placement',
-    'cause',
+    'reason',
     () => gateway.history?.events.counts ?? new Map(),
   )
   gauge('logloom_switch_window_seconds', 'Seconds of load measured around a switch', w => w.seconds)

@@ -224,7 +224,7 @@ tests:
     input_series:
       - series: 'logloom_log_open_segment_index{instance="a:1",loglet_kind="native"}'
         values: '0+1x20'
-      - series: 'logloom_log_unplanned_segments_total{instance="a:1",cause="failover"}'
+      - series: 'logloom_log_unplanned_segments_total{instance="a:1",reason="failover"}'
         values: '0+1x20'
       - series: 'process_start_time_seconds{instance="a:1"}'
         values: '0x20'
@@ -657,9 +657,9 @@ tests:
     input_series:
       - series: 'logloom_log_open_segment_index{job="old",instance="a:1"}'
         values: '100+5x20'
-      - series: 'logloom_log_unplanned_segments_total{job="old",instance="a:1",cause="failover"}'
+      - series: 'logloom_log_unplanned_segments_total{job="old",instance="a:1",reason="failover"}'
         values: '7x20'
-      - series: 'logloom_log_unplanned_segments_total{job="new",instance="c:1",cause="failover"}'
+      - series: 'logloom_log_unplanned_segments_total{job="new",instance="c:1",reason="failover"}'
         values: '0x10 3 6 9x10'
       - series: 'logloom_log_open_segment_index{job="old",instance="b:1"}'
         values: '90x20'

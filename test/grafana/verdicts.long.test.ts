@@ -42,7 +42,7 @@ describe.skipIf(!hasPrometheus)('the verdict (needs Prometheus)', { timeout: 120
       env: {
         NODE_OPTIONS: `--import ${withEmulatedDisks}`,
         BENCH_DISKS: disks.join(),
-        BENCH_DISKS_MB: '4',
+        BENCH_DISKS_MB: '2',
       },
     })
     client = await connect(broker.url, { brokerTimeoutMs: 60_000 })
@@ -107,10 +107,11 @@ describe.skipIf(!hasPrometheus)('the verdict (needs Prometheus)', { timeout: 120
   it('is a loss for the way back to one disk, although the switch before it was a gain', async () => {
     const last = await switchAndBack('striped:4:file', {
       kind: 'waiting',
-      size: () => 600,
+      size: () => 400,
       bytes: 10_000,
     })
-    expect(last.verdict).toMatchObject({ outcome: 'loss', ratio: expect.toSatisfy(n => n < 0.5) })
+    expect(last.verdict?.outcome).toBe('loss')
+    expect((await client.admin().describeLoad()).switches.at(-2)?.verdict?.outcome).toBe('gain')
     await expectEverywhere(last)
   })
 

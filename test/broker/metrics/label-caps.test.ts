@@ -16,7 +16,7 @@ const names = Array.from({ length: 6 }, (_, i) => `user-${i}`)
 const boundedLabels = new Set(
   `acks api code commit condition direction engine from_kind kind level listener loglet_kind mechanism name node op
   operation outcome partition path peer place reason resource result role segment server stage state to_kind type
-  version window`.split(/\s+/),
+  verdict version window`.split(/\s+/),
 )
 /** Metrics that have one series at most. */
 const singleSeries = new Set(['logloom_transaction_oldest_age_seconds'])
