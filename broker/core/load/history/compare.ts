@@ -11,7 +11,7 @@ import { count } from '../../../../wire/count.ts'
 import type { LoadWindow } from '../../../../wire/load-history.ts'
 import { maxBy } from '../../../../wire/statistics.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import { judge, notMeasurable, type Pressure, type Side } from './judge.ts'
+import { judge, notMeasurable, type Pressure, type Side, type SwitchChange } from './judge.ts'
 import { mergeLatencies, quantileMs } from './latencies.ts'
 import { isSaturated, type Sample } from './sample.ts'
 import type { SwitchResult } from './switch-record.ts'
@@ -33,8 +33,7 @@ export interface SwitchBounds {
   readonly next: number
   /** The limit of each window. */
   readonly windowSeconds: number
-  /** The switch has changed neither the spec nor the placement. */
-  readonly isSameLoglet: boolean
+  readonly changed: SwitchChange
 }
 
 export interface Comparison extends SwitchResult {
@@ -44,7 +43,7 @@ export interface Comparison extends SwitchResult {
 
 /** `seconds` are in order. */
 export function compare(seconds: readonly ClusterSecond[], bounds: SwitchBounds): Comparison {
-  const { previous, index, next, windowSeconds, isSameLoglet } = bounds
+  const { previous, index, next, windowSeconds, changed } = bounds
   const between = (from: number, to: number): readonly ClusterSecond[] =>
     seconds.filter(({ sample }) => sample.firstIndex >= from && sample.lastIndex < to).slice(1)
   const later = between(index, next).slice(0, windowSeconds)
@@ -61,7 +60,7 @@ export function compare(seconds: readonly ClusterSecond[], bounds: SwitchBounds)
       ? notMeasurable('the switch was too close to another one, or to the start of the broker')
       : partial.length > 0
         ? notMeasurable(`${partial.join(', ')} did not report the load for a part of the time`)
-        : judge(before, after, isSameLoglet)
+        : judge(before, after, changed)
   const notes = [...failureNotes(before.window, after.window), ...missingNotes(missing)]
   return { before: before.window, after: after.window, complete, missing, notes, verdict }
 }

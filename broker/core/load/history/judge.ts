@@ -25,6 +25,9 @@ export interface Side {
   readonly pressures: readonly Pressure[]
 }
 
+/** `placement` means the same spec on other nodes or disks. */
+export type SwitchChange = 'spec' | 'placement' | 'nothing'
+
 const secondsMin = 3
 /** A smaller change in throughput is never claimed. */
 const changeMin = 1.1
@@ -41,8 +44,7 @@ const failedShareMin = 0.05
 /** A producer on a timer that has fewer writes in flight is not held up by its acks. */
 const pacedInFlightMax = 0.85
 
-/** `isSameLoglet` says that the switch has changed neither the spec nor the placement. */
-export function judge(before: Side, after: Side, isSameLoglet: boolean): SwitchVerdict {
+export function judge(before: Side, after: Side, changed: SwitchChange): SwitchVerdict {
   const lack = findLackOfData(before.window, after.window)
   if (lack !== undefined) return notMeasurable(lack)
   const gain = after.window.recordsPerSecond / before.window.recordsPerSecond
@@ -50,13 +52,15 @@ export function judge(before: Side, after: Side, isSameLoglet: boolean): SwitchV
   const change = Math.max(gain, 1 / gain)
   const noise = Math.exp(standardErrors * Math.hypot(relativeError(before), relativeError(after)))
   const threshold = Math.max(changeMin, noise)
+  // Another sequencer can relieve a link. Any other effect of a placement looks like another program's load.
+  const isSameLoglet =
+    changed === 'nothing' ||
+    (changed === 'placement' && slow.window.bottleneck?.resource !== 'link')
   const loadChange = change < changeMin ? undefined : findLoadChange(slow, fast, threshold)
   if (loadChange !== undefined) return notMeasurable(`the load changed: ${loadChange}`)
   if (change < threshold) return judgeSimilar(before, after, { change, noise }, isSameLoglet)
   if (isSameLoglet)
-    return notMeasurable(
-      'the loglet and its placement are the same, so something else changed the throughput',
-    )
+    return notMeasurable('the spec is the same, so something else may have changed the throughput')
   if (slow.window.bottleneck?.resource === 'cpu' && change < threshold * cpuRatio(slow, fast))
     return notMeasurable('the CPU was the limit, and the nodes got more of it on the faster side')
   const limit = `the ${gain > 1 ? 'old' : 'new'} loglet ${describeLimit(slow)}`

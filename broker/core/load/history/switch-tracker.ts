@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Chain, Segment } from '../../../../loglets/chain.ts'
 import { type SwitchComparison, windowSecondsDefault } from '../../../../wire/load-history.ts'
 import { type ClusterSecond, type Comparison, compare, unmeasured } from './compare.ts'
+import type { SwitchChange } from './judge.ts'
 import {
   isSameSwitch,
   type SwitchRecord,
@@ -31,7 +32,7 @@ interface OpenSwitch {
   /** Indexes of the previous and the next switch. */
   readonly previous: number
   next: number
-  readonly isSameLoglet: boolean
+  readonly changed: SwitchChange
   /** How often its windows were complete but for a broker's seconds. */
   waits: number
 }
@@ -51,7 +52,7 @@ export class SwitchTracker {
       record: { ...record, result: unmeasured() },
       previous: 0,
       next: 0,
-      isSameLoglet: false,
+      changed: 'nothing',
       waits: 0,
     }))
   }
@@ -66,7 +67,7 @@ export class SwitchTracker {
       record: { index, at, from: sealed.spec, to },
       previous: this.lastIndex,
       next: Number.POSITIVE_INFINITY,
-      isSameLoglet: to === sealed.spec && isDeepStrictEqual(opened.placement, sealed.placement),
+      changed: findChange(sealed, opened),
       waits: 0,
     }
     this.open = [...this.open, added].slice(-switchesKept)
@@ -118,10 +119,10 @@ export class SwitchTracker {
   }
 
   private compare(each: OpenSwitch, seconds: readonly ClusterSecond[]): Comparison {
-    const { record, previous, next, isSameLoglet } = each
+    const { record, previous, next, changed } = each
     const windowSeconds =
       record.windowSeconds ?? this.findStored(each)?.windowSeconds ?? windowSecondsDefault
-    return compare(seconds, { previous, index: record.index, next, windowSeconds, isSameLoglet })
+    return compare(seconds, { previous, index: record.index, next, windowSeconds, changed })
   }
 
   private findStored({ record }: OpenSwitch): SwitchRecord | undefined {
@@ -164,6 +165,11 @@ function findEarlierSwitches(
     return isSwitch && i > lastStored ? [{ index, at, from, to }] : []
   })
   return [...stored.filter(({ result }) => result === undefined), ...unstored].slice(-switchesKept)
+}
+
+function findChange(sealed: Segment, opened: Segment): SwitchChange {
+  if (opened.spec !== sealed.spec) return 'spec'
+  return isDeepStrictEqual(opened.placement, sealed.placement) ? 'nothing' : 'placement'
 }
 
 function withoutResult({ result: _, ...record }: SwitchRecord): SwitchRecord {

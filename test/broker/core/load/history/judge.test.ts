@@ -1,8 +1,10 @@
-// The judgement under generated noise, without the knowledge that the loglet is the same.
+// The judgement under generated noise, mostly for two specs, where only the measurements can prevent a false claim.
 
 import { describe, expect, it } from 'vitest'
 import { type ClusterSecond, compare } from '../../../../../broker/core/load/history/compare.ts'
+import type { SwitchChange } from '../../../../../broker/core/load/history/judge.ts'
 import { LoadMeter } from '../../../../../broker/core/load/history/sample.ts'
+import type { BottleneckResource } from '../../../../../wire/bottleneck.ts'
 import { type SwitchVerdict, windowSecondsDefault } from '../../../../../wire/load-history.ts'
 import { Rng } from '../../../../simulation/world.ts'
 
@@ -18,10 +20,15 @@ interface Run {
   readonly noise: number
   /** The records per second that arrive, by second. Without it, producers keep `recordsInFlight`. */
   readonly offered?: (second: number) => number
+  readonly changed?: SwitchChange
+  readonly resource?: BottleneckResource
 }
 
 /** The switch is in second 12. Half of a second's noise carries over to the next. */
-function verdictOn({ gain, noise, offered }: Run, seed: number): SwitchVerdict {
+function verdictOn(
+  { gain, noise, offered, changed = 'spec', resource = 'unknown' }: Run,
+  seed: number,
+): SwitchVerdict {
   const rng = new Rng(seed)
   const normal = (): number =>
     Math.sqrt(-2 * Math.log(1 - rng.next())) * Math.cos(2 * Math.PI * rng.next())
@@ -36,14 +43,30 @@ function verdictOn({ gain, noise, offered }: Run, seed: number): SwitchVerdict {
     meter.writeEnded(records * recordBytes, ms, 'applied')
     meter.records = records
     meter.bytes = records * recordBytes
-    return { sample: meter.take(Number(second > 12), Number(second >= 12)), missing: new Set() }
+    return {
+      sample: meter.take(Number(second > 12), Number(second >= 12)),
+      missing: new Set(),
+      bottleneck: { resource, reason: '' },
+    }
   })
   const bounds = { previous: 0, index: 1, next: Infinity, windowSeconds: windowSecondsDefault }
-  return compare(seconds, { ...bounds, isSameLoglet: false }).verdict
+  return compare(seconds, { ...bounds, changed }).verdict
 }
 
 const verdictsOn = (run: Run): readonly SwitchVerdict[] =>
   Array.from({ length: runs }, (_, seed) => verdictOn(run, seed))
+
+it.each([
+  ['nothing', 'link', 'not-measurable'],
+  ['placement', 'disk-bandwidth', 'not-measurable'],
+  ['placement', 'link', 'gain'],
+  ['spec', 'disk-bandwidth', 'gain'],
+] as const)(
+  'a change of %s with the bottleneck %s and thrice the throughput: %s',
+  (changed, resource, outcome) => {
+    expect(verdictOn({ gain: 3, noise: 0, changed, resource }, 1).outcome).toBe(outcome)
+  },
+)
 
 describe.each([0.02, 0.1, 0.3])('with a noise of %d', noise => {
   it.each<[string, Pick<Run, 'offered'>]>([
