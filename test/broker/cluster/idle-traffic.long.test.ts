@@ -40,7 +40,7 @@ function frameCounter(
       streamIdOf(bytes) === undefined
         ? unpackFrame(bytes, peerGuardLimits)
         : { verb: 'stream', op: '' }
-    onFrame(String(verb ?? op ?? 'response'))
+    onFrame([verb, op].find(name => typeof name === 'string') ?? 'response')
   })
   let head: Buffer | undefined = Buffer.alloc(0)
   return chunk => {

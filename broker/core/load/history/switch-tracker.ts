@@ -172,6 +172,6 @@ function findChange(sealed: Segment, opened: Segment): SwitchChange {
   return isDeepStrictEqual(opened.placement, sealed.placement) ? 'nothing' : 'placement'
 }
 
-function withoutResult({ result: _, ...record }: SwitchRecord): SwitchRecord {
-  return record
+function withoutResult({ index, at, from, to, windowSeconds }: SwitchRecord): SwitchRecord {
+  return { index, at, from, to, ...(windowSeconds !== undefined && { windowSeconds }) }
 }

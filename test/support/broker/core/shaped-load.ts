@@ -39,7 +39,8 @@ export class ShapedLoad {
     const startMs = performance.now()
     const sizeNow = (): number => size((performance.now() - startMs) / 1000)
     const fill = (): void => {
-      while (kind === 'waiting' && !this.isStopping && this.pending.size < sizeNow()) send()
+      if (kind === 'paced') return
+      while (!this.isStopping && this.pending.size < sizeNow()) send()
     }
     const send = (): void => {
       const acked = producer.send('load', { value }).then(() => {
