@@ -3,8 +3,9 @@
 import { expect, it } from 'vitest'
 import { HeartbeatPolls } from '../../../broker/cluster/heartbeat-polls.ts'
 import { type NodeDescription, Roster, type RosterOptions } from '../../../broker/cluster/roster.ts'
-import { type Handler, NetError } from '../../../loglets/ports/net.ts'
+import { type Handler, type Message, NetError } from '../../../loglets/ports/net.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { until } from '../../support/until.ts'
 
 const describe = (node: string): NodeDescription => ({
   node,
@@ -15,7 +16,10 @@ const describe = (node: string): NodeDescription => ({
   peers: {},
 })
 
-function openRoster(options: Partial<RosterOptions> = {}): {
+function openRoster(
+  options: Partial<RosterOptions> = {},
+  onCall?: (to: string, request: Message) => unknown,
+): {
   readonly roster: Roster
   readonly handler: Handler | undefined
 } {
@@ -26,7 +30,10 @@ function openRoster(options: Partial<RosterOptions> = {}): {
       handler = given
       return () => {}
     },
-    call: () => Promise.reject(new NetError('TIMEOUT', 'no response')),
+    call: (to: string, _: string, request: Message) => {
+      onCall?.(to, request)
+      return Promise.reject(new NetError('TIMEOUT', 'no response'))
+    },
     peers: () => [{ node: 'n2', incarnation: 'n2-1', hasOutgoing: true, hasIncoming: true }],
     onConnectionChange: () => () => {},
   } as unknown as RosterOptions['net']
@@ -71,5 +78,18 @@ it('describes each member with the condition of its disk', async () => {
   expect(roster.view.describe('n1').disk).toBe('failed')
   await handler?.('n2', { ...describe('n2'), peers: {}, network: { disk: { condition: 'slow' } } })
   expect(disks()).toEqual(['failed', 'slow'])
+  await roster.close()
+})
+
+it('from twelve nodes on, every second heartbeat has only the polls, and so has its response', async () => {
+  const requests: Message[] = []
+  const { roster, handler } = openRoster(
+    { nodes: () => Array.from({ length: 12 }, (_, i) => `n${i + 1}`) },
+    (to, request) => to === 'n2' && requests.push(request),
+  )
+  await until(() => requests.length >= 3)
+  expect(requests.slice(0, 3)).toMatchObject([{ node: 'n1' }, { isBrief: true }, { node: 'n1' }])
+  expect(requests[1]).toEqual({ isBrief: true, polls: [] })
+  expect(await handler?.('n2', { isBrief: true, polls: [] })).toEqual({ polled: [] })
   await roster.close()
 })
