@@ -180,7 +180,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
         fillText.call(this, text, ...rest)
       }`)
     const comparison = page.getByRole('article').filter({ hasText: 'file → striped:auto:file' })
-    await comparison.getByText('the load did not saturate the log').waitFor()
+    await comparison.getByText('not measurable', { exact: true }).waitFor()
     await page.reload()
     await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
     expect(await comparison.getByText(/^[\d.]+ m?s → [\d.]+ m?s$/).count()).toBe(2)
