@@ -35,6 +35,10 @@ const needsEvent: Readonly<Record<string, string>> = {
   // See the tests that kill a node.
   'annotation Failovers': 'a failed sequencer',
   'annotation Brokers down': 'a stopped broker',
+  // See verdicts.long.test.ts.
+  'overview: Gain of the last switch': 'a switch that relieves a limit',
+  'log: Gain of the last switch': 'a switch that relieves a limit',
+  'log: Switches': 'a switch that relieves a limit',
   // See values.long.test.ts.
   'annotation New placements': 'a log directory that fails or returns',
   // See the tables in broker/metrics/truth/.

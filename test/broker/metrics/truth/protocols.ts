@@ -59,7 +59,7 @@ export async function runProtocols(brokers: Brokers): Promise<Scenario<Truth>> {
   let switched: Range = [0, 0]
   const load = await timed(async () => {
     for (const step of steps) times[step.name] = await timed(() => step(clients))
-    switched = await timed(() => admin.switchLog(specs[1]))
+    switched = await timed(() => admin.switchLog(specs[1], { measureSeconds: 1 }))
     await clients.fill('switched', 33)
   })
   const { version } = await admin.describeBroker()
@@ -288,6 +288,9 @@ export const protocolTable: Table<Truth> = {
   logloom_switch_latency_p50_seconds: t => sum({ 'window=before': [1e-5, seconds(t.load)] }),
   logloom_switch_latency_p99_seconds: t => sum({ 'window=before': [1e-5, seconds(t.load)] }),
   logloom_switch_saturated: zero,
+  logloom_switch_verdict: () => only({ 'not-measurable': 1 }, 'segment=1 verdict'),
+  logloom_switch_gain_ratio: absent,
+  logloom_log_unplanned_segments_total: zero,
 
   // Disks
   logloom_log_dir_online: t => ofDirectory(t, () => 1),
