@@ -75,7 +75,7 @@ function section(result: Result, p: Params): Section {
       costsTable(result),
     ),
     comparisons: [
-      { label: 'p50 on stripes against `native`, in virtual time', cases, isLowerBetter: true },
+      { label: 'Simulated p50, stripes against `native`', cases, isLowerBetter: true },
     ],
   }
 }

@@ -75,6 +75,7 @@ async function setUpProposer(clock: Clock = nodeClock) {
     refusing: (): Promise<void> => nodeClock.sleep(10),
   }
   const log = {
+    chain: { segments: [{ index: 0 }] },
     stripeCount: 1,
     append: async () => {
       const outcome = plan.shift() ?? disk.otherwise
