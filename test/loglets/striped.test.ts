@@ -59,8 +59,8 @@ async function readAll(loglet: Loglet): Promise<LogItem[]> {
 describe('the stripe map', () => {
   const units = fc.constantFrom(1, 2, 16)
 
-  it('equals dealing out the positions, a unit at a time', () => {
-    fc.assert(
+  it('equals dealing out the positions, a unit at a time', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), units, (stripes, unit) => {
         const map = new StripeMap(stripes, unit)
         const counts = Array<number>(stripes).fill(0)
@@ -77,8 +77,8 @@ describe('the stripe map', () => {
     )
   })
 
-  it('finds the first position that is not filled on every stripe', () => {
-    fc.assert(
+  it('finds the first position that is not filled on every stripe', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(40), { minLength: 1, maxLength: 8 }), units, (tails, unit) => {
         const map = new StripeMap(tails.length, unit)
         let tail = 0

@@ -15,7 +15,7 @@ const id = '000001-abcdef'
 /** A handle on each node. */
 async function writersOn(
   cluster: TestCluster,
-  { writerPorts = ports as StripedPorts, hasUnits = true } = {},
+  { writerPorts = ports, hasUnits = true }: { writerPorts?: StripedPorts; hasUnits?: boolean } = {},
 ): Promise<readonly Loglet[]> {
   const placement = cluster.at(0).registry.placeAt(spec, undefined, hasUnits ? 1 : undefined)
   await (await cluster.at(0).registry.create(id, spec, ports, placement)).close()
