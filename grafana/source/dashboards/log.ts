@@ -118,14 +118,14 @@ export const log = baseDashboard(
       },
     )
       .span(12)
-      .height(8),
+      .height(6),
   )
   .withPanel(
     graph('Append p99 by loglet', 'Time until an entry is durable.', 's', {
       '{{loglet_kind}}': quantile(0.99, 'logloom_append_duration_seconds', 'loglet_kind'),
     })
       .span(12)
-      .height(8),
+      .height(6),
   )
   .withPanel(switchTable)
 

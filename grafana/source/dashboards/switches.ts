@@ -41,7 +41,7 @@ export function lastSwitch(): StatBuilder {
   return stat('Last switch', 'The loglet before and after it.', 'short', values)
     .height(4)
     .textMode(BigValueTextMode.Name)
-    .noValue('None')
+    .noValue('None reported')
 }
 
 export function lastVerdict(): StatBuilder {
@@ -49,9 +49,9 @@ export function lastVerdict(): StatBuilder {
   const values = { '{{verdict}}: {{reason}}': `${verdict} and on (${switchLabels}) ${last}` }
   return stat('Verdict on the last switch', description, 'short', values)
     .span(24)
-    .height(2)
+    .height(3)
     .textMode(BigValueTextMode.Name)
-    .noValue('None')
+    .noValue('None reported')
 }
 
 export function lastGain(): StatBuilder {
@@ -60,7 +60,7 @@ export function lastGain(): StatBuilder {
   return stat('Gain of the last switch', description, 'suffix:×', ofLast(gain))
     .height(4)
     .decimals(2)
-    .noValue('See the verdict')
+    .noValue('None reported')
 }
 
 export const lastThroughput = (): StatBuilder =>
