@@ -21,6 +21,16 @@ export function bytes(n: number): string {
   return `${value.toFixed(1)} TiB`
 }
 
+/** The bytes of one second, in decimal units, as the CLI and Grafana show throughput. */
+export function decimalBytes(n: number): string {
+  let value = Number(Math.round(n).toPrecision(3))
+  for (const unit of ['B', 'kB', 'MB']) {
+    if (value < 1000) return `${value} ${unit}`
+    value /= 1000
+  }
+  return `${value} GB`
+}
+
 /** Formats seconds; a dash if there is no value. */
 export function seconds(s: number | undefined): string {
   if (s === undefined || Number.isNaN(s)) return '–'

@@ -5,7 +5,7 @@ import type { BrokerDescription, ClusterNodeStatus, LogDirStatus } from '../../.
 import type { NodeLoad } from '../../../wire/load-history.ts'
 import { numberColumn, pagedTable, table, textColumn } from '../data-table.ts'
 import { badge, card, fill, h, heading, note, panel, refill, tiles } from '../dom.ts'
-import { bytes, count, milliseconds, seconds } from '../format.ts'
+import { bytes, count, decimalBytes, milliseconds, seconds } from '../format.ts'
 import type { Stats } from '../stats.ts'
 import { clusterDenial, polled, type View } from '../view.ts'
 import { linksCard } from './links.ts'
@@ -113,7 +113,7 @@ function nodesTable(nodes: readonly Node[]): HTMLElement {
       numberColumn('Feature level', n => n.featureLevel),
       numberColumn('Records in/s', n => n.load?.records),
       numberColumn('Records out/s', n => n.load?.fetchRecords),
-      numberColumn('Bytes in/s', n => n.load?.bytes, bytes),
+      numberColumn('Bytes in/s', n => n.load?.bytes, decimalBytes),
       numberColumn('Produce p99', n => n.load?.p99Ms, milliseconds),
     ],
     nodes,

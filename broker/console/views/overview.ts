@@ -2,7 +2,7 @@
 
 import type { ClusterNodeStatus, JobQueueListing } from '../../../client/index.ts'
 import { fill, h, heading, refill, type Tile, tiles } from '../dom.ts'
-import { bytes, compactCount, count, milliseconds, seconds, sum } from '../format.ts'
+import { bytes, compactCount, count, decimalBytes, milliseconds, seconds, sum } from '../format.ts'
 import type { Stats } from '../stats.ts'
 import { clusterDenial, repeat, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
@@ -28,6 +28,7 @@ export const overviewView: View = context => {
     const { health, isHealthCurrent, currentLoad: last } = stats
     const { broker, log } = stats.isLoadCurrent ? stats : {}
     const open = log?.segments.at(-1)
+    const self = nodes.length > 1 ? ` of ${nodes.find(node => node.self)?.node}` : ''
     const visible: readonly Tile[] = isHealthCurrent
       ? [['Total lag', lag], ['Topics', topics], ...failedJobsTile(queues)]
       : [
@@ -43,15 +44,15 @@ export const overviewView: View = context => {
               healthTile(stats),
               ['Records in', last === undefined ? '–' : `${compactCount(last.records)}/s`],
               ['Records out', last === undefined ? '–' : `${compactCount(last.fetchRecords)}/s`],
-              ['Bytes in', last === undefined ? '–' : `${bytes(last.bytes)}/s`],
+              ['Bytes in', last === undefined ? '–' : `${decimalBytes(last.bytes)}/s`],
               ['Produce p50', milliseconds(last?.p50Ms)],
               ['Produce p99', milliseconds(last?.p99Ms)],
               ...visible,
-              ['Connections', broker === undefined ? '–' : count(broker.connections)],
+              [`Connections${self}`, broker === undefined ? '–' : count(broker.connections)],
               ['Loglet', open?.spec ?? '–'],
               ...(isHealthCurrent ? diskTile(stats, nodes) : []),
-              ['Memory', broker === undefined ? '–' : bytes(broker.rssBytes)],
-              ['Uptime', broker === undefined ? '–' : seconds(broker.uptimeMs / 1000)],
+              [`Memory${self}`, broker === undefined ? '–' : bytes(broker.rssBytes)],
+              [`Uptime${self}`, broker === undefined ? '–' : seconds(broker.uptimeMs / 1000)],
             ],
       ),
     )

@@ -3,7 +3,7 @@
 import type { LoadWindow, SwitchComparison } from '../../../client/index.ts'
 import { describeVerdict } from '../../../wire/text/switch-verdict.ts'
 import { card, h, refill } from '../dom.ts'
-import { bytes, count, dateTime, milliseconds } from '../format.ts'
+import { count, dateTime, decimalBytes, milliseconds } from '../format.ts'
 import type { ViewContext } from '../view.ts'
 
 interface Figure {
@@ -15,7 +15,7 @@ interface Figure {
 const rate = (n: number): string => count(n < 10 ? n : Math.round(n))
 const figures: readonly Figure[] = [
   { name: 'Records/s', value: w => w.recordsPerSecond, show: rate },
-  { name: 'Bytes/s', value: w => w.bytesPerSecond, show: bytes },
+  { name: 'Bytes/s', value: w => w.bytesPerSecond, show: decimalBytes },
   { name: 'Produce p50', value: w => w.p50Ms, show: milliseconds },
   { name: 'Produce p99', value: w => w.p99Ms, show: milliseconds },
 ]

@@ -1,7 +1,7 @@
 // Console functions that need no DOM.
 
 import { describe, expect, it } from 'vitest'
-import { pretty } from '../../../broker/console/format.ts'
+import { decimalBytes, pretty } from '../../../broker/console/format.ts'
 import { parsePosition } from '../../../broker/console/start-position.ts'
 import { csvField } from '../../../wire/text/csv.ts'
 
@@ -44,4 +44,15 @@ describe('the console', () => {
         'is not a valid time: use 2026-01-31T08:00:00Z',
       )
   })
+})
+
+it.each([
+  [0.4, '0 B'],
+  [999, '999 B'],
+  [970_752, '971 kB'],
+  [999_600, '1 MB'],
+  [2_526_000, '2.53 MB'],
+  [1.2e9, '1.2 GB'],
+])('shows a throughput of %d bytes as %s', (n, text) => {
+  expect(decimalBytes(n)).toBe(text)
 })
