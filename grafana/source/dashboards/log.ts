@@ -40,6 +40,7 @@ import {
   sortWrites,
 } from './log-dirs.ts'
 import {
+  lastBytes,
   lastGain,
   lastP50,
   lastP99,
@@ -101,7 +102,8 @@ export const log = baseDashboard(
   .withPanel(bottleneck)
   .withPanel(pastBottlenecks)
   .withRow(new RowBuilder('Before and after a switch'))
-  .withPanel(lastVerdict())
+  .withPanel(lastVerdict().span(20))
+  .withPanel(lastBytes().height(3))
   .withPanel(lastSwitch().span(6))
   .withPanel(lastGain())
   .withPanel(lastThroughput())

@@ -17,6 +17,7 @@ const before = (metric: string): string => perSwitch(metric, 'window="before"')
 const after = (metric: string): string => perSwitch(metric, 'window="after"')
 
 const records = 'logloom_switch_records_per_second'
+const bytes = 'logloom_switch_bytes_per_second'
 const p50 = 'logloom_switch_latency_p50_seconds'
 const p99 = 'logloom_switch_latency_p99_seconds'
 const saturated = 'logloom_switch_saturated'
@@ -65,6 +66,8 @@ export function lastGain(): StatBuilder {
 
 export const lastThroughput = (): StatBuilder =>
   beforeAndAfter('Throughput', 'Records produced per second.', 'recps', records)
+export const lastBytes = (): StatBuilder =>
+  beforeAndAfter('Throughput in bytes', 'Bytes produced per second.', 'Bps', bytes)
 export const lastP50 = (): StatBuilder =>
   beforeAndAfter('Latency p50', 'Median produce latency in the broker.', 's', p50)
 export const lastP99 = (): StatBuilder =>
