@@ -74,7 +74,12 @@ function decodePair(text: string): readonly [string, string] | undefined {
 
 export const isNative = (spec: string): boolean => leafKindOf(spec) === 'native'
 
+/** Health and each new leaf's placement look at all leaves of the open segment. */
+const decoded = new WeakMap<readonly string[], readonly NativePlacement[]>()
+
 /** One for each leaf; empty for a loglet that is not on log servers. */
 export function nativePlacements(loglet: Omit<LogletSource, 'id'>): readonly NativePlacement[] {
-  return isNative(loglet.spec) ? (loglet.placement ?? []).map(decodePlacement) : []
+  const { spec, placement } = loglet
+  if (placement === undefined || !isNative(spec)) return []
+  return decoded.getOrInsertComputed(placement, () => placement.map(decodePlacement))
 }
