@@ -1,8 +1,14 @@
 // What stripes cost a write, beside `native`: the real loglets on many nodes, in virtual time.
 
-import type { AppendCase, AppendCosts } from '../../test/harness/append-costs.ts'
+import type {
+  AppendCase,
+  AppendCosts,
+  LinkCase,
+  StageCosts,
+} from '../../test/harness/append-costs.ts'
 import { scriptOf, startProcess } from '../../test/harness/processes.ts'
 import { largeClusterSpec } from '../../wire/text/striping-advice.ts'
+import { secondsText } from '../links/text.ts'
 import { stripedSpec } from '../nodes/result.ts'
 import { goalsText } from '../report/goals.ts'
 import { blocks, count, number, percent, table } from '../report/text.ts'
@@ -11,40 +17,50 @@ import { type Section, scenario } from '../scenario.ts'
 interface Params {
   readonly nodes: readonly number[]
   readonly records: number
+  readonly stageSeconds: number
 }
 
 type Row = AppendCase & AppendCosts
 
 interface Result {
   readonly rows: readonly Row[]
+  readonly links: readonly { readonly nodes: number; readonly stages: readonly StageCosts[] }[]
 }
 
 const usualRate = 500
 const highRate = 2000
+const replicas = 3
+const linkSpecs = [`native,replicas=${replicas}`, stripedSpec, `native,replicas=${replicas}`]
 
 export const stripeCosts = scenario<Params, Result>({
   name: 'scale-stripes',
   group: 'scale',
   title: 'The cost of stripes',
   params: {
-    tiny: { nodes: [3], records: 20 },
-    short: { nodes: [3, 6, 9], records: 1000 },
-    full: { nodes: [3, 6, 9], records: 5000 },
+    tiny: { nodes: [3], records: 20, stageSeconds: 0.5 },
+    short: { nodes: [3, 6, 9], records: 1000, stageSeconds: 14 },
+    full: { nodes: [3, 6, 9], records: 5000, stageSeconds: 40 },
   },
-  seconds: p => casesOf(p).length * (1 + p.records / 500),
+  seconds: p => casesOf(p).length * (1 + p.records / 500) + p.nodes.length * (5 + p.stageSeconds),
   run: async (p, context) => {
-    const rows: Row[] = []
-    for (const each of casesOf(p)) {
+    const measure = async <T>(input: AppendCase | LinkCase): Promise<T> => {
       const script = scriptOf('test/simulation/costs/print-costs.js')
-      const child = startProcess(script, [JSON.stringify(each)])
+      const child = startProcess(script, [JSON.stringify(input)])
       context.defer(() => child.stop())
-      rows.push({ ...each, ...(JSON.parse(await child.line()) as AppendCosts) })
-      context.tick(`${each.spec} on ${each.nodes} nodes at ${each.rate} records/s`)
+      const costs = JSON.parse(await child.line()) as T
+      context.tick(`measured ${input.nodes} nodes`)
+      return costs
     }
-    return { rows }
+    const rows: Row[] = []
+    for (const each of casesOf(p)) rows.push({ ...each, ...(await measure<AppendCosts>(each)) })
+    const links: Result['links'][number][] = []
+    const { stageSeconds } = p
+    for (const nodes of p.nodes)
+      links.push({ nodes, stages: await measure({ nodes, specs: linkSpecs, stageSeconds }) })
+    return { rows, links }
   },
   section,
-  printout: result => blocks(costsTable(result), goalsTable(result)),
+  printout: result => blocks(costsTable(result), linksTable(result), goalsTable(result)),
 })
 
 /** Each cluster size at the usual rate, and the largest one with other loads too. */
@@ -73,10 +89,12 @@ function section(result: Result, p: Params): Section {
       per record, of ${count(p.records)} in each row. Fillers include the padding before large entries, which has no
       message or sync of its own. \`native\` has five replicas from five nodes on, and \`${stripedSpec}\` has three.`,
       costsTable(result),
+      `**On full links**, whole nodes run the load and the switches of \`scale-nodes\` in virtual time, on a model of TCP
+      without packet headers or losses. So this is what the protocols allow if the CPU is no limit. Each stage lasts
+      ${p.stageSeconds} s after its warm-up. The times are in seconds, and the switch has no process to start.`,
+      linksTable(result),
     ),
-    comparisons: [
-      { label: 'Simulated p50, stripes against `native`', cases, isLowerBetter: true },
-    ],
+    comparisons: [{ label: 'Simulated p50, stripes against `native`', cases, isLowerBetter: true }],
   }
 }
 
@@ -97,6 +115,23 @@ function costsTable({ rows }: Result): string {
       `\`${row.spec}\``,
       ...[row.messages, row.syncs, row.fillers, row.p50Ms, row.p99Ms].map(number),
     ]),
+  )
+}
+
+function linksTable({ links }: Result): string {
+  return table(
+    ['nodes', 'switch to', 'MB/s', 'share of the limit', 'switch', 'gap', 'without a switch'],
+    links.flatMap(({ nodes, stages }) =>
+      stages
+        .slice(1)
+        .map(({ spec, megabytesPerSecond: rate, switchMs, gapMs, steadyGapMs }, i) => [
+          nodes,
+          `\`${spec}\``,
+          number(rate),
+          spec === stripedSpec ? percent((rate * replicas) / nodes) : '–',
+          ...[switchMs, gapMs, Math.max(steadyGapMs, stages[i]?.steadyGapMs ?? 0)].map(secondsText),
+        ]),
+    ),
   )
 }
 

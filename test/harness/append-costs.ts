@@ -20,3 +20,20 @@ export interface AppendCosts {
   readonly p50Ms: number
   readonly p99Ms: number
 }
+
+/** The log is switched from spec to spec, under full load on links of 1 MB/s. */
+export interface LinkCase {
+  readonly nodes: number
+  readonly specs: readonly string[]
+  readonly stageSeconds: number
+}
+
+export interface StageCosts {
+  readonly spec: string
+  /** From the request to its response; 0 for the first stage. */
+  readonly switchMs: number
+  readonly megabytesPerSecond: number
+  /** The longest time without an ack for any producer: during the switch and the warm-up, and after that. */
+  readonly gapMs: number
+  readonly steadyGapMs: number
+}
