@@ -27,8 +27,6 @@ export interface AppendLoad {
   readonly windowBytes: number
   /** Proposals that are in no entry yet. */
   readonly queueBytes: number
-  /** The first of those. */
-  readonly nextBytes: number
   /** All proposals that are not applied yet. */
   readonly backlogBytes: number
   /** The latency of the last append. */
@@ -68,12 +66,10 @@ export function isPaced(limits: AppendLimits, load: AppendLoad): boolean {
   return (load.appending < limits.appendsInFlightMax && !isCongested(load)) || canExtend(load)
 }
 
-/** The next proposal does not fit into the congestion window. One always fits into an empty window. */
 export function isCongested(
-  load: Pick<AppendLoad, 'appendingBytes' | 'nextBytes' | 'windowBytes' | 'copyBytes'>,
+  load: Pick<AppendLoad, 'appendingBytes' | 'windowBytes' | 'copyBytes'>,
 ): boolean {
-  const { appendingBytes, nextBytes, windowBytes, copyBytes } = load
-  return copyBytes === 0 && appendingBytes > 0 && appendingBytes + nextBytes > windowBytes
+  return load.copyBytes === 0 && load.appendingBytes >= load.windowBytes
 }
 
 function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {

@@ -353,7 +353,6 @@ export class Proposer {
         appendingBytes: this.appendingBytes,
         windowBytes: this.window.bytes,
         queueBytes,
-        nextBytes: (this.queue[0] as Proposal).bytes,
         backlogBytes,
         appendMs,
         ownShare: this.window.ownShare,
@@ -492,14 +491,13 @@ export class Proposer {
   }
 
   /** Retries go through the window in order, because a new segment may be slower. @returns the bytes ahead */
-  private async awaitWindow({ sequence, encoded }: InFlightEntry): Promise<number> {
+  private async awaitWindow({ sequence }: InFlightEntry): Promise<number> {
     for (;;) {
       const ahead = this.entries
         .values()
         .filter(each => each.isAppending && each.sequence < sequence)
       const load = {
         appendingBytes: sumBy(ahead, each => each.encoded.bytes),
-        nextBytes: encoded.bytes,
         windowBytes: this.window.bytes,
         copyBytes: this.options.log.copyBytes,
       }

@@ -96,7 +96,6 @@ describe("the proposer's window", () => {
       const load = {
         stripes,
         queueBytes: 2e6,
-        nextBytes: 1000,
         backlogBytes: 1e7,
         appendMs: 100,
         ownShare: 1,
@@ -182,7 +181,6 @@ describe("the proposer's window", () => {
     const load = {
       stripes: 9,
       queueBytes: 100,
-      nextBytes: 100,
       backlogBytes: 900,
       appendMs: 100,
       ownShare: 1,
