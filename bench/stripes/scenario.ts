@@ -13,6 +13,7 @@ import { stripedSpec } from '../nodes/result.ts'
 import { goalsText } from '../report/goals.ts'
 import { blocks, count, number, percent, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
+import { sum } from '../stats.ts'
 
 interface Params {
   readonly nodes: readonly number[]
@@ -41,7 +42,8 @@ export const stripeCosts = scenario<Params, Result>({
     short: { nodes: [3, 6, 9], records: 1000, stageSeconds: 14 },
     full: { nodes: [3, 6, 9], records: 5000, stageSeconds: 40 },
   },
-  seconds: p => casesOf(p).length * (1 + p.records / 500) + p.nodes.length * (5 + p.stageSeconds),
+  seconds: p =>
+    casesOf(p).length * (1 + p.records / 500) + (sum(p.nodes) * (5 + p.stageSeconds)) / 3,
   run: async (p, context) => {
     const measure = async <T>(input: AppendCase | LinkCase): Promise<T> => {
       const script = scriptOf('test/simulation/costs/print-costs.js')

@@ -277,9 +277,14 @@ export const log = baseDashboard(
   .withRow(
     collapsedRow('Positions and size')
       .withPanel(
-        graph('Append rate', 'Log entries per second.', 'ops', {
-          entries: `max(rate(${ofCluster('logloom_log_tail_position')}[$__rate_interval]))`,
-        }),
+        graph(
+          'Append rate',
+          'Log positions per second. On stripes, a large entry takes up to 16.',
+          'ops',
+          {
+            positions: `max(rate(${ofCluster('logloom_log_tail_position')}[$__rate_interval]))`,
+          },
+        ),
       )
       .withPanel(
         graph('Apply lag (entries)', 'Log tail minus the applied position.', 'locale', {
