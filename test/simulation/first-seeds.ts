@@ -248,7 +248,7 @@ export const commandSeeds: SeedTable = {
   },
   mesh: { seeds: 3, states: ['pattern: ring', 'a broker can write', 'a client has moved'] },
   clocks: {
-    seeds: 12,
+    seeds: 14,
     states: [
       ...stops.map(stop => `clocks: ${stop}`),
       'clocks: acceptedError',

@@ -279,6 +279,7 @@ export const withoutRecords: readonly string[] = [
   'retryJobs',
   // These append none.
   'DELETE /groups/{group}',
+  'DELETE /groups/{group}/offsets',
   'DELETE /topics/{topic}',
   'DELETE /v1/stream/{name+}',
   'POST /groups/{group}/offsets',

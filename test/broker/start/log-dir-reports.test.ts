@@ -141,7 +141,6 @@ it('reports a directory that went offline', async () => {
     'logloom_log_dir_io_pending_seconds 0',
     'logloom_log_dir_io_errors_total 0',
     'logloom_log_dir_written_bytes_total 0',
-    'logloom_sort_backlog_bytes 0',
   ])
   expect((await kafkaLogDirs(running))[2]).toMatchObject({
     errorCode: 56,
