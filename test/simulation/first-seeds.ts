@@ -396,7 +396,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   restores: {
-    seeds: 8,
+    seeds: 11,
     states: [
       'standalone',
       'cluster',

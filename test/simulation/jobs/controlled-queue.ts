@@ -85,6 +85,8 @@ export class ControlledQueue {
     )
     const attempts = (response?.records ?? []).flatMap(({ partition, items, acquired }) =>
       (items as readonly Frame[]).flatMap(item => {
+        // The queue was cleared after the record had been acquired.
+        if (item['gap'] === 'trimmed') return []
         const record = parseRecord(partition, item)
         const [, , deliveryCount] =
           acquired.find(([from, n]) => record.offset >= from && record.offset < from + n) ?? []
