@@ -112,8 +112,8 @@ function describe(name: string, { url, format }: GlobalOptions): Promise<void> {
     return writeText(
       [
         text,
-        ...formatFailures(failures.failures),
         ...formatLastError(group, failures),
+        ...formatFailures(failures.failures),
         ...formatExpired(group),
         ...formatLeft(group),
       ].join('\n'),
