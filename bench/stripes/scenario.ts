@@ -96,7 +96,7 @@ function section(result: Result, p: Params): Section {
       ${p.stageSeconds} s after its warm-up. The times are in seconds, and the switch has no process to start.`,
       linksTable(result),
     ),
-    comparisons: [{ label: 'Simulated p50, stripes against `native`', cases, isLowerBetter: true }],
+    comparisons: [{ label: 'Simulated p50, stripes ÷ native', cases, isLowerBetter: true }],
   }
 }
 
