@@ -45,6 +45,7 @@ function state(): Promise<unknown> {
     admin.listTopics(),
     admin.describeTopic('t').catch(String),
     admin.fetchOffsets('g'),
+    admin.fetchOffsets('other'),
     admin.listAcls(),
     admin.listTokens(),
     admin.listQuotas(),
@@ -60,6 +61,7 @@ const calls: Readonly<Record<string, (options: DryRunOption) => Promise<unknown>
   alterTopic: o => one.admin().alterTopic('t', { 'retention.ms': '60000' }, o),
   deleteRecords: o => one.admin().deleteRecords('t', 0, 1, o),
   deleteGroup: o => one.admin().deleteGroup('g', o),
+  deleteOffsets: o => one.admin().deleteOffsets('g', { topics: ['t'], ...o }),
   resetOffsets: o => one.admin().resetOffsets('g', { to: 'end', ...o }),
   deleteAcls: o => one.admin().deleteAcls({}, o),
   revokeToken: o => one.admin().revokeToken(tokenId, o),
@@ -134,7 +136,8 @@ it('fails as the real call would', async () => {
 
 it('of each DELETE route changes nothing, and nor does If-None-Match', async () => {
   const targets: Readonly<Record<string, string>> = {
-    '/groups/{group}': '/groups/g',
+    '/groups/{group}/offsets': '/groups/g/offsets?topic=t',
+    '/groups/{group}': '/groups/other',
     '/topics/{topic}': '/topics/t',
     '/tables/{table}/rows/{key}': '/tables/table/rows/k',
     '/v1/stream/{name}': '/v1/stream/s',
@@ -155,11 +158,13 @@ it('of each DELETE route changes nothing, and nor does If-None-Match', async () 
   for (const path of ['/topics/t', '/tables/table', '/v1/stream/s'])
     expect([path, await statusOf('PUT', path, { 'if-none-match': '*' })]).toEqual([path, 412])
   expect(await statusOf('PUT', '/topics/new', { 'if-none-match': '*' })).toBe(200)
+  await one.admin().resetOffsets('other', { topics: ['t'], to: 'beginning' })
   for (const path of Object.values(targets)) {
     const before = await state()
-    expect(await statusOf('DELETE', `${path}?dryRun=yes`)).toBe(400)
+    const dryRun = `${path}${path.includes('?') ? '&' : '?'}dryRun`
+    expect(await statusOf('DELETE', `${dryRun}=yes`)).toBe(400)
     expect(await statusOf('DELETE', path, { 'if-none-match': '*' })).toBe(412)
-    const predicted = await statusOf('DELETE', `${path}?dryRun=true`)
+    const predicted = await statusOf('DELETE', `${dryRun}=true`)
     expect(await state()).toEqual(before)
     expect(await statusOf('DELETE', path, { 'if-match': '*' })).toBe(predicted)
     expect(await state()).not.toEqual(before)

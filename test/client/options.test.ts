@@ -151,6 +151,7 @@ describe('the SDK', () => {
     listJobs: ['t'],
     listOffsets: ['t', 'end'],
     resetOffsets: ['g'],
+    deleteOffsets: ['g'],
     createToken: [{ principal: 'User:a' }],
     mintToken: [{ grants: [] }],
     createAcls: [[binding]],
