@@ -137,13 +137,13 @@ function unionConverter(writer: Type, reader: Type, resolve: Resolve): Converter
 /** Whether its JSON names the branch. */
 const hasTags = ({ kind, members }: Type): boolean => kind === 'union' && members !== undefined
 
-const branchesOf = (type: Type): readonly Type[] => type.branches ?? [type]
+export const branchesOf = (type: Type): readonly Type[] => type.branches ?? [type]
 
-const isPromotable = (writer: Type, reader: Type): boolean =>
+export const isPromotable = (writer: Type, reader: Type): boolean =>
   writer.kind === reader.kind || promotions.get(writer.kind)?.includes(reader.kind) === true
 
 /** Whether `name` is the type's name or one of its aliases. */
-function hasName(type: Type, name: string, isQualified: boolean): boolean {
+export function hasName(type: Type, name: string, isQualified: boolean): boolean {
   const namespace = type.name.slice(0, type.name.lastIndexOf('.') + 1)
   const aliases = (type.definition?.aliases ?? []).map(each =>
     each.includes('.') ? each : namespace + each,

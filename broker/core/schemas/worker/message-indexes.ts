@@ -6,8 +6,9 @@
 // the generated code, which also has an entry message for each `map<…>` field.
 
 import type { DescFile, DescMessage } from '@bufbuild/protobuf'
+import type { DescriptorProto } from '@bufbuild/protobuf/wkt'
 import { AvroReader } from './avro-reader.ts'
-import { implicitEntrySuffix } from './proto-text.ts'
+import { implicitEntries } from './proto-text.ts'
 import { matchesType } from './protobuf-check.ts'
 
 /** @throws if the indexes select no message, or different ones for the two kinds of serializers that both fit */
@@ -18,7 +19,7 @@ export function readMessage(file: DescFile, payload: Buffer): { type: DescMessag
   for (let i = 0; i < count; i++) indexes.push(Number(input.long()))
   if (count === 0) indexes.push(0)
   const bytes = input.bytes(input.remaining)
-  const declared = messageAt(file, indexes, name => !name.endsWith(implicitEntrySuffix))
+  const declared = messageAt(file, indexes, type => !implicitEntries.has(type))
   const generated = indexes.length > 1 ? messageAt(file, indexes, () => true) : undefined
   const type = declared ?? generated
   if (type === undefined) throw new Error('its message indexes select no message of the schema')
@@ -34,13 +35,11 @@ export function readMessage(file: DescFile, payload: Buffer): { type: DescMessag
 function messageAt(
   file: DescFile,
   indexes: readonly number[],
-  isCounted: (name: string) => boolean,
+  isCounted: (type: DescriptorProto) => boolean,
 ): DescMessage | undefined {
   let type: DescMessage | undefined
   for (const index of indexes) {
-    const counted = (type?.proto.nestedType ?? file.proto.messageType).filter(({ name }) =>
-      isCounted(name),
-    )
+    const counted = (type?.proto.nestedType ?? file.proto.messageType).filter(isCounted)
     // These exclude entry messages. A serializer that selects one did not count them.
     const nested = type?.nestedMessages ?? file.messages
     type = nested.find(({ proto }) => proto === counted[index]) ?? nested[index]

@@ -1,4 +1,7 @@
-// The Protobuf types that Confluent's serializers never register as references, apart from `google.protobuf`.
+// The Protobuf types that Confluent's serializers never register as references.
+
+import type { DescFile } from '@bufbuild/protobuf'
+import * as wkt from '@bufbuild/protobuf/wkt'
 
 const message = (name: string, ...fields: string[]): string =>
   `message ${name} { ${fields.map((field, i) => `${field} = ${i + 1};`).join(' ')} }`
@@ -12,17 +15,52 @@ const enumeration = (name: string, symbols: string): string =>
 const all = (type: string, names: string): string[] =>
   names.split(' ').map(name => `${type} ${name}`)
 
-const file = (name: string, ...types: string[]): string =>
-  `syntax = "proto3"; package ${name}; ${types.join(' ')}`
+/** One file for each type, named after it. */
+const files = (name: string, ...types: string[]): [string, string][] =>
+  types.map(type => {
+    const words = (type.split(' ')[1] as string).split(/(?=[A-Z])/)
+    const isOneWord = /^(Date|Day|Lat|Time)$/.test(words[0] as string)
+    const path = `${name.replace('.', '/')}/${words.join(isOneWord ? '' : '_').toLowerCase()}.proto`
+    return [path, file(name, type)]
+  })
 
-/** `.proto` text. Fields are numbered from 1 and enum values from 0. */
-export const builtinFiles: readonly string[] = [
-  file(
+function file(name: string, body: string): string {
+  const used = new Set(body.match(/(?<=google\.protobuf\.)\w+/g))
+  const imports = wellKnownFiles
+    .filter(({ messages }) => messages.some(each => used.has(each.name)))
+    .map(({ proto }) => `import "${proto.name}";`)
+  return `syntax = "proto3"; package ${name}; ${imports.join(' ')} ${body}`
+}
+
+const meta = [
+  message(
+    'Meta',
+    'string doc',
+    'map<string, string> params',
+    'repeated string tags',
+    'repeated Rule rules',
+  ),
+  message('Rule', ...all('string', 'name doc expr sql')),
+  ...['File', 'Message', 'Field', 'Enum', 'EnumValue'].map(name => {
+    const option = `${name.replace('Value', '_value').toLowerCase()}_meta`
+    return `extend google.protobuf.${name}Options { Meta ${option} = 1088; }`
+  }),
+]
+
+/** The files of `google.protobuf`. */
+export const wellKnownFiles: readonly DescFile[] = Object.entries(wkt).flatMap(([name, each]) =>
+  name.startsWith('file_') ? [each as DescFile] : [],
+)
+
+/** The `.proto` text of the others, by path. Fields are numbered from 1 and enum values from 0. */
+export const builtinFiles: ReadonlyMap<string, string> = new Map([
+  ['confluent/meta.proto', file('confluent', meta.join(' '))],
+  ...files(
     'confluent.type',
     message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale'),
     message('Variant', 'bytes metadata', 'bytes value'),
   ),
-  file(
+  ...files(
     'google.type',
     enumeration(
       'CalendarPeriod',
@@ -35,7 +73,7 @@ export const builtinFiles: readonly string[] = [
       ...all('int32', 'year month day hours minutes seconds nanos'),
       'google.protobuf.Duration utc_offset',
       'TimeZone time_zone',
-    ),
+    ) + message('TimeZone', ...all('string', 'id version')),
     enumeration(
       'DayOfWeek',
       'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
@@ -68,6 +106,5 @@ export const builtinFiles: readonly string[] = [
     ),
     message('Quaternion', ...all('double', 'x y z w')),
     message('TimeOfDay', ...all('int32', 'hours minutes seconds nanos')),
-    message('TimeZone', ...all('string', 'id version')),
   ),
-]
+])

@@ -12,7 +12,8 @@ import * as wkt from '@bufbuild/protobuf/wkt'
 import type { SchemaSource } from '../registry-client.ts'
 import type { CompiledSchema } from './json-writer.ts'
 import { readMessage } from './message-indexes.ts'
-import { builtinFiles } from './proto-builtins.ts'
+import { builtinFiles, wellKnownFiles } from './proto-builtins.ts'
+import { candidates, declarationsOf, isType } from './proto-names.ts'
 import { parseProtoText } from './proto-text.ts'
 import { writeProtobuf } from './protobuf-json.ts'
 import { protobufFieldTypes } from './protobuf-types.ts'
@@ -28,7 +29,7 @@ export interface ProtobufSchema extends CompiledSchema {
 
 /** @throws if a file is invalid */
 export function compileProtobuf({ files }: SchemaSource): ProtobufSchema {
-  builtins ??= builtinFiles.map(parseProtoText).reduce(link, wellKnownTypes())
+  builtins ??= Array.from(builtinFiles.values(), parseProtoText).reduce(link, wellKnownTypes())
   let registry = builtins
   let root = lastFile(registry)
   const roots = new Map<string, DescFile>()
@@ -52,20 +53,23 @@ export function compileProtobuf({ files }: SchemaSource): ProtobufSchema {
   }
 }
 
+export const isDescriptor = (text: string): boolean => /^[A-Za-z\d+/]+=*\s*$/.test(text)
+
 /** A file is a base64 descriptor or text. */
-function parseFile(text: string): wkt.FileDescriptorProto {
-  return /^[A-Za-z\d+/]+=*\s*$/.test(text)
-    ? fromBinary(wkt.FileDescriptorProtoSchema, Buffer.from(text, 'base64'))
-    : parseProtoText(text)
+export function parseFile(text: string): wkt.FileDescriptorProto {
+  if (!isDescriptor(text)) return parseProtoText(text)
+  try {
+    return fromBinary(wkt.FileDescriptorProtoSchema, Buffer.from(text, 'base64'))
+  } catch (cause) {
+    const reason = (cause as Error).message
+    throw new Error(`it is neither .proto text nor a base64 descriptor: ${reason}`, { cause })
+  }
 }
 
 function wellKnownTypes(): FileRegistry {
-  const files = Object.entries(wkt).flatMap(([name, file]) =>
-    name.startsWith('file_') ? [file as DescFile] : [],
-  )
-  const dependency = files.map(({ proto }) => proto.name)
+  const dependency = wellKnownFiles.map(({ proto }) => proto.name)
   const importer = create(wkt.FileDescriptorProtoSchema, { name: 'well-known', dependency })
-  return createFileRegistry(importer, name => files[dependency.indexOf(name)])
+  return createFileRegistry(importer, name => wellKnownFiles[dependency.indexOf(name)])
 }
 
 /**
@@ -84,32 +88,17 @@ function link(earlier: FileRegistry, file: wkt.FileDescriptorProto): FileRegistr
   file.options.features ??= create(wkt.FeatureSetSchema)
   file.options.features.enumType = wkt.FeatureSet_EnumType.OPEN
   file.options.features.utf8Validation = wkt.FeatureSet_Utf8Validation.VERIFY
-  const kinds = new Map<string, 'message' | 'enum'>()
-  const messages = new Map<string, wkt.DescriptorProto>()
-  const declare = (
-    scope: string,
-    types: readonly wkt.DescriptorProto[],
-    enums: readonly wkt.EnumDescriptorProto[],
-  ): void => {
-    for (const { name } of enums) kinds.set(`${scope}.${name}`, 'enum')
-    for (const type of types) {
-      kinds.set(`${scope}.${type.name}`, 'message')
-      messages.set(`${scope}.${type.name}`, type)
-      declare(`${scope}.${type.name}`, type.nestedType, type.enumType)
-    }
-  }
-  declare(file.package === '' ? '' : `.${file.package}`, file.messageType, file.enumType)
-  const kindOf = (name: string): string | undefined =>
-    kinds.get(name) ?? earlier.get(name.slice(1))?.kind
+  const declarations = declarationsOf(file)
+  const kinds = new Map(declarations.map(({ name, kind }) => [name, kind]))
+  const kindOf = (name: string): string => kinds.get(name) ?? earlier.get(name.slice(1))?.kind ?? ''
   // Type names from text are relative, and do not say whether they are enums.
-  for (const [scope, message] of messages) {
-    message.extension = []
-    for (const field of message.field.filter(({ typeName }) => typeName !== '')) {
-      const name = candidates(field.typeName, scope).find(each => kindOf(each) !== undefined)
-      if (name === undefined) throw new Error(`the type ${field.typeName} is not defined`)
-      field.typeName = name
-      if (field.type !== GROUP) field.type = kindOf(name) === 'enum' ? ENUM : MESSAGE
-    }
+  for (const { kind, scope, proto } of declarations) {
+    if (kind === 'message') proto.extension = []
+    if (kind !== 'field' || proto.typeName === '') continue
+    const name = candidates(proto.typeName, scope).find(each => isType(kindOf(each)))
+    if (name === undefined) throw new Error(`the type ${proto.typeName} is not defined`)
+    proto.typeName = name
+    if (proto.type !== GROUP) proto.type = kindOf(name) === 'enum' ? ENUM : MESSAGE
   }
   return createFileRegistry(Object.assign(file, { service: [], extension: [] }), () => last)
 }
@@ -119,11 +108,4 @@ function lastFile({ files }: FileRegistry): DescFile {
   const all = [...files]
   const imported = new Set(all.flatMap(({ dependencies }) => dependencies))
   return all.find(file => !imported.has(file)) as DescFile
-}
-
-/** The full names that `name` can stand for, from the innermost scope outward. */
-function candidates(name: string, scope: string): readonly string[] {
-  if (name.startsWith('.')) return [name]
-  const parts = scope.split('.')
-  return parts.map((_, i) => [...parts.slice(0, parts.length - i), name].join('.'))
 }
