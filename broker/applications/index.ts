@@ -4,6 +4,7 @@ import type { Application } from '../gateway/application.ts'
 import { deadLetters } from './dead-letters/index.ts'
 import { jobs } from './jobs/index.ts'
 import { leases } from './leases/index.ts'
+import { registry } from './registry/index.ts'
 import { sql } from './sql/index.ts'
 import { streams } from './streams/index.ts'
 import { tables } from './tables/index.ts'
@@ -19,4 +20,5 @@ export const applications: readonly Application[] = [
   jobs,
   streams,
   deadLetters,
+  registry,
 ]

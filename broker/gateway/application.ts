@@ -6,6 +6,7 @@ import type { PortSetting, Settings } from '../core/config/settings.ts'
 import { type TopicSettings, withTopicSettings } from '../core/config/topic-settings.ts'
 import type { Task } from '../core/host/background-tasks.ts'
 import type { Finding } from '../core/host/health.ts'
+import { noSchemas, type SchemaLookup } from '../core/schemas/schema-lookup.ts'
 import type { StateApplication } from '../core/state/application.ts'
 import type { MetricRegistry } from '../core/stats/metric-registry.ts'
 import type { ApplicationContext } from '../service/application-context.ts'
@@ -52,6 +53,8 @@ export interface ApplicationService extends Restorer {
   readonly routes?: readonly Route[]
   /** The OpenAPI schemas that its routes refer to, by name. */
   readonly schemas?: Readonly<Record<string, object>>
+  /** The schemas with which records are decoded, unless `schemaRegistryUrl` is set. */
+  readonly schemaLookup?: SchemaLookup
   /** Wire protocols that share the main port. */
   readonly protocols?: readonly SocketProtocol[]
   /** Wire protocols with a port of their own. */
@@ -113,6 +116,7 @@ export function startApplications(
     operations,
     routes: services.flatMap(({ routes = [] }) => routes),
     schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
+    schemaLookup: services.find(service => service.schemaLookup)?.schemaLookup ?? noSchemas,
     protocols: services.flatMap(({ protocols = [] }) => protocols),
     listeners: services.flatMap(({ listeners = [] }) => listeners),
     restorers: new Map(services.map((service, i) => [applications[i]?.state?.name, service])),

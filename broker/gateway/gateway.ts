@@ -19,6 +19,8 @@ import { RepeatedLines } from '../core/host/repeated-lines.ts'
 import { Timers } from '../core/host/timers.ts'
 import { LoadControl } from '../core/load/load-control.ts'
 import { ReadAheadBudget } from '../core/load/read-ahead-budget.ts'
+import { RegistryClient } from '../core/schemas/registry-client.ts'
+import { SchemaCache } from '../core/schemas/schema-cache.ts'
 import { SchemaDecoder } from '../core/schemas/schema-decoder.ts'
 import { Authorizer } from '../core/security/authorizer.ts'
 import type { Certificate } from '../core/security/certificate.ts'
@@ -186,6 +188,12 @@ export class Gateway {
     const converter = new BatchConverter(broker.caches)
     const { cluster, nodes = () => [] } = options
     const services = (): Services => this.services
+    const externalRegistry =
+      settings.schemaRegistryUrl === ''
+        ? undefined
+        : new SchemaCache(new RegistryClient(settings.schemaRegistryUrl), broker.caches, error =>
+            logger.warn({ error }, 'cannot fetch a schema'),
+          )
     const shareWorkers = new ShareWorkers({ broker, cluster, nodes })
     this.context = {
       get applications() {
@@ -208,10 +216,7 @@ export class Gateway {
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
       slicer: new BatchSlicer(broker, this.clock, broker.caches),
-      schemas:
-        settings.schemaRegistryUrl === ''
-          ? undefined
-          : new SchemaDecoder(settings.schemaRegistryUrl, broker.caches, logger),
+      schemas: new SchemaDecoder(() => externalRegistry ?? services().schemaLookup, logger),
       shareWorkers,
       lockExtensions: new LockExtensions({
         broker,
@@ -429,7 +434,7 @@ export class Gateway {
     this.denials.flush()
     await this.kafka?.close()
     await this.keyIndexes.close(ms)
-    this.context.schemas?.close()
+    this.context.schemas.close()
     this.services.close()
     this.timers.close()
     this.load.close()

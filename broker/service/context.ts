@@ -165,8 +165,7 @@ export interface ReadContext extends HandlerContext {
   readonly pushLoop: PushLoop
   readonly readAhead: ReadAheadBudget
   readonly converter: BatchConverter
-  /** Undefined without `schemaRegistryUrl`. */
-  readonly schemas: SchemaDecoder | undefined
+  readonly schemas: SchemaDecoder
 }
 
 /** What a write of records needs. */

@@ -2,6 +2,7 @@
 // never reaches the log; apply repeats the checks that depend on the state.
 
 import type { LogloomError } from '../../wire/errors.ts'
+import type { EncodedRecord } from '../../wire/schemas.ts'
 import { isManagedTopicName } from '../../wire/topic-name.ts'
 import type { StateView } from '../core/api.ts'
 import type { Access } from '../core/security/authorizer.ts'
@@ -36,6 +37,9 @@ export interface EndUserRules {
   readonly keyGrantHint?: string
 }
 
+/** @returns the reason to reject a record, with the remedy. It is asked again after the broker has caught up. */
+export type RecordRule = (record: EncodedRecord) => string | undefined
+
 /** For an application that restricts changes, but owns no topics. A check throws the reason to reject the change. */
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
@@ -50,6 +54,8 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined
   /** Called for each put of a `commit`. Records for the changelog, which a restore sends too, are not checked. */
   checkRow?(table: TopicState, key: Uint8Array, value: Uint8Array): void
+  /** For the records of one write by a client. @throws if clients may not write to the topic at all */
+  recordRule?(topic: TopicState): RecordRule | undefined
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
 }

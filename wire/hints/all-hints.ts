@@ -29,6 +29,10 @@ export const hints = {
   NOT_A_TABLE:
     'a topic cannot become a table: create one with `logloom table create`, and copy the records into it',
   UNKNOWN_ROW: 'see `logloom table rows` for the existing rows',
+  UNKNOWN_SCHEMA: 'see `logloom schema list` for the subjects and their versions',
+  INVALID_SCHEMA: 'correct the schema; see docs/reference/compatibility.md',
+  INCOMPATIBLE_SCHEMA:
+    "change the schema, or the subject's compatibility level with `logloom schema compatibility`",
   NOT_VERIFIABLE:
     'a topic cannot become verifiable: create one with `logloom topic create --verifiable`, and copy the records',
   UNKNOWN_TILE: 'fetch a checkpoint first, and request only the tiles of a tree of its size',

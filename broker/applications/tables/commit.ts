@@ -1,5 +1,6 @@
 // The rows of a transaction (protocol.md 14.3): a batch for each table, and conditions that apply tests.
 
+import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { compareKeys } from '../../../wire/tables.ts'
@@ -46,6 +47,8 @@ export const rowsPart: TransactionPart<TableCommitRequest> = {
   async prepare(context, request, caller) {
     if (!request.tables.every(element => isKnown(context, element))) await context.broker.fresh()
     const topics = request.tables.map(element => topicOf(context, element))
+    if (request.tables.some((each, i) => breaksRule(context, topics[i] as TopicState, each)))
+      await context.broker.fresh()
     const given = conditionsFor(request, topics)
     const conditions = given && (await new UnexpiredRows(context.broker).prepare(given))
     const event = conditions && rewriteEvent(context, request, caller)
@@ -147,6 +150,18 @@ function isKnown(
   return kept.every(isChecked)
 }
 
+function breaksRule(
+  context: ApplicationContext,
+  topic: TopicState,
+  { writes = [] }: TableCommit,
+): boolean {
+  if (writes.length === 0) return false
+  const policy = new WritePolicy(context, topic)
+  return policy.hasRule && writes.some(write => policy.breaksRule(recordOf(write)))
+}
+
+const recordOf = ({ key, value }: Write): RecordInput => ({ key, value: value ?? null })
+
 function withKeptExpiry({ broker }: ApplicationContext, topicId: number, write: Write): RowWrite {
   if (write.keepsExpiry !== true) return write
   const { expiresAt, lease } = broker.machineOf(tableState).head(topicId, write.key) ?? {}
@@ -183,6 +198,8 @@ function prepare(
   })
   const batches: PartitionBatch[] = []
   for (const [topic, writes] of writesByTopic) {
+    const policy = new WritePolicy(context, topic)
+    if (policy.hasRule) writes.forEach((write, i) => policy.checkRule(recordOf(write), i))
     checkTablesSize(context, topic.id, writes)
     for (const rules of context.applications.rules)
       if (rules.checkRow !== undefined)
@@ -190,7 +207,7 @@ function prepare(
           if (value !== undefined) rules.checkRow(topic, key, value)
     const rows = writes.map(write => withKeptExpiry(context, topic.id, write))
     const built = tableBatch(topic.id, rows, context.broker.now)
-    checkMessageBytes(context, topic, built.batch.length)
+    checkMessageBytes(context, policy, built.batch.length)
     batches.push(built)
   }
   return {
@@ -220,8 +237,11 @@ function conditionsFor(
   return conditions
 }
 
-function checkMessageBytes(context: ApplicationContext, topic: TopicState, actual: number): void {
-  const limit = new WritePolicy(context, topic).bytesMax
+function checkMessageBytes(
+  context: ApplicationContext,
+  { topic, bytesMax: limit }: WritePolicy,
+  actual: number,
+): void {
   if (actual <= limit) return
   const name = limit === context.settings.batchBytesMax ? 'batchBytesMax' : 'max.message.bytes'
   const message = `${actual} bytes of writes to ${topic.name}, the limit is ${limit} (${name})`

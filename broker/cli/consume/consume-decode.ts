@@ -12,21 +12,14 @@ export type Decode = (records: readonly FormattableRecord[]) => Promise<readonly
 
 const warningsMax = 20
 
-/** Undefined without `--decode`. @throws INVALID_CONFIG if the broker has no registry */
-export async function openDecoder(
-  client: Client,
-  [first]: readonly string[],
-  o: ConsumeOptions,
-): Promise<Decode | undefined> {
+/** Undefined without `--decode`. */
+export function openDecoder(client: Client, o: ConsumeOptions): Decode | undefined {
   if (o.decode !== true) return undefined
   const admin = client.admin()
-  // The check needs a topic, which a pattern may not match yet.
-  let checked = first === undefined ? undefined : await admin.decodeRecords(first, [])
   const warned = new Set<string>()
   return async records => {
     const topic = records[0]?.topic
     if (topic === undefined) return []
-    checked ??= await admin.decodeRecords(topic, [])
     const results = await admin
       .decodeRecords(topic, records)
       .catch(error => timedOut(error, records))

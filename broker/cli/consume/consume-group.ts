@@ -34,7 +34,7 @@ export async function consumeAsMember(
       'with -g, -o must be beginning or end and applies to a new group only; see `logloom group reset`',
     )
   await withBroker(o.url, async client => {
-    const decode = await openDecoder(client, named, o)
+    const decode = openDecoder(client, o)
     const endOf = await currentEnds(
       client,
       o.exit === true ? await resolveTopics(client, named, o.pattern) : [],

@@ -39,7 +39,7 @@ export async function consumeQueue(
     // Fail on a missing topic instead of waiting for it.
     const topics = await resolveTopics(client, named, o.pattern)
     for (const topic of topics) await client.admin().describeTopic(topic)
-    const decode = await openDecoder(client, topics, o)
+    const decode = openDecoder(client, o)
     const endOf = await currentEnds(client, o.exit === true ? topics : [])
     // Lag includes records after an open transaction, which cannot be delivered yet.
     const isDone = (state: SharePartitionDescription): boolean =>

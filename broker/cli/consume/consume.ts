@@ -83,7 +83,7 @@ async function read(
     }
     try {
       const topics = await resolveTopics(client, named, o.pattern)
-      const decode = await openDecoder(client, topics, o)
+      const decode = openDecoder(client, o)
       const ends = new StopOffsets()
       const finding = resolveStopOffsets(ends, client, topics, o, finished.signal)
       // Resolve the stop offsets first, so that the reader's own end offsets cannot precede them.

@@ -18,6 +18,7 @@ import {
   lengthOf,
   type Result,
   responseLength,
+  type SchemaCheck,
   type WorkerRequest,
 } from './worker/messages.ts'
 
@@ -44,11 +45,12 @@ const crashed = `the decoder process crashed or exceeded its heap limit of ${dec
 export class DecoderProcess {
   private readonly onCrash: (reason: string) => void
   private readonly queue = new SerialQueue()
-  private readonly topicQueues = new Map<string, SerialQueue>()
+  private readonly ownerQueues = new Map<string, SerialQueue>()
   private readonly invalid = new WeakMap<SchemaSource, { error: string; expiresAt: number }>()
   /** The schemas that the current process has parsed, with their handles. */
   private readonly loaded = new Map<SchemaSource, number>()
   private loadedBytes = 0
+  private nextHandle = 0
   private child: ChildProcess | undefined
   private idleTimer: NodeJS.Timeout | undefined
   private isClosed = false
@@ -58,14 +60,17 @@ export class DecoderProcess {
   }
 
   /** Decodes the first payloads, at least one. Topics take turns, however many requests each has. Never rejects. */
-  async decode(topic: string, payloads: readonly Payload[]): Promise<readonly Result[]> {
-    const queue = this.topicQueues.get(topic) ?? new SerialQueue()
-    this.topicQueues.set(topic, queue)
-    const decoding = queue.run(() => this.queue.run(() => this.decodeNow(payloads)))
-    const last = queue.settled()
-    const results = await decoding
-    if (queue.settled() === last) this.topicQueues.delete(topic)
-    return results
+  decode(topic: string, payloads: readonly Payload[]): Promise<readonly Result[]> {
+    return this.schedule(
+      topic,
+      async () => (await this.tryDecode(payloads)) ?? this.isolateCrash(payloads),
+    )
+  }
+
+  /** Principals take turns with each other and with the topics. Never rejects. @returns JSON, or an error */
+  check(principal: string, check: SchemaCheck): Promise<Result> {
+    // No topic name has a space.
+    return this.schedule(` ${principal}`, () => this.requestOne(check))
   }
 
   close(): void {
@@ -73,12 +78,21 @@ export class DecoderProcess {
     this.stop()
   }
 
-  private async decodeNow(payloads: readonly Payload[]): Promise<readonly Result[]> {
+  private async schedule<T>(owner: string, work: () => Promise<T>): Promise<T> {
+    const queue = this.ownerQueues.getOrInsertComputed(owner, () => new SerialQueue())
+    const running = queue.run(() => this.queue.run(() => this.runNow(work)))
+    const last = queue.settled()
+    const result = await running
+    if (queue.settled() === last) this.ownerQueues.delete(owner)
+    return result
+  }
+
+  private async runNow<T>(work: () => Promise<T>): Promise<T> {
     clearTimeout(this.idleTimer)
     if (this.loadedBytes > loadedBytesMax) this.stop()
-    const results = (await this.tryDecode(payloads)) ?? (await this.isolateCrash(payloads))
+    const result = await work()
     this.idleTimer = setTimeout(() => this.stop(), idleMs).unref()
-    return results
+    return result
   }
 
   /** Decodes one payload at a time, up to the one that crashes the process. */
@@ -150,18 +164,22 @@ export class DecoderProcess {
   private async load(source: SchemaSource): Promise<Result | undefined> {
     const known = this.invalid.get(source)
     if (known !== undefined && performance.now() < known.expiresAt) return known
-    const load = (): Promise<readonly Result[] | undefined> =>
-      this.request({ load: this.loaded.size, source })
-    // The first crash may have had another cause.
-    const [result = { error: crashed }] = (await load()) ?? (await load()) ?? []
+    const handle = this.nextHandle++
+    const result = await this.requestOne({ load: handle, source })
     if (typeof result === 'string') {
-      this.loaded.set(source, this.loaded.size)
+      this.loaded.set(source, handle)
       this.loadedBytes += sizeOf(source) + loadOverheadBytes
       return undefined
     }
     const error = `cannot parse it: ${'error' in result ? result.error : crashed}`
     this.invalid.set(source, { error, expiresAt: performance.now() + invalidTtlMs })
     return { error }
+  }
+
+  private async requestOne(message: WorkerRequest): Promise<Result> {
+    // The first crash may have had another cause.
+    const results = (await this.request(message)) ?? (await this.request(message))
+    return results?.[0] ?? { error: crashed }
   }
 
   /** @returns undefined if the process ended instead of responding */

@@ -53,8 +53,8 @@ interface Budget {
 }
 
 const registryTimeoutMs = 5000
-const schemaBytesMax = 4 << 20
-const schemaReferencesMax = 200
+export const schemaBytesMax = 4 << 20
+export const schemaReferencesMax = 200
 const unsupportedStatuses = [400, 403, 404, 405, 422, 501]
 
 export class RegistryClient {
@@ -83,6 +83,21 @@ export class RegistryClient {
   /** Has no versions if the registry does not offer them. @throws RegistryError */
   fetchVersions(id: number | string, subject: string): Promise<SchemaVersions> {
     return this.withBudget(budget => this.getVersions(id, subject, budget))
+  }
+
+  /** Any other route, for an import. Undefined if the response is 404. @throws RegistryError */
+  fetchJson(path: string): Promise<unknown> {
+    return this.withBudget(async budget => {
+      try {
+        const body = parseJson(await this.get(path, budget))
+        if (body === undefined)
+          throw unusable('the response is not JSON: check the path in the URL')
+        return body
+      } catch (error) {
+        if (error instanceof RegistryError && error.status === 404) return undefined
+        throw error
+      }
+    })
   }
 
   close(): void {
@@ -260,10 +275,9 @@ function isSchemaResponse(body: unknown): body is SchemaResponse {
 function describeStatus(status: number): string {
   if (status === 404) return 'not found in the registry'
   const problem = `the registry responded with HTTP ${status}`
-  if (status === 401 || status === 403)
-    return `${problem}: check the credentials in schemaRegistryUrl`
+  if (status === 401 || status === 403) return `${problem}: check the credentials in its URL`
   if (status >= 300 && status < 400)
-    return `${problem}: redirects are not followed, so set schemaRegistryUrl to the final URL`
+    return `${problem}: redirects are not followed, so use its final URL`
   return problem
 }
 

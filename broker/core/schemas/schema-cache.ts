@@ -1,4 +1,4 @@
-// Caches the registry's schemas and failures, and limits the lookups.
+// Caches an external registry's schemas and failures, and limits the lookups.
 //
 // Any binary data can look like a schema id, so lookups that fail are rate-limited. The limit is per subject, such as
 // one topic's keys, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
@@ -10,10 +10,13 @@ import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { setRecent } from '../../../wire/lru.ts'
 import { TokenBucket } from '../load/token-bucket.ts'
-import type { RegistryClient, RegistryError, SchemaSource } from './registry-client.ts'
-
-/** A schema, or the reason why there is none. */
-export type Lookup = SchemaSource | string
+import type {
+  RegistryClient,
+  RegistryError,
+  SchemaSource,
+  SchemaVersions,
+} from './registry-client.ts'
+import type { Lookup, SchemaLookup } from './schema-lookup.ts'
 
 interface Entry<T> {
   readonly value: T
@@ -31,10 +34,12 @@ const lookupsInFlightMax = 4
 const failedLookupsPerSecond = 10
 const rateLimited = 'not looked up, because too many lookups failed (failedLookupsPerSecond)'
 
-export class SchemaCache {
+export class SchemaCache implements SchemaLookup {
   private readonly registry: RegistryClient
   private readonly onError: (reason: string) => void
   private readonly schemas: ByteCache<string, Entry<SchemaSource>>
+  /** An entry lasts as long as its schema is cached. */
+  private readonly versions = new WeakMap<SchemaSource, Promise<SchemaVersions | string>>()
   private readonly failures = new Map<string, Failure>()
   private readonly pending = new Map<string, Promise<Lookup>>()
   private readonly failureBudgets = new Map<string, TokenBucket>()
@@ -43,13 +48,16 @@ export class SchemaCache {
 
   /** `onError` gets failures other than an unknown id. */
   constructor(registry: RegistryClient, pool: CachePool, onError: (reason: string) => void) {
-    const bytesMax = scaleToMemoryLimit(32 << 20)
-    this.schemas = new ByteCache({ pool, name: 'schemas', bytesMax, entriesMax })
+    this.schemas = newSchemaCache(pool)
     this.registry = registry
     this.onError = onError
   }
 
-  /** Looks up an id or a GUID. Never rejects. */
+  /** With another subject name strategy, the topic's subjects need not exist. */
+  covers(): boolean {
+    return true
+  }
+
   get(id: number | string, subject: string): Lookup | Promise<Lookup> {
     const key = keyOf(id, subject)
     const now = performance.now()
@@ -66,12 +74,28 @@ export class SchemaCache {
     return this.outage === undefined ? lookup : (cached?.value ?? lookup)
   }
 
-  /** Whether the failure of a lookup suggests that the id is not a schema's, as opposed to a fault of the registry. */
   isUnknown(id: number | string, subject: string, failure: string): boolean {
     const key = keyOf(id, subject)
     const status = this.failures.get(key)?.status
     if (failure === rateLimited) return status === undefined || status === 404
     return status === 404 && failure === this.failures.get(key)?.value
+  }
+
+  versionsOf(
+    schema: SchemaSource,
+    id: number | string,
+    subject: string,
+  ): Promise<SchemaVersions | string> {
+    return this.versions.getOrInsertComputed(schema, () =>
+      this.registry.fetchVersions(id, subject).catch((error: RegistryError) => {
+        this.versions.delete(schema)
+        return error.message
+      }),
+    )
+  }
+
+  close(): void {
+    this.registry.close()
   }
 
   private knownFailure(key: string, subject: string): string | undefined {
@@ -111,6 +135,16 @@ export class SchemaCache {
       return message
     }
   }
+}
+
+/** A broker has one, for the registry that it decodes with. */
+export function newSchemaCache<T>(pool: CachePool): ByteCache<string, T> {
+  return new ByteCache({
+    pool,
+    name: 'schemas',
+    bytesMax: scaleToMemoryLimit(32 << 20),
+    entriesMax,
+  })
 }
 
 /** A GUID names the same schema in all contexts. */

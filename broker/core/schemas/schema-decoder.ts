@@ -1,10 +1,9 @@
 // Decodes keys and values in Confluent's wire format to JSON, with the schemas of a registry
-// (docs/develop/schemas.md).
+// (docs/develop/registry.md).
 //
 // Guarantees: a bad record, a bad schema or an outage is an error in that record's result, never an exception. Memory
 // is bounded however much the records expand, because they are decoded as the caller iterates.
 
-import type { CachePool } from '../../../loglets/cache/cache-pool.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import {
@@ -21,9 +20,9 @@ import {
 } from '../../../wire/schemas.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { DecoderProcess, type Payload } from './decoder-process.ts'
-import { RegistryClient, type SchemaSource } from './registry-client.ts'
-import { type Lookup, SchemaCache } from './schema-cache.ts'
-import { newerThan, type Reader, VersionCache, type VersionedSchema } from './schema-order.ts'
+import type { SchemaSource } from './registry-client.ts'
+import type { Lookup, SchemaLookup } from './schema-lookup.ts'
+import { newerThan, type Reader, type VersionedSchema } from './schema-order.ts'
 import type { Result } from './worker/messages.ts'
 
 /** A key or value that names a schema. */
@@ -46,19 +45,19 @@ const chunkRecords = 1000
 const chunkBytes = 1 << 20
 
 export class SchemaDecoder {
-  private readonly registry: RegistryClient
-  private readonly cache: SchemaCache
-  private readonly versions: VersionCache
-  private readonly process: DecoderProcess
+  /** The built-in registry checks its schemas in the same process. */
+  readonly process: DecoderProcess
+  private readonly lookup: () => SchemaLookup
 
-  /** Starts nothing until a record needs it. */
-  constructor(url: string, caches: CachePool, logger: BrokerLogger) {
-    this.registry = new RegistryClient(url)
-    this.cache = new SchemaCache(this.registry, caches, error =>
-      logger.warn({ error }, 'cannot fetch a schema'),
-    )
-    this.versions = new VersionCache(this.registry)
+  /** Starts nothing until a record needs it, and calls `lookup` only then. */
+  constructor(lookup: () => SchemaLookup, logger: BrokerLogger) {
+    this.lookup = lookup
     this.process = new DecoderProcess(error => logger.warn({ error }, 'the decoder process ended'))
+  }
+
+  /** See {@link SchemaLookup.covers}. */
+  covers(topic: string): boolean {
+    return this.lookup().covers(topic)
   }
 
   /**
@@ -118,7 +117,7 @@ export class SchemaDecoder {
     const schemas = await this.lookUp(topic, fieldsOf(records))
     for (const name of recordFields)
       for (const [id, lookup] of schemas[name])
-        if (typeof lookup === 'string' && !this.cache.isUnknown(id, `${topic}-${name}`, lookup))
+        if (typeof lookup === 'string' && !this.lookup().isUnknown(id, `${topic}-${name}`, lookup))
           return `schema ${id}: ${lookup}`
     return undefined
   }
@@ -128,10 +127,10 @@ export class SchemaDecoder {
     const subject = `${topic}-value`
     const schemas = new Map<SchemaId, VersionedSchema>()
     for (const [index, id] of ids.entries()) {
-      const schema = await this.cache.get(id, subject)
+      const schema = await this.lookup().get(id, subject)
       if (typeof schema === 'string') return `schema ${id}: ${schema}`
       if (schema.type === 'JSON') continue
-      const versions = await this.versions.get(schema, id, subject)
+      const versions = await this.lookup().versionsOf(schema, id, subject)
       if (typeof versions === 'string') return `the versions of schema ${id}: ${versions}`
       schemas.set(id, { schema, index, ...versions })
     }
@@ -146,7 +145,7 @@ export class SchemaDecoder {
   }
 
   close(): void {
-    this.registry.close()
+    this.lookup().close?.()
     this.process.close()
   }
 
@@ -159,7 +158,7 @@ export class SchemaDecoder {
       // Real ids are frequent or small, so they come before other data exhausts the rate limit.
       const ids = [...counts].sort(([a, m], [b, n]) => n - m || Number(a) - Number(b) || 0)
       for (const [id] of ids) {
-        const lookup = this.cache.get(id, `${topic}-${name}`)
+        const lookup = this.lookup().get(id, `${topic}-${name}`)
         schemas[name].set(id, lookup instanceof Promise ? await lookup : lookup)
       }
     }

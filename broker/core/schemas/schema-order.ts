@@ -1,12 +1,7 @@
 // Orders schemas by their versions in the registry. Ids alone do not: a schema keeps its id in another subject or when
 // it is registered again, and an import sets any id.
 
-import type {
-  RegistryClient,
-  RegistryError,
-  SchemaSource,
-  SchemaVersions,
-} from './registry-client.ts'
+import type { SchemaSource, SchemaVersions } from './registry-client.ts'
 
 /** A schema that may be the reader's. */
 export interface Reader {
@@ -18,32 +13,6 @@ export interface Reader {
 }
 
 export type VersionedSchema = Omit<Reader, 'isSameSubject'> & SchemaVersions
-
-export class VersionCache {
-  private readonly registry: RegistryClient
-  /** An entry lasts as long as its schema is cached. */
-  private readonly entries = new WeakMap<SchemaSource, Promise<SchemaVersions | string>>()
-
-  constructor(registry: RegistryClient) {
-    this.registry = registry
-  }
-
-  /** Never rejects. @returns the error if the registry fails */
-  get(
-    schema: SchemaSource,
-    id: number | string,
-    subject: string,
-  ): Promise<SchemaVersions | string> {
-    const entry =
-      this.entries.get(schema) ??
-      this.registry.fetchVersions(id, subject).catch((error: RegistryError) => {
-        this.entries.delete(schema)
-        return error.message
-      })
-    this.entries.set(schema, entry)
-    return entry
-  }
-}
 
 /** The schemas that are newer than `writer`, newest first. `subject` is the topic's, which takes precedence. */
 export function newerThan(

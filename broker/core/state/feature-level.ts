@@ -22,6 +22,8 @@ export const stripeUnitsLevel = 37
 export const groupStatusLevel = 37
 /** The `recordSwitch` command. */
 export const switchVerdictsLevel = 37
+/** Brokers enforce a topic's schema validation. */
+export const schemaValidationLevel = 37
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

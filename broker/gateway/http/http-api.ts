@@ -42,7 +42,7 @@ const exposedHeaders = [
 const withPattern = (route: Route): { readonly route: Route; readonly pattern: RegExp } => ({
   route,
   pattern: new RegExp(
-    `^${route.path.replaceAll(/\{\w+\}/g, '([^/]+)').replace(/\{\w+\+\}/, '(?<rest>.*)')}$`,
+    `^${route.path.replaceAll(/\{\w+\}/g, '([^/]+)').replace(/\{\w+\+\}/, '(?<rest>.*)')}${route.dialect ? '/?' : ''}$`,
   ),
 })
 
@@ -148,7 +148,10 @@ export class HttpApi {
       if (drainReason !== undefined) throw new LogloomError('SHUTTING_DOWN', drainReason)
       const address = message.socket.remoteAddress ?? ''
       const principal = authenticator.required
-        ? await authenticator.authenticate(bearerOf(message) ?? sessionTokenOf(message), address)
+        ? await authenticator.authenticate(
+            bearerOf(message) ?? route.dialect?.tokenOf(message) ?? sessionTokenOf(message),
+            address,
+          )
         : anonymous
       account = accounts.connect(principal)
       stopWatching = this.disconnectIfRevoked(principal, message)
@@ -170,6 +173,7 @@ export class HttpApi {
         message,
         response,
         toClientError(this.context, error, 'http'),
+        route.dialect?.formatError,
       )
     } finally {
       stopWatching?.()

@@ -54,20 +54,27 @@ export function errorBody(error: LogloomError): string {
 export const invalid = (message: string, hint?: string): LogloomError =>
   new LogloomError('INVALID_REQUEST', message, {}, hint === undefined ? {} : { hint })
 
+/** Replaces the usual status of an error, or its JSON. */
+export type ErrorFormat = (
+  error: LogloomError,
+  status: number,
+) => { readonly status?: number | undefined; readonly body?: string }
+
 /** Sends an error response, or destroys the response if its headers are already sent. */
 export async function sendError(
   clock: Clock,
   message: IncomingMessage,
   response: ServerResponse,
   error: LogloomError,
-  status = statusOf(error),
+  format?: ErrorFormat,
 ): Promise<void> {
   if (response.headersSent) {
     response.destroy()
     return
   }
   const seconds = Math.ceil(Number(error.details['retryAfterMs'] ?? 1000) / 1000)
-  const body = errorBody(error)
+  const usual = statusOf(error)
+  const { status = usual, body = errorBody(error) } = format?.(error, usual) ?? {}
   const isTemporary = status === 429 || status === 503
   const { accept, 'last-event-id': id } = message.headers
   // An EventSource stops for good if its reconnect gets an error status.

@@ -39,6 +39,7 @@ export class RecordPage {
   private readonly start: Buffer
   private readonly end: Buffer
   /** Copies of the records that have a schema. */
+  private lazyIsCovered: boolean | undefined
   private readonly encoded = new Map<Frame, DecodedRecord>()
 
   constructor(context: ReadContext, options: PageOptions) {
@@ -59,7 +60,7 @@ export class RecordPage {
   /** Writes the records that have a schema. @returns the items that fit, and the offset after them */
   private async decode({ items, next }: FormattedItems): Promise<FormattedItems> {
     const { context, encoded, writer } = this
-    if (context.schemas === undefined || encoded.size === 0) return { items, next }
+    if (encoded.size === 0) return { items, next }
     const records = items.flatMap(item => encoded.get(item) ?? [])
     const written = new Map<DecodedRecord | undefined, Frame>()
     const lengthMax = writer.length + decodedPageLength
@@ -94,9 +95,12 @@ export class RecordPage {
     return runs
   }
 
+  private get isCovered(): boolean {
+    return (this.lazyIsCovered ??= this.context.schemas.covers(this.options.topic))
+  }
+
   private add(record: DecodedRecord): Frame {
-    if (!this.options.asJson || this.context.schemas === undefined || !hasSchema(record))
-      return this.write(record)
+    if (!this.options.asJson || !hasSchema(record) || !this.isCovered) return this.write(record)
     const { offset, timestamp, key, value, headers } = record
     const item = { offset }
     this.encoded.set(item, {

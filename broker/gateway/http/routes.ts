@@ -1,5 +1,6 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
+import type { IncomingMessage } from 'node:http'
 import { dryDeleteGroup, dryDeleteTopic, type Query } from '../../../wire/dry-runs.ts'
 import { invalidRequest } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
@@ -11,7 +12,7 @@ import type { Requests } from '../../service/requests.ts'
 import type { PublishJoiner } from '../../service/write/publish-joiner.ts'
 import { parsers } from '../parse/parsers.ts'
 import { parseQuery, parseUintParam } from '../query.ts'
-import { invalid } from './http-error.ts'
+import { type ErrorFormat, invalid } from './http-error.ts'
 import { checkCreated, createHeaders } from './preconditions.ts'
 import { readRecords } from './read-records.ts'
 import type { HttpRequest } from './request.ts'
@@ -23,6 +24,13 @@ export interface RouteContext {
   /** True if clients use TLS, to the broker or to a proxy in front of it. */
   readonly isSecure: boolean
   readonly publishes: PublishJoiner
+}
+
+/** For the routes of another product's API, whose clients have their own conventions. A path may end with a slash. */
+export interface Dialect {
+  /** The token of a request that has no bearer token. */
+  tokenOf(message: IncomingMessage): string | undefined
+  readonly formatError: ErrorFormat
 }
 
 export interface Route<Request = HttpRequest> {
@@ -42,6 +50,7 @@ export interface Route<Request = HttpRequest> {
   readonly responseSchema: string
   /** Notable statuses besides 200, with their descriptions. */
   readonly statuses?: Readonly<Record<number, string>>
+  readonly dialect?: Dialect
   readonly run: (
     http: Request,
     names: readonly string[],

@@ -16,7 +16,6 @@ export const describeBroker: OpHandler<'describeBroker', ServiceContext> = ({
   version,
   serverId,
   startedAt,
-  schemas,
 }) => {
   const { heapUsed, rss } = process.memoryUsage()
   const { user, system } = process.cpuUsage()
@@ -34,7 +33,7 @@ export const describeBroker: OpHandler<'describeBroker', ServiceContext> = ({
     serverId,
     version,
     featureLevel: broker.levels.finalized,
-    schemaRegistry: schemas !== undefined,
+    schemaRegistry: true,
     uptimeMs: Math.round(broker.clock.now() - startedAt),
     counters: { ...traffic, requests, refused: failed },
     // Upper bounds in seconds; one count per bucket, the last for values above all bounds.

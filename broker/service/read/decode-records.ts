@@ -13,18 +13,22 @@ const resultOverheadBytes = 100
 
 /** Responds with the results of the first records, at least one. @throws INVALID_CONFIG */
 export async function decodeRecords(
-  { schemas }: ReadContext,
+  { broker, schemas }: ReadContext,
   { topic, records, output, readers: ids }: Requests['decodeRecords'],
   caller: Caller,
   call: Call,
 ): Promise<HandlerResponse<'decodeRecords'>> {
   checkTopicName(topic)
-  if (schemas === undefined)
+  // The caller may have read the records from a broker that is ahead of this one.
+  if (!schemas.covers(topic)) await broker.fresh()
+  if (output !== undefined && !schemas.covers(topic))
     throw new LogloomError(
       'INVALID_CONFIG',
-      'the broker has no schema registry',
+      `the schema registry has no subject for topic ${topic}`,
       { key: 'schemaRegistryUrl' },
-      { hint: 'start the broker with --schema-registry-url URL (schemaRegistryUrl)' },
+      {
+        hint: `register its schemas under ${topic}-value, or set schemaRegistryUrl to the registry that has them`,
+      },
     )
   // Before the reservation, so that a slow registry does not delay the caller's fetches.
   const unavailable = await schemas.prefetch(topic, records)

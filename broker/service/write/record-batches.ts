@@ -72,7 +72,9 @@ export async function checkRecords(
 ): Promise<CheckedRecords> {
   checkCount(records.length, context.settings.recordsPerPublishMax)
   const topics = new Map<string, TopicWrite>()
-  for (const { topic: name, partition } of records) {
+  let breaksRule = false
+  for (const record of records) {
+    const { topic: name, partition } = record
     let policy = topics.get(name)?.policy
     if (policy === undefined) {
       if (topics.size > 0) await yieldIfNeeded()
@@ -81,10 +83,12 @@ export async function checkRecords(
       policy = new WritePolicy(context, topic, name === markerTopic ? undefined : creator.access)
       topics.set(name, { policy, partitions: new Map(), map: undefined })
     }
+    breaksRule ||= policy.hasRule && policy.breaksRule(record)
     if (partition === undefined) continue
     const found = context.topics.findPartition(policy.topic, partition)
     if (found instanceof Promise) await found
   }
+  if (breaksRule) await context.broker.fresh()
   // A retry must form the same batches on any broker, because its cached response has one offset per batch.
   const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
   // Synchronous, so that all partitions are chosen from the same partition counts.

@@ -23,6 +23,7 @@ import {
   wrapperBytes,
 } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
+import type { EncodedRecord } from '../../../wire/schemas.ts'
 import { hasAppendTime, withAppendTime } from '../../core/batches/append-time.ts'
 import { checkWholeBatch } from '../../core/batches/batch-part.ts'
 import { checkSingleMember } from '../../core/batches/gzip-member.ts'
@@ -33,7 +34,12 @@ import { type AllowedKeys, requireWrite } from '../../core/security/record-key.t
 import { cleanupPolicy } from '../../core/state/topics/topic-policy.ts'
 import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationContext } from '../application-context.ts'
-import { type EndUserRules, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
+import {
+  type EndUserRules,
+  hooksOf,
+  type RecordRule,
+  type TopicServiceHooks,
+} from '../topic-hooks.ts'
 import {
   batchTooLarge,
   hasTimestampLimit,
@@ -44,7 +50,7 @@ import {
 } from './record-limits.ts'
 
 /** Receives each record that breaks a rule. */
-export type OnInvalid = (index: number, field: 'key' | 'timestamp', reason: string) => void
+export type OnInvalid = (index: number, field: 'key' | 'timestamp' | 'rule', reason: string) => void
 
 /** Kafka's default for `message.timestamp.after.max.ms`. */
 const kafkaAfterMs = 3_600_000
@@ -72,11 +78,14 @@ export class WritePolicy {
   readonly hooks: TopicServiceHooks | undefined
   /** The time that replaces the records' timestamps, if the topic has `LogAppendTime`. */
   readonly appendTime: number | undefined
+  /** Whether an application has a rule for the topic's records. */
+  readonly hasRule: boolean
   private readonly context: ApplicationContext
   private readonly access: Access | undefined
   private readonly keys: AllowedKeys | undefined
   /** Defined if the caller is an end user: its token has a subject, or is limited to some keys. */
   private readonly endUserRules: readonly EndUserRules[] | undefined
+  private readonly rule: RecordRule | undefined
   private readonly timestamps: TimestampRange = anyTimestamp
 
   /** Without `access`, only the rules of the topic apply. @throws AUTHORIZATION_FAILED */
@@ -87,6 +96,8 @@ export class WritePolicy {
     this.keys = requireWrite(access, topic.name)
     this.bytesMax = messageBytesMax(context, topic)
     this.hooks = hooksOf(context, topic)
+    for (const rules of context.applications.rules) this.rule ??= rules.recordRule?.(topic)
+    this.hasRule = this.rule !== undefined
     if (access !== undefined && (this.keys ?? access.principal.subject) !== undefined) {
       this.endUserRules = context.applications.rules.flatMap(
         each => each.forEndUser?.(topic, access) ?? [],
@@ -120,6 +131,18 @@ export class WritePolicy {
     if (key === null && cleanupPolicy(this.topic).compact) this.reject(index, 'key', keyMissing)
     const error = timestamp === undefined ? undefined : timestampError(timestamp, this.timestamps)
     if (error !== undefined) this.reject(index, 'timestamp', error)
+    if (this.rule !== undefined) this.checkRule(record, index)
+  }
+
+  /** The part of {@link checkRecord} that applies to a table's rows too. @throws INVALID_RECORD */
+  checkRule(record: RecordInput, index: number): void {
+    const reason = this.rule?.(asEncoded(record))
+    if (reason !== undefined) this.reject(index, 'rule', reason)
+  }
+
+  /** Whether {@link checkRule} would fail. A broker that is behind may be wrong about that, so catch up first. */
+  breaksRule(record: RecordInput): boolean {
+    return this.rule?.(asEncoded(record)) !== undefined
   }
 
   /**
@@ -205,20 +228,23 @@ export class WritePolicy {
     onInvalid: OnInvalid,
   ): Promise<number> {
     const { codec, kafka } = header
-    // The fields of a large native batch would be copied, so they are read only for end users.
-    const readsFields = kafka !== undefined || this.endUserRules !== undefined
+    // The fields of a large native batch would be copied, so they are read only if a rule needs them.
+    const readsHeaders = (this.endUserRules ?? this.rule) !== undefined
+    const readsFields = kafka !== undefined || readsHeaders
     const needsKeys = readsFields && this.needsKeys
     // As in Kafka, a record without a timestamp is always accepted.
     const mayBeUnset = kafka !== undefined && declaredTimestamps(batch).base < 0
     // An end user's quota counts compressed bytes, and reading a header costs much more than its few bits.
     const limitsWholeBatch = this.endUserRules !== undefined || this.isDecodedByApplication
     let [max, headerTotal] = [0, 0]
+    let breaksRule = false
     const check = (record: BatchRecord, headerCount: number): boolean => {
       const { key, offsetDelta, timestamp } = record
       checkHeaderCount(headerCount)
       headerTotal += headerCount
       if (limitsWholeBatch) checkWholeBatch(header, headerTotal)
       this.authorize(record)
+      breaksRule ||= this.rule?.(record) !== undefined
       max = Math.max(max, timestamp)
       const error =
         mayBeUnset && timestamp <= 0
@@ -231,12 +257,21 @@ export class WritePolicy {
     const walk = {
       from: 0,
       recordBytesMax: readsFields ? wireLimits.batchRawBytesMax : -1,
-      headersMax: this.endUserRules === undefined ? 0 : headersMax,
+      headersMax: readsHeaders ? headersMax : 0,
       visit: (record: BatchRecord) => check(record, record.headers.length),
       visitWithoutHeaders: check,
       checkHeaderCount,
     }
     await walkStored(batch, walk, rawLimit)
+    if (breaksRule) {
+      await this.context.broker.fresh()
+      const visit = (record: BatchRecord): boolean => {
+        const reason = this.rule?.(record)
+        if (reason !== undefined) onInvalid(record.offsetDelta, 'rule', reason)
+        return true
+      }
+      await walkStored(batch, { ...walk, visit }, rawLimit)
+    }
     // A Kafka batch that a browser cannot decompress is converted for it.
     if (this.endUserRules !== undefined && codec === 'gzip' && kafka === undefined)
       await checkSingleMember(batch.subarray(batchHeaderBytes))
@@ -264,6 +299,7 @@ export class WritePolicy {
   }
 
   private get isDecodedByApplication(): boolean {
+    if (this.rule !== undefined) return true
     for (const rules of this.context.applications.rules) {
       if (rules.needsDecoding?.(this.topic) === true) return true
     }
@@ -294,6 +330,13 @@ export class WritePolicy {
 
   private reject(...[index, field, reason]: Parameters<OnInvalid>): never {
     const topic = this.topic.name
+    if (field === 'rule')
+      throw new LogloomError(
+        'INVALID_RECORD',
+        `record ${index}: ${reason}`,
+        { topic, index },
+        { hint: 'correct the record' },
+      )
     if (field === 'timestamp') {
       const hint = `correct the timestamp or the producer's clock, or raise the limit of topic ${topic}`
       throw new LogloomError(
@@ -307,6 +350,17 @@ export class WritePolicy {
       `record ${index} has no key: ${topic} is compacted (cleanup.policy=compact), ` +
       'which keeps the last record of each key'
     throw new LogloomError('INVALID_RECORD', message, { topic, index })
+  }
+}
+
+function asEncoded({ key = null, value = null, headers = noHeaders }: RecordInput): EncodedRecord {
+  const bytesOf = (field: string | Uint8Array) =>
+    typeof field === 'string' ? Buffer.from(field) : field
+  const pairs = Array.isArray(headers) ? headers : Object.entries(headers)
+  return {
+    key: key === null ? null : bytesOf(key),
+    value: value === null ? null : bytesOf(value),
+    headers: pairs.map(([name, field]) => [name, bytesOf(field)]),
   }
 }
 

@@ -89,7 +89,9 @@ export function sendProtocolError(http: ApplicationRequest, error: unknown): Pro
   if (status === 409 && sequence !== undefined)
     response.setHeader('producer-expected-seq', sequence)
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
-  return sendError(context.broker.clock, message, response, error as LogloomError, status)
+  return sendError(context.broker.clock, message, response, error as LogloomError, () => ({
+    status,
+  }))
 }
 
 function statusOf(

@@ -1,4 +1,4 @@
-// The decoder process. It parses schemas and decodes payloads for the broker, and exits when its IPC channel closes.
+// The decoder process. It parses and compares schemas, and decodes payloads. It exits when its IPC channel closes.
 
 import { createContext, Script } from 'node:vm'
 import type { SchemaSource } from '../registry-client.ts'
@@ -11,14 +11,17 @@ import {
   lengthOf,
   type Result,
   responseLength,
+  type SchemaCheck,
+  schemaCheckMsMax,
   type WorkerRequest,
 } from './messages.ts'
 import { compileProtobuf } from './protobuf.ts'
+import { canonicalText, incompatibilities, serializedDescriptor } from './registry/formats.ts'
 import { resolverFor } from './resolver.ts'
 
 /** A response ends after this time, so that other readers are not starved. */
 const responseMs = 50
-const errorLengthMax = 200
+const errorLengthMax = 500
 
 const decoders = new Map<number, CompiledSchema>()
 const context = createContext({ task: (): void => {} }) as { task: () => void }
@@ -29,15 +32,23 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {
 process.on('message', (request: WorkerRequest) => {
   const results: Result[] = []
   context.task = () => handle(request, results)
+  const [timeout, limit] =
+    'check' in request
+      ? [schemaCheckMsMax, 'schemaCheckMsMax']
+      : [decodeTimeoutMs, 'decodeTimeoutMs']
   try {
-    callTask.runInContext(context, { timeout: decodeTimeoutMs })
+    callTask.runInContext(context, { timeout })
   } catch {
-    results.push({ error: `it took more than ${decodeTimeoutMs} ms (decodeTimeoutMs)` })
+    results.push({ error: `it took more than ${timeout} ms (${limit})` })
   }
   process.send?.(results)
 })
 
 function handle(request: WorkerRequest, results: Result[]): void {
+  if ('check' in request) {
+    results.push(attempt(out => out.write(JSON.stringify(check(request)))))
+    return
+  }
   if ('load' in request) {
     results.push(attempt(() => decoders.set(request.load, compile(request.source))))
     return
@@ -60,6 +71,12 @@ function handle(request: WorkerRequest, results: Result[]): void {
     length += lengthOf(result)
     if (length >= responseLength || performance.now() >= deadline) return
   }
+}
+
+function check(request: SchemaCheck): string | readonly string[] {
+  if (request.check === 'canonicalText') return canonicalText(request.source, request.normalize)
+  if (request.check === 'serializedDescriptor') return serializedDescriptor(request.source)
+  return incompatibilities(request.reader, request.writer)
 }
 
 function resolve(

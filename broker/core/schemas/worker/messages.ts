@@ -3,7 +3,18 @@
 import type { Resolution } from '../../../../wire/schemas.ts'
 import type { SchemaSource } from '../registry-client.ts'
 
+/** A question of the built-in registry, for worker/registry/formats.ts. Its one result is JSON, or an error. */
+export type SchemaCheck =
+  | { readonly check: 'canonicalText'; readonly source: SchemaSource; readonly normalize: boolean }
+  | { readonly check: 'serializedDescriptor'; readonly source: SchemaSource }
+  | {
+      readonly check: 'incompatibilities'
+      readonly reader: SchemaSource
+      readonly writer: SchemaSource
+    }
+
 export type WorkerRequest =
+  | SchemaCheck
   /** Parses a schema. The response has one result. */
   | { readonly load: number; readonly source: SchemaSource }
   /** Decodes the payloads in `bytes`. The response covers the first of them, and as many more as time allows. */
@@ -35,6 +46,9 @@ export function lengthOf(result: Result): number {
 
 /** The time for one request. The process enforces it itself, so that it also ends if the broker is killed. */
 export const decodeTimeoutMs = 5000
+
+/** The same for a {@link SchemaCheck}. Readers wait meanwhile, and any producer can cause one. */
+export const schemaCheckMsMax = 2000
 
 /** A response ends once its JSON has this many characters. */
 export const responseLength = 1 << 20

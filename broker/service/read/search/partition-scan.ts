@@ -30,7 +30,7 @@ export interface ScanOptions {
   readonly matcher: TextMatcher | undefined
   /** Selects one key. */
   readonly filter?: RecordFilter | undefined
-  /** Undefined without a schema registry. */
+  /** Undefined if the topic has no schemas. */
   readonly decode:
     | ((records: Match[]) => AsyncIterable<readonly [Match, DecodedFields, ...unknown[]]>)
     | undefined

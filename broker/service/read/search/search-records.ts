@@ -45,7 +45,9 @@ export const searchRecords: OpHandler<'searchRecords', ReadContext> = async (
     limit,
     filter,
     matcher: text === '' ? undefined : new TextMatcher(text),
-    decode: schemas && (records => schemas.decode(topic.name, records, closing.signal)),
+    decode: schemas.covers(topic.name)
+      ? records => schemas.decode(topic.name, records, closing.signal)
+      : undefined,
   }
   const scans = ranges.filter(isNotEmpty).map(range => new PartitionScan(range, options))
   await caller.output.reserve(call, Math.min(windowBytesMax, context.settings.fetchBytesMax))
