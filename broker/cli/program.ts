@@ -30,6 +30,7 @@ import { addImportCommand } from './import/import-command.ts'
 import { addJobCommand } from './job/job-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
 import { addProofCommand } from './proof/proof-command.ts'
+import { addSchemaCommand } from './schema/schema-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
 import { addSqlCommand } from './sql/sql-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
@@ -50,6 +51,7 @@ const commandsByTask: Readonly<Record<string, Readonly<Record<string, AddCommand
     consume: addConsumeCommand,
     table: addTableCommand,
     stream: addStreamCommand,
+    schema: addSchemaCommand,
     sql: addSqlCommand,
   },
   'Inspect and repair applications': {

@@ -16,6 +16,7 @@ import { groupsView } from './views/groups.ts'
 import { historyView } from './views/history.ts'
 import { logView } from './views/log.ts'
 import { overviewView } from './views/overview.ts'
+import { schemasView } from './views/schemas.ts'
 import { securityView } from './views/security.ts'
 import { streamsView } from './views/streams.ts'
 import { tablesView } from './views/tables.ts'
@@ -26,6 +27,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   topics: { title: 'Topics', show: topicsView },
   tables: { title: 'Tables', show: tablesView },
   streams: { title: 'Streams', show: streamsView },
+  schemas: { title: 'Schemas', show: schemasView },
   jobs: { title: 'Jobs', show: jobsView },
   sql: { title: 'SQL', show: sqlView },
   groups: { title: 'Groups', show: groupsView },

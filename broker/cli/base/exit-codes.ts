@@ -6,9 +6,9 @@ export const exitCodes = {
   ok: 0,
   error: 1,
   usage: 2,
-  /** `table get`: no such row. `job`: no such job. */
+  /** `table get`: no such row. `job`: no such job. `schema`: no such subject or version. */
   notFound: 3,
-  /** `table put` and `remove`: the condition is false. `job`: the job is in another state. */
+  /** `table put` and `remove`: the condition is false. `job`: the job is in another state. `schema`: incompatible. */
   conflict: 4,
   /** `health`: a broker is unhealthy or unreachable. */
   unhealthy: 10,
@@ -32,6 +32,8 @@ export class UsageError extends Error {
 const byErrorCode: Readonly<Record<string, number>> = {
   UNKNOWN_ROW: exitCodes.notFound,
   UNKNOWN_JOB: exitCodes.notFound,
+  UNKNOWN_SCHEMA: exitCodes.notFound,
+  INCOMPATIBLE_SCHEMA: exitCodes.conflict,
   CONFLICT: exitCodes.conflict,
   TIMEOUT: exitCodes.timeout,
 }

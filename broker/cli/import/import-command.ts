@@ -1,6 +1,8 @@
 // `logloom import kafka://HOST`: copies topics and groups from Kafka with their offsets (docs/operate/import.md).
+// With an HTTP address, it copies a schema registry.
 
 import { type Command, Option } from 'commander'
+import { UsageError } from '../base/exit-codes.ts'
 import { collect, duration, examples } from '../base/options.ts'
 
 export function addImportCommand(program: Command): void {
@@ -11,8 +13,11 @@ export function addImportCommand(program: Command): void {
   }
   program
     .command('import')
-    .description('copy topics and groups from Kafka, with the same offsets')
-    .argument('<source>', 'kafka://HOST[:PORT], with the options ?tls=true and &sasl=MECHANISM')
+    .description('copy topics and groups from Kafka, or schemas from a registry')
+    .argument(
+      '<source>',
+      'kafka://HOST[:PORT], with the options ?tls=true and &sasl=MECHANISM; or the URL of a schema registry',
+    )
     .option('--topic <name>', 'import this topic instead of all; repeatable', collect)
     .option(
       '--pattern <expression>',
@@ -41,15 +46,32 @@ export function addImportCommand(program: Command): void {
     .option('--kafka-tls-ca-file <file>', "CA (PEM) of Kafka's certificates")
     .option('--kafka-tls-cert-file <file>', 'client certificate (PEM)')
     .option('--kafka-tls-key-file <file>', 'client key (PEM)')
+    .option('--registry-auth-file <file>', 'file with USER:PASSWORD for a schema registry')
     .addHelpText(
       'after',
       examples(
         'logloom import kafka://kafka1:9092 --dry-run',
         'logloom import kafka://kafka1:9092 --topic orders --follow',
         'logloom import kafka://kafka1:9092 --topic orders --cutover',
+        'logloom import http://registry:8081',
       ),
     )
-    .action(async (source: string, _, command: Command) => {
+    .action(async (source: string, own: object, command: Command) => {
+      const isRegistry = /^https?:/i.test(source)
+      const other = command.options.find(
+        option =>
+          option.attributeName() in own &&
+          option.long !== '--dry-run' &&
+          option.long?.startsWith('--registry') !== isRegistry,
+      )
+      if (other !== undefined)
+        throw new UsageError(
+          `${other.long} is only for ${isRegistry ? 'Kafka' : 'a schema registry'}`,
+        )
+      if (isRegistry) {
+        const { importRegistry } = await import('./import-registry.ts')
+        return importRegistry(source, command.optsWithGlobals())
+      }
       const { runImport } = await import('./run-import.ts')
       await runImport(source, command.optsWithGlobals())
     })

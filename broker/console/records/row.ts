@@ -126,7 +126,7 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
         h(
           'p',
           { class: 'dim' },
-          'To decode records with a schema, set schemaRegistryUrl on the broker.',
+          'To decode records with a schema, register it for this topic, or set schemaRegistryUrl on the broker.',
         ),
       shown !== '' &&
         h('pre', { tabindex: 0, class: text === undefined && 'hex' }, visibleText(shown, pattern)),
