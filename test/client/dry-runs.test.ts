@@ -5,6 +5,7 @@
 import { beforeEach, expect, it } from 'vitest'
 import { adminOptions } from '../../client/admin/admin-options.ts'
 import type { Client, DryRunOption } from '../../client/index.ts'
+import { RegistryApi } from '../support/broker/applications/registry.ts'
 import { httpUrl } from '../support/metrics-page.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
@@ -46,6 +47,7 @@ function state(): Promise<unknown> {
     admin.describeTopic('t').catch(String),
     admin.fetchOffsets('g'),
     admin.fetchOffsets('other'),
+    admin.listTables(),
     admin.listAcls(),
     admin.listTokens(),
     admin.listQuotas(),
@@ -141,7 +143,17 @@ it('of each DELETE route changes nothing, and nor does If-None-Match', async () 
     '/topics/{topic}': '/topics/t',
     '/tables/{table}/rows/{key}': '/tables/table/rows/k',
     '/v1/stream/{name}': '/v1/stream/s',
+    '/config': '/config',
+    '/config/{subject}': '/config/s',
+    '/mode/{subject}': '/mode/s',
+    '/subjects/{subject}/versions/{version}': '/subjects/s/versions/1',
+    '/subjects/{subject}': '/subjects/t',
   }
+  const registry = new RegistryApi(broker().url)
+  for (const subject of ['s', 't']) await registry.register(subject, '"int"')
+  for (const path of ['', '/s'])
+    await registry.call(`PUT /config${path}`, { compatibility: 'NONE' })
+  await registry.call('PUT /mode/s', { mode: 'READWRITE' })
   const statusOf = async (method: string, path: string, headers = {}): Promise<number> => {
     const response = await fetch(httpUrl(broker(), path), { method, headers })
     await response.arrayBuffer()

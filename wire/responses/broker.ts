@@ -12,7 +12,7 @@ export interface BrokerDescription {
   readonly version: string
   /** The log's finalized feature level. */
   readonly featureLevel: number
-  /** Whether {@link Admin.decodeRecords} is available. */
+  /** Whether {@link Admin.decodeRecords} is available. It is false only for a broker of 0.24.0. */
   readonly schemaRegistry: boolean
   readonly uptimeMs: number
   /** Totals since the broker started. */

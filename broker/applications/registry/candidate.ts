@@ -16,7 +16,7 @@ import { checkSubject, isInRange, type RegistryRequest, topicOf } from './reques
 import { keys, type SchemaContent, type Version } from './rows.ts'
 
 /** A schema is one row, which also has its GUID. */
-const registeredBytesMax = tableLimits.rowValueBytesMax - 144
+export const registeredBytesMax = tableLimits.rowValueBytesMax - 144
 /** Clients post back what they have read, with these fields. */
 const schemaFields = [
   'schema',
@@ -51,6 +51,8 @@ export class Candidate {
     const { catalog } = request
     const normalize = request.flag('normalize') || catalog.settings(request.subject).normalize
     if (!normalize && catalog.idsOfContent(given).length > 0) return given
+    // JSON has no comments, so its size is known without parsing it.
+    if (given.type !== 'PROTOBUF') checkSize({ ...given, text: given.text.replaceAll(/\s+/g, '') })
     const source = catalog.sourceOf(given)
     const text = await this.remember<string>(String(normalize), () => ({
       check: 'canonicalText',

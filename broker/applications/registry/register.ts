@@ -20,7 +20,7 @@ import { requireWritable } from './settings.ts'
 import type { Change } from './writer.ts'
 
 /** A subject is one row. */
-const versionsMax = 10_000
+export const versionsMax = 10_000
 
 export async function register(request: RegistryRequest): Promise<SubjectVersion> {
   const candidate = new Candidate(request)

@@ -12,7 +12,7 @@ import { idMax } from './ids.ts'
 import type { Writer } from './writer.ts'
 
 /** With the rest of a row's key, it is within `rowKeyBytesMax`. */
-const subjectBytesMax = 500
+export const subjectBytesMax = 500
 
 export interface Registry {
   readonly context: Pick<ReadContext, 'broker' | 'schemas'>

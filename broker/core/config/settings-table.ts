@@ -436,7 +436,7 @@ const quotas = {
 const schemas = {
   schemaRegistryUrl: text(
     '',
-    'schema registry for decoding Avro, Protobuf and JSON Schema: `http[s]://[USER:PASSWORD@]HOST[/PATH]`',
+    'external schema registry to decode with, instead of the built-in one: `http[s]://[USER:PASSWORD@]HOST[/PATH]`',
   ),
 } as const satisfies Record<string, Setting>
 

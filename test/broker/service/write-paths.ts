@@ -4,6 +4,7 @@
 import { randomUUID } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import { Client as PgClient } from 'pg'
+import { endpoints } from '../../../broker/applications/registry/endpoints.ts'
 import { kafkaBatch } from '../../../broker/core/batches/convert.ts'
 import { RecordWriter } from '../../../broker/core/batches/record-writer.ts'
 import type { Client } from '../../../client/index.ts'
@@ -277,6 +278,10 @@ export const withoutRecords: readonly string[] = [
   'restoreBatches',
   'keepDeadLetters',
   'retryJobs',
+  // These write only the registry's own rows.
+  ...Object.keys(endpoints).filter(route => !route.startsWith('GET')),
+  'changeRegistry',
+  'readRegistry',
   // These append none.
   'DELETE /groups/{group}',
   'DELETE /groups/{group}/offsets',

@@ -7,6 +7,7 @@ import { longCalls } from './clients/long-calls.ts'
 import { withOlderSdk } from './clients/older-sdk.ts'
 import { positionClients } from './clients/positions.ts'
 import { readers } from './clients/readers.ts'
+import { serializer } from './clients/registry.ts'
 import { sqlClient } from './clients/sql.ts'
 import { tableClients } from './clients/tables.ts'
 import { undoClient } from './clients/undo.ts'
@@ -42,6 +43,7 @@ export const clients: readonly RecoveryClient[] = [
   ...zookeeperClients,
   sqlClient,
   auditor,
+  serializer,
   undoClient,
   ...kafkaClients,
 ]

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { endpoints } from '../../../broker/applications/registry/endpoints.ts'
 import { startBroker } from '../../../broker/index.ts'
 import { codeOf, rootDirectory, sourceFiles } from '../../repo/sources.ts'
 import { clients } from './clients.ts'
@@ -36,6 +37,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
     'Admin.mintToken.revokeSubject.deleteScramCredential.decodeRecords',
     'POST /session',
   ],
+  'uses the same table and transactions as a registration': Object.keys(endpoints),
   'does not use the log': ['GET /health', 'GET /ready', 'GET /metrics'],
 }
 

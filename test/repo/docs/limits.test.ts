@@ -3,6 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { registeredBytesMax } from '../../../broker/applications/registry/candidate.ts'
+import { listingBytesMax } from '../../../broker/applications/registry/queries.ts'
+import { versionsMax } from '../../../broker/applications/registry/register.ts'
+import { subjectBytesMax } from '../../../broker/applications/registry/request.ts'
 import {
   sqlEngineIdleMs,
   sqlEnginesMax,
@@ -142,6 +146,10 @@ it('docs/reference/limits.md has each limit of the applications and of subjects,
     sqlFrameBytesMax,
     sqlCursorsMax,
     sqlStatementsMax,
+    listingBytesMax,
+    registeredBytesMax,
+    subjectBytesMax,
+    versionsMax,
     treeLevels,
     treesPerPartitionMax,
     subjectLengthMax,

@@ -12,7 +12,6 @@ import {
   type Result,
   responseLength,
   type SchemaCheck,
-  schemaCheckMsMax,
   type WorkerRequest,
 } from './messages.ts'
 import { compileProtobuf } from './protobuf.ts'
@@ -32,14 +31,10 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {
 process.on('message', (request: WorkerRequest) => {
   const results: Result[] = []
   context.task = () => handle(request, results)
-  const [timeout, limit] =
-    'check' in request
-      ? [schemaCheckMsMax, 'schemaCheckMsMax']
-      : [decodeTimeoutMs, 'decodeTimeoutMs']
   try {
-    callTask.runInContext(context, { timeout })
+    callTask.runInContext(context, { timeout: decodeTimeoutMs })
   } catch {
-    results.push({ error: `it took more than ${timeout} ms (${limit})` })
+    results.push({ error: `it took more than ${decodeTimeoutMs} ms (decodeTimeoutMs)` })
   }
   process.send?.(results)
 })

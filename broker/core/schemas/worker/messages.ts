@@ -47,8 +47,5 @@ export function lengthOf(result: Result): number {
 /** The time for one request. The process enforces it itself, so that it also ends if the broker is killed. */
 export const decodeTimeoutMs = 5000
 
-/** The same for a {@link SchemaCheck}. Readers wait meanwhile, and any producer can cause one. */
-export const schemaCheckMsMax = 2000
-
 /** A response ends once its JSON has this many characters. */
 export const responseLength = 1 << 20

@@ -83,6 +83,13 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
     listDeadLetters: letters,
     replayDeadLetters: { ...letters, error: 'absent' },
     decodeRecords: { records: [{ value: Buffer.from('x') }] },
+    readRegistry: { route: 'GET /schemas', subject: undefined, version: undefined },
+    changeRegistry: {
+      route: 'PUT /config',
+      subject: undefined,
+      version: undefined,
+      body: { compatibility: 'FULL' },
+    },
     listOffsets: { partition: undefined },
     createTopic: { topic: 'created' },
     listGroups: { topic: undefined },

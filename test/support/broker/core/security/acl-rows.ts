@@ -252,6 +252,18 @@ export const rows: readonly Row[] = [
     needs: topic('read'),
     fields: n => ({ topic: n.topic, partition: 0, from: 0, to: 0 }),
   },
+  {
+    op: 'readRegistry',
+    needs: topic('describe'),
+    fields: n => ({ route: 'GET /subjects/{subject}/versions', subject: `${n.topic}-key` }),
+    may: ['UNKNOWN_SCHEMA'],
+  },
+  {
+    op: 'changeRegistry',
+    needs: topic('delete'),
+    fields: n => ({ route: 'DELETE /subjects/{subject}', subject: `${n.topic}-value` }),
+    may: ['UNKNOWN_SCHEMA'],
+  },
   { op: 'listOffsets', needs: topic('describe'), fields: n => ({ topic: n.topic, at: 'end' }) },
   {
     op: 'joinGroup',
