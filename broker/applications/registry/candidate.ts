@@ -150,7 +150,7 @@ function parseReference(item: unknown): SchemaReference {
 function checkSize(content: SchemaContent): SchemaContent {
   const bytes = Buffer.byteLength(JSON.stringify(content))
   if (bytes <= registeredBytesMax) return content
-  const problem = `The schema has ${bytes} bytes as a JSON string, the limit is ${registeredBytesMax} (registeredBytesMax)`
+  const problem = `The schema has ${bytes} bytes, the limit is ${registeredBytesMax} (registeredBytesMax)`
   throw registryError('schemaTooLarge', `${problem}: register some of its types as references`)
 }
 

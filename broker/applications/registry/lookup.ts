@@ -30,6 +30,8 @@ export class RegistryLookup implements SchemaLookup {
 
   get(id: SchemaId, subject: string): Lookup {
     const { catalog } = this
+    if (catalog.revisionOf(keys.subject(subject)) === undefined)
+      return `subject ${subject} does not exist: register it, or set schemaRegistryUrl to the registry that has it`
     const version = this.find(id, subject)
     const revision = version && catalog.revisionOf(keys.schema(version[1]))
     if (version === undefined || revision === undefined)

@@ -70,13 +70,14 @@ export function registryRules(
 
 function fieldRule(catalog: Catalog, topic: string, field: RecordField): RecordRule {
   const subject = `${topic}-${field}`
+  const setting = settingNames[field]
   const accepted = new Set<SchemaId>()
   let live: { readonly revision: string; readonly ids: ReadonlySet<number> } | undefined
   return record => {
     if (record[field] === null) return undefined
     const source = schemaIdOf(record, field)
     if (source === undefined)
-      return `its ${field} names no schema, which ${topic} requires (${settingNames[field]}): write it with a registry's serializer`
+      return `its ${field} names no schema, which ${topic} requires (${setting}): use a registry's serializer`
     const id = parseSchemaId(source)
     if (accepted.has(id)) return undefined
     const { revision } = catalog
@@ -92,7 +93,7 @@ function fieldRule(catalog: Catalog, topic: string, field: RecordField): RecordR
       }
     const { ids } = live
     if (!catalog.idsOf(id).some(each => ids.has(each)))
-      return `its ${field} names schema ${id}, which is not a version of subject ${subject} (${settingNames[field]}): register it there`
+      return `its ${field} names schema ${id}, which is not a version of ${subject} (${setting}): register it there`
     accepted.add(id)
     return undefined
   }

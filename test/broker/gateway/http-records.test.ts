@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { endpoints } from '../../../broker/applications/registry/endpoints.ts'
 import { ProducerOrder } from '../../../broker/applications/streams/http/producer-order.ts'
 import { ProducerRetries } from '../../../broker/applications/streams/http/producer-retries.ts'
 import { streamRoutes } from '../../../broker/applications/streams/http/routes.ts'
@@ -176,6 +177,7 @@ describe('the HTTP API', () => {
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/checkpoint' },
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/tile/{tile}' },
     ].map(({ method, path }) => `${method} ${path}`)
+    all.push(...Object.keys(endpoints))
     expect(described.sort()).toEqual(all.map(route => route.replace('+}', '}')).sort())
     expect(info.version).toBe(packageVersion())
     expect(packageVersion()).toMatch(/^\d+\.\d+/)

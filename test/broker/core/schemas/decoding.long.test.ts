@@ -164,7 +164,7 @@ describe('a broker with a registry', () => {
     expect([...results.slice(0, 5), results.at(-1)]).toEqual([
       '{"n":1.10,"m":12345678901234567890}',
       expect.stringMatching(/^schema 1: .*JSON/),
-      expect.stringMatching(/^schema 2: cannot parse it: illegal/),
+      expect.stringMatching(/^schema 2: cannot parse it: line 1/),
       expect.stringMatching(/^schema 3: .*(heap limit|decodeTimeoutMs)/),
       '{"text":"a"}',
       '{"text":"b"}',
@@ -202,7 +202,7 @@ describe('a broker with a registry', () => {
   })
 })
 
-it('a broker without a registry returns bytes, and --decode names the setting', async () => {
+it('a topic without a subject returns bytes, and --decode names the setting', async () => {
   const { broker, note, write, get } = await setUp(false)
   await write('t', [{ key: null, value: note('a') }])
   const page = (await (await get('/topics/t/records?as=json')).json()) as { records: unknown }
@@ -217,6 +217,6 @@ it('a broker without a registry returns bytes, and --decode names the setting', 
     },
   ])
   const { code, stdout, stderr } = await broker.run(['consume', 't', '--decode', '-e'])
-  expect([code === 0, stdout]).toEqual([false, ''])
-  expect(stderr).toContain('--schema-registry-url')
+  expect([code, stdout]).toEqual([0, '\\x00\\x00\\x00\\x00\\x01\\x02a\n'])
+  expect(stderr).toContain('schemaRegistryUrl')
 })
