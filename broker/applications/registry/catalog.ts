@@ -130,16 +130,10 @@ export class Catalog {
   }
 
   /** Includes soft-deleted versions. */
-  *usesOf(id: number): Generator<Use> {
+  *usesOf(id: number, except?: string): Generator<Use> {
     for (const subject of this.suffixes(keys.use(id)))
-      for (const version of this.subject(subject).versions)
+      for (const version of subject === except ? [] : this.subject(subject).versions)
         if (version[1] === id) yield { subject, version }
-  }
-
-  /** The ids of the schemas that reference a version. */
-  *referrersOf(subject: string, version: number, includesDeleted: boolean): Generator<number> {
-    for (const id of this.suffixes(keys.reference(subject, version)).map(Number))
-      if (this.usesOf(id).some(use => includesDeleted || isLive(use.version))) yield id
   }
 
   /** A schema with all that it references, also through soft-deleted versions. @throws INVALID_SCHEMA */

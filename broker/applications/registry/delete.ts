@@ -3,7 +3,7 @@
 
 import { tableLimits } from '../../../wire/tables.ts'
 import { eventBy, requestIdOf } from '../../service/undo/event-note.ts'
-import type { Catalog } from './catalog.ts'
+import type { Catalog, Use } from './catalog.ts'
 import { registryError } from './errors.ts'
 import type { RegistryRequest } from './request.ts'
 import { indexKeysOf, isLive, keys, type Version, type Write } from './rows.ts'
@@ -69,8 +69,7 @@ function planDeletion(request: RegistryRequest, numbers: ReadonlySet<number>): C
   const pending = row.versions.filter(each => numbers.has(each[0]) && isLive(each) !== isPermanent)
   if (pending.length === 0) return { result: true, writes: [] }
   requireWritable(catalog, subject)
-  for (const [number] of pending)
-    requireUnreferenced(catalog, subject, number, isPermanent, numbers)
+  requireUnreferenced(catalog, subject, numbers, isPermanent)
   const writes: Write[] = []
   let { versions } = row
   if (isPermanent)
@@ -94,25 +93,24 @@ function planDeletion(request: RegistryRequest, numbers: ReadonlySet<number>): C
 function requireUnreferenced(
   catalog: Catalog,
   subject: string,
-  number: number,
+  numbers: ReadonlySet<number>,
   isPermanent: boolean,
-  deleted: ReadonlySet<number>,
 ): void {
-  for (const id of catalog.referrersOf(subject, number, isPermanent))
-    for (const use of catalog.usesOf(id))
-      if (
-        (isPermanent || isLive(use.version)) &&
-        !(use.subject === subject && deleted.has(use.version[0]))
+  const counts = ({ subject: other, version }: Use): boolean =>
+    (isPermanent || isLive(version)) && !(other === subject && numbers.has(version[0]))
+  for (const suffix of catalog.suffixes(keys.reference(subject))) {
+    const [number = 0, id = 0] = suffix.split('\0').map(Number)
+    if (numbers.has(number) && catalog.usesOf(id).some(counts))
+      throw registryError(
+        'isReferenced',
+        `Schema ${id} references version ${number} of subject '${subject}': delete its versions first`,
       )
-        throw registryError(
-          'isReferenced',
-          `Schema ${id} references version ${number} of subject '${subject}': delete its versions first`,
-        )
+  }
 }
 
 /** The rows that go once the subject has no version with this id. */
 function removalsOf(catalog: Catalog, subject: string, id: number): readonly Write[] {
-  const schema = catalog.usesOf(id).every(use => use.subject === subject) && catalog.schema(id)
+  const schema = catalog.usesOf(id, subject).next().done && catalog.schema(id)
   const own = schema ? [keys.schema(id), ...indexKeysOf(id, schema)] : []
   return [keys.use(id, subject), ...own].map(key => [key, undefined])
 }

@@ -59,11 +59,11 @@ export function getVersion(request: RegistryRequest): Promise<SubjectVersion> {
 export function listReferrers(request: RegistryRequest): Promise<readonly number[]> {
   const { catalog, subject, version } = request
   const [number] = catalog.version(subject, version, true)
-  return page(
-    request,
-    [...catalog.referrersOf(subject, number, false)].sort((a, b) => a - b),
-    id => id,
-  )
+  const ids = catalog
+    .suffixes(keys.reference(subject, number))
+    .map(Number)
+    .map(id => (catalog.usesOf(id).some(use => isLive(use.version)) ? id : undefined))
+  return page(request, ids, id => id)
 }
 
 export function getSchema(request: RegistryRequest): Promise<SchemaBody> {

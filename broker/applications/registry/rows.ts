@@ -1,9 +1,10 @@
-// The rows of the registry's table. Values are JSON, and a space below stands for a NUL character.
+// The rows of the registry's table. Values are JSON, and a space below stands for a NUL character. Ids
+// have ten digits, so that they sort.
 //
 //   settings                     Settings, for all subjects
 //   last-id                      LastId
 //   subject NAME                 Subject
-//   schema ID                    Schema; ids have ten digits, so that they sort
+//   schema ID                    Schema
 //   guid GUID ID                 the indexes: a schema by its GUID,
 //   use ID SUBJECT               the subjects of a schema,
 //   reference SUBJECT VERSION ID and the schemas that reference a version
@@ -54,19 +55,19 @@ export interface LastId {
 /** A row's new value, or undefined to delete it. */
 export type Write = readonly [key: string, value: object | undefined]
 
-const digits = (id: number): string => String(id).padStart(10, '0')
+const digits = (id?: number): string => (id === undefined ? '' : String(id).padStart(10, '0'))
 const join = (...parts: readonly (string | number)[]): string => parts.join('\0')
 
-/** Without its last argument, a function returns the prefix of all such keys. */
+/** Without its last arguments, a function returns the prefix of all such keys. */
 export const keys = {
   settings: 'settings',
   lastId: 'last-id',
   subject: (name = '') => join('subject', name),
-  schema: (id?: number) => join('schema', id === undefined ? '' : digits(id)),
-  guid: (guid: string, id: number | '' = '') => join('guid', guid, id),
-  use: (id: number, subject = '') => join('use', id, subject),
-  reference: (subject: string, version: number, id: number | '' = '') =>
-    join('reference', subject, version, id),
+  schema: (id?: number) => join('schema', digits(id)),
+  guid: (guid: string, id?: number) => join('guid', guid, digits(id)),
+  use: (id: number, subject = '') => join('use', digits(id), subject),
+  reference: (subject: string, version?: number, id?: number) =>
+    join('reference', subject, version === undefined ? '' : join(version, digits(id))),
 }
 
 export const isLive = ([, , isDeleted]: Version): boolean => isDeleted === 0

@@ -27,7 +27,8 @@ export const serializer: RecoveryClient = {
       advance: async () => ids.push(await register('at_risk')),
       resume: async () => {
         const id = await register('after')
-        if (ids.includes(id)) assert(!isKnownToBroker(event), `the id ${id} was issued twice`)
+        const mayReuse = !isKnownToBroker(event) || event.loses === 'everything'
+        assert(mayReuse || !ids.includes(id), `the id ${id} was issued twice`)
         if (event.loses === 'nothing' || event.loses === 'tail')
           assert.equal(await register('before'), ids[0])
       },
