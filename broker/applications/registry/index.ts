@@ -3,7 +3,7 @@
 import type { Application } from '../../gateway/application.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { Catalog } from './catalog.ts'
-import { registryRoutes } from './http/routes.ts'
+import { registryRoutes, registrySchemas } from './http/routes.ts'
 import { RegistryLookup } from './lookup.ts'
 import { registryOperations } from './operations.ts'
 import { registryRules, validationSettings } from './validation.ts'
@@ -20,7 +20,7 @@ export const registry: Application<ServiceContext> = {
     return {
       operations,
       routes: registryRoutes(operations),
-      schemas: { Json: {} },
+      schemas: registrySchemas,
       schemaLookup: new RegistryLookup(catalog, context.broker.caches),
       topicSettings: validationSettings,
       rules: registryRules(context, catalog),

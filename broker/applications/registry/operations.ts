@@ -1,5 +1,6 @@
 // `readRegistry` and `changeRegistry` (protocol.md 19), which run the endpoints for both WebSocket and HTTP.
 
+import { nextSlice } from '../../../wire/async/time-slice.ts'
 import { invalidField } from '../../../wire/errors.ts'
 import { optMap, optStr, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
@@ -33,6 +34,8 @@ export function registryOperations(registry: Registry): RegistryOperations {
     rule,
     async handle({ broker }, call, caller) {
       await broker.fresh()
+      // All waiting requests resume together, and a large schema takes milliseconds to read and to send.
+      await nextSlice()
       return { result: await endpointOf(call).handle(new RegistryRequest(registry, caller, call)) }
     },
     isListing: true,

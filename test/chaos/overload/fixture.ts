@@ -12,6 +12,7 @@ import { kafkaRequest } from '../../support/kafka/kafka-request.ts'
 import { bystanderTopic } from './bystander.ts'
 import {
   large,
+  largeSchema,
   payloadBytes,
   principal,
   rowKey,
@@ -87,6 +88,8 @@ async function createApplicationData(client: Client, channel: RequestChannel): P
     await channel.request('createStream', { stream, contentType: 'application/json' })
     await channel.request('openJobs', { topic: jobs, worker: true })
   }
+  const registration = { route: 'POST /subjects/{subject}/versions', body: { schema: largeSchema } }
+  await channel.request('changeRegistry', { ...registration, subject: `${large.topic}-value` })
   const table = client.table(large.table)
   await table.put(rowKey, 'x'.repeat(200_000))
   await forEachConcurrent(range(400), 50, async i => {

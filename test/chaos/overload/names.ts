@@ -42,6 +42,12 @@ export const transactionalId = 'transaction'
 export const rowKey = 'key'
 /** The size of the records, values and bodies that the samples write. */
 export const payloadBytes = 900_000
+export const largeSchema = JSON.stringify({
+  type: 'fixed',
+  name: 'F',
+  size: 1,
+  doc: 'x'.repeat(200_000),
+})
 /** The principal of the clients that overload the broker. It has full access. */
 export const principal = 'User:overload'
 

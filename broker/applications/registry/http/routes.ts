@@ -1,10 +1,11 @@
 // Serves the endpoints over HTTP as Confluent's clients expect: with Basic authentication, and with their errors.
 
-import { operationOf } from '../../../../wire/registry.ts'
+import { compatibilityLevels, operationOf, schemaTypes } from '../../../../wire/registry.ts'
 import { respond } from '../../../gateway/http/request.ts'
 import { type Dialect, type Route, readJsonObject } from '../../../gateway/http/routes.ts'
 import { endpoints, parameterHelp } from '../endpoints.ts'
 import type { RegistryOperations } from '../operations.ts'
+import { modes } from '../rows.ts'
 
 const contentType = 'application/vnd.schemaregistry.v1+json'
 
@@ -27,6 +28,26 @@ const confluent: Dialect = {
   },
 }
 
+const text = { type: 'string' }
+const objectOf = (properties: object): object => ({ type: 'object', properties })
+
+/** For /openapi.json. */
+export const registrySchemas = {
+  Json: {},
+  Schema: objectOf({
+    schema: text,
+    schemaType: { enum: schemaTypes },
+    references: { type: 'array', items: { $ref: '#/components/schemas/SchemaReference' } },
+    id: { type: 'integer', description: 'Only for an import' },
+  }),
+  SchemaReference: objectOf({ name: text, subject: text, version: { type: 'integer' } }),
+  Config: objectOf({
+    compatibility: { enum: compatibilityLevels },
+    normalize: { type: 'boolean' },
+  }),
+  Mode: objectOf({ mode: { enum: modes } }),
+}
+
 export function registryRoutes(operations: RegistryOperations): readonly Route[] {
   return Object.entries(endpoints).map(([route, { summary, parameters = [] }]) => {
     const [method, path] = route.split(' ') as [Route['method'], string]
@@ -38,7 +59,9 @@ export function registryRoutes(operations: RegistryOperations): readonly Route[]
       path,
       summary: `Schema registry: ${summary}`,
       parameters: Object.fromEntries(parameters.map(name => [name, parameterHelp[name]])),
-      ...(hasBody && { body: 'Object' }),
+      ...(hasBody && {
+        body: method === 'POST' ? 'Schema' : path.startsWith('/mode') ? 'Mode' : 'Config',
+      }),
       responseSchema: path.endsWith('/schema') ? 'Text' : 'Json',
       dialect: confluent,
       async run(http, names) {

@@ -1,7 +1,7 @@
 // The HTTP API. The operations are the routes of the broker's /openapi.json, and the status routes.
 
 import { Connection, type Decoder } from '../connection.ts'
-import { namesFor, payloadBytes, rowKey, scratch, verifiableTopic } from '../names.ts'
+import { largeSchema, namesFor, payloadBytes, rowKey, scratch, verifiableTopic } from '../names.ts'
 import type { Fields, Operation, Protocol } from '../protocol.ts'
 import { expandNesting } from '../shapes.ts'
 import { readHttpResponse } from './http-response.ts'
@@ -150,6 +150,9 @@ function sampleValues(operation: string): Fields {
     version: 'latest',
     schemaId: 1,
     guid: 'none',
+    schema: largeSchema,
+    compatibility: 'FULL',
+    mode: 'READWRITE',
     key: operation.includes('{key}') || !operation.startsWith('GET') ? rowKey : undefined,
     from: isTable ? undefined : 'beginning',
     offset: operation.includes('/stream/') ? '-1' : 0,
