@@ -51,8 +51,9 @@ export class Candidate {
     const { catalog } = request
     const normalize = request.flag('normalize') || catalog.settings(request.subject).normalize
     if (!normalize && catalog.idsOfContent(given).length > 0) return given
-    // JSON has no comments, so its size is known without parsing it.
-    if (given.type !== 'PROTOBUF') checkSize({ ...given, text: given.text.replaceAll(/\s+/g, '') })
+    // A schema that is too large even without whitespace and comments need not be parsed.
+    const ignored = given.type === 'PROTOBUF' ? /\s+|\/\/.*|\/\*[^]*?(\*\/|$)/g : /\s+/g
+    checkSize({ ...given, text: given.text.replaceAll(ignored, '') })
     const source = catalog.sourceOf(given)
     const text = await this.remember<string>(String(normalize), () => ({
       check: 'canonicalText',
