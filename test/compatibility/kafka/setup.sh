@@ -14,8 +14,9 @@ source "$from/../../support/install-once.sh"
 install_jars lib "$from/pom.xml"
 install_jars server "$from/server/pom.xml"
 install_python "$from/requirements.txt"
-# Codec plugins for kafkajs, and a self-contained client. The date pins their dependencies.
-packages=(kafkajs@2.2.4 kafkajs-lz4@1.2.1 kafkajs-snappy@1.1.0 @platformatic/kafka@2.20.0 --before=2027-01-01)
+# Codec plugins for kafkajs, a self-contained client, and two registry clients. The date pins their dependencies.
+packages=(kafkajs@2.2.4 kafkajs-lz4@1.2.1 kafkajs-snappy@1.1.0 @platformatic/kafka@2.20.0
+  @confluentinc/schemaregistry@1.10.1 @kafkajs/confluent-schema-registry@4.1.0 --before=2027-01-01)
 once node_modules "${packages[*]}" npm install --loglevel=error --no-audit --no-package-lock --prefix . "${packages[@]}"
 build_clients() {
   javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/{tools,../recovery/kafka}/*.java

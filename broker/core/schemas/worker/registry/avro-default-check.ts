@@ -1,38 +1,42 @@
 // Checks the defaults of an Avro schema's fields as Apache Avro's Java library does. A union's default may be of any
 // of its branches.
 
-import type { AvroNode, Named } from './avro-syntax.ts'
+import type { AvroNode, Field, Named } from './avro-syntax.ts'
 import { stepCounter } from './comparison.ts'
-import { digitsOf, excerpt, isObject } from './exact-json.ts'
+import { digitsOf, excerpt, isObject, schemaDepthMax } from './exact-json.ts'
 
 /** @throws if a default is not of its field's type */
 export function checkDefaults(types: readonly Named[]): void {
   const countStep = stepCounter('checking the defaults')
-  const fits = (node: AvroNode, value: unknown): boolean => {
+  const fits = (node: AvroNode, value: unknown, depth = 0): boolean => {
     countStep()
-    if (node.kind === 'union') return node.branches.some(branch => fits(branch, value))
+    // A default that omits a recursive field would never end.
+    if (depth > schemaDepthMax) return false
+    if (node.kind === 'union') return node.branches.some(branch => fits(branch, value, depth))
     if (node.kind === 'primitive') return fitsPrimitive(node.type, value)
     if (node.kind === 'collection') {
       const elements = node.type === 'map' ? isObject(value) && Object.values(value) : value
-      return Array.isArray(elements) && elements.every(each => fits(node.element, each))
+      return Array.isArray(elements) && elements.every(each => fits(node.element, each, depth + 1))
     }
     const { fields } = node.target()
     if (fields === undefined) return typeof value === 'string'
-    countStep(fields.length)
+
     return (
       isObject(value) &&
       fields.every(field =>
         Object.hasOwn(value, field.name)
-          ? fits(field.type, value[field.name])
-          : field.default !== undefined,
+          ? fits(field.type, value[field.name], depth + 1)
+          : fitsDefault(field, depth + 1),
       )
     )
   }
+  const fitsDefault = ({ type, default: value }: Field, depth: number): boolean =>
+    isFloatText(type, value) || fits(type, value, depth)
   for (const { fullName, fields = [] } of types)
-    for (const { name, type, default: value } of fields)
-      if (value !== undefined && !isFloatText(type, value) && !fits(type, value))
+    for (const field of fields)
+      if (field.default !== undefined && !fitsDefault(field, 0))
         throw new Error(
-          `${fullName}.${name}: the default ${excerpt(value)} is not of the field's type, ${describe(type)}`,
+          `${fullName}.${field.name}: the default ${excerpt(field.default)} is not of the field's type, ${describe(field.type)}`,
         )
 }
 

@@ -37,7 +37,7 @@ export interface Named {
   readonly properties: JsonObject
 }
 
-interface Field {
+export interface Field {
   readonly name: string
   readonly type: AvroNode
   readonly doc: string | undefined
@@ -130,9 +130,12 @@ function reference(
   { known, defined, checks, namespace }: Context,
 ): AvroNode {
   const find = (key: string): Named | undefined => defined.get(key) ?? known.get(key)
+  const fullName = qualify(name, namespace)
+  // A type without a namespace can be used from within one, once its definition is complete.
+  const fallback = find(name)
   const target = (): Named =>
-    find(qualify(name, namespace)) ??
-    find(name) ??
+    find(fullName) ??
+    fallback ??
     fail(
       path,
       `the type ${excerpt(name)} is not defined: define it, or add a reference to its schema`,
@@ -177,23 +180,25 @@ function define(json: JsonObject, type: string, path: string, context: Context):
         : fixedAttributes(json, fullName),
     properties: without(json, type === 'enum' ? [...typeKeys, 'default'] : typeKeys),
   }
-  if (context.defined.has(fullName))
-    fail(path, `the type ${fullName} is defined twice: use its name the second time`)
-  const earlier = context.known.get(fullName)
-  // Two references may both contain a common type.
+  // A definition may be repeated, as when two references contain a common type.
+  const earlier = context.defined.get(fullName) ?? context.known.get(fullName)
   if (earlier !== undefined)
     context.checks.push(() => {
       if (shapeOf(earlier) !== shapeOf(named))
-        fail(path, `a reference defines the type ${fullName} differently`)
+        fail(path, `the type ${fullName} has two different definitions: rename one`)
     })
-  context.defined.set(fullName, named)
-  return { kind: 'named', target: () => named }
+  const first = context.defined.getOrInsert(fullName, named)
+  return { kind: 'named', target: () => first }
 }
 
 const shapeOf = (type: Named): string =>
-  JSON.stringify(type, (key, value: unknown) => {
+  JSON.stringify(type, function (this: unknown, key, value: unknown) {
     if (typeof value === 'function') return (value as () => Named)().fullName
-    return key === 'doc' ? undefined : value
+    const isIgnored =
+      key === 'doc' ||
+      (this === type && key === 'aliases') ||
+      (this === type.attributes && key === 'default')
+    return isIgnored ? undefined : value
   })
 
 function parseFields(json: unknown, record: string, context: Context): Field[] {

@@ -15,7 +15,7 @@ import {
 import { setOption } from '../proto-options.ts'
 import { type OptionOwner, parseProtoText } from '../proto-text.ts'
 import { parseFile } from '../protobuf.ts'
-import { checkDeclaration, checkFile } from './proto-validation.ts'
+import { checkDeclaration, checkFile, checkLength } from './proto-validation.ts'
 import { mapFiles, withLocation } from './source-files.ts'
 
 export type ProtoSymbol = Declaration & { readonly file: wkt.FileDescriptorProto }
@@ -111,6 +111,7 @@ class Linker {
     for (const name of candidates('', packageScope(file))) this.packages.add(name.slice(0, -1))
     const declarations = declarationsOf(file)
     for (const declaration of declarations) {
+      checkLength(declaration.name)
       const other = this.symbols.get(declaration.name)?.file
       if (other !== undefined)
         throw new Error(

@@ -10,7 +10,7 @@ type Field = wkt.FieldDescriptorProto
 type Symbols = ReadonlyMap<string, Declaration>
 
 const { FieldDescriptorProto_Label: Label, FieldDescriptorProto_Type: Type } = wkt
-const nameLengthMax = 1024
+const nameLengthMax = 512
 
 export const hasDefault = (field: Field): boolean =>
   isFieldSet(field, wkt.FieldDescriptorProtoSchema.field.defaultValue)
@@ -39,7 +39,7 @@ export function checkFile(file: wkt.FileDescriptorProto): void {
     check(i in dependency, `the descriptor has no import ${i}`)
 }
 
-function checkLength({ length }: string): void {
+export function checkLength({ length }: string): void {
   check(
     length <= nameLengthMax,
     `a full name has ${length} characters, and the limit is ${nameLengthMax} (nameLengthMax)`,
@@ -48,11 +48,10 @@ function checkLength({ length }: string): void {
 
 /** Type names must be resolved. */
 export function checkDeclaration(
-  { kind, name, proto }: Declaration,
+  { kind, proto }: Declaration,
   file: wkt.FileDescriptorProto,
   symbols: Symbols,
 ): void {
-  checkLength(name)
   check(isIdentifier(proto.name), `the name "${proto.name}" is invalid`)
   if (kind === 'message') checkMessage(proto)
   if (kind === 'enum') checkEnum(proto, file)
