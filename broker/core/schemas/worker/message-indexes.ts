@@ -4,6 +4,8 @@
 //
 // Confluent's Java serializer counts the messages that the registered text declares. Other serializers count those of
 // the generated code, which also has an entry message for each `map<…>` field.
+//
+// `@kafkajs/confluent-schema-registry` writes no indexes, and by default the first message.
 
 import type { DescFile, DescMessage } from '@bufbuild/protobuf'
 import type { DescriptorProto } from '@bufbuild/protobuf/wkt'
@@ -11,8 +13,24 @@ import { AvroReader } from './avro-reader.ts'
 import { implicitEntries } from './proto-text.ts'
 import { matchesType } from './protobuf-check.ts'
 
+interface TypedMessage {
+  readonly type: DescMessage
+  readonly bytes: Buffer
+}
+
 /** @throws if the indexes select no message, or different ones for the two kinds of serializers that both fit */
-export function readMessage(file: DescFile, payload: Buffer): { type: DescMessage; bytes: Buffer } {
+export function readMessage(file: DescFile, payload: Buffer): TypedMessage {
+  try {
+    return readIndexed(file, payload)
+  } catch (error) {
+    // A message starts with a tag, which is not a plausible count: it would be negative, or at least 4.
+    const [first] = file.messages
+    if (first === undefined || !matchesType(first, payload)) throw error
+    return { type: first, bytes: payload }
+  }
+}
+
+function readIndexed(file: DescFile, payload: Buffer): TypedMessage {
   const input = new AvroReader(payload)
   const indexes: number[] = []
   const count = Number(input.long())

@@ -170,6 +170,14 @@ describe('Protobuf', () => {
     expect(decode([text], [8, 7])).toBe('{"a":7}')
   })
 
+  it('reads a payload without message indexes as the first message, if it fits', () => {
+    const files = [{ name: '', text: proto3('message M { string s = 1; int32 n = 2; }') }]
+    const schema = compileProtobuf({ type: 'PROTOBUF', files })
+    expect(toJson(schema, message([1, 'x'], [2, 7]))).toBe('{"s":"x","n":7}')
+    expect(toJson(schema, [])).toBe('{"s":"","n":0}')
+    expect(() => toJson(schema, message([1, 'abcd'], [3, 7]))).toThrow('select no message')
+  })
+
   it('parses a map with comments', () => {
     const body = 'map /* a */ < string, // b\n a . b.M > m = 1;'
     expect(decode(fields(body), message([1, message([1, 'k'])]))).toBe('{"m":{"k":{"m":{}}}}')
