@@ -60,6 +60,11 @@ export const builtinFiles: ReadonlyMap<string, string> = new Map([
     message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale'),
     message('Variant', 'bytes metadata', 'bytes value'),
   ),
+  // Older clients have this path.
+  [
+    'confluent/types/decimal.proto',
+    file('confluent.type', 'import public "confluent/type/decimal.proto";'),
+  ],
   ...files(
     'google.type',
     enumeration(

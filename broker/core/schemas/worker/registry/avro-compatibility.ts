@@ -48,7 +48,7 @@ function* compare(reader: Type, writer: Type): Steps<Type> {
 
 function* compareBranches(reader: Type, writer: Type): Steps<Type> {
   let closest: readonly Reason[] | undefined
-  for (const branch of branchesOf(reader)) {
+  for (const branch of branchesFor(reader, writer)) {
     if (!isPromotable(writer, branch) || !isNameAccepted(branch, writer)) continue
     const reasons = yield [branch, writer]
     if (reasons.length === 0) return reasons
@@ -58,6 +58,23 @@ function* compareBranches(reader: Type, writer: Type): Steps<Type> {
     closest ??
     reason(`the reader's union has no branch for the writer's ${describe(writer)}: add one`)
   )
+}
+
+/** The branches of each union by the short names that they accept, so that a wide union takes linear time. */
+const branchIndexes = new WeakMap<Type, Map<string, { readonly branch: Type }[]>>()
+
+function branchesFor(union: Type, writer: Type): Type[] {
+  const keyOf = (type: Type, name: string): string => (isNamed(type) ? shortName({ name }) : '')
+  const index = branchIndexes.getOrInsertComputed(union, () => {
+    const entries = branchesOf(union).flatMap(branch =>
+      [branch.name, ...(branch.definition?.aliases ?? [])].map(name => ({
+        branch,
+        key: keyOf(branch, name),
+      })),
+    )
+    return Map.groupBy(entries, ({ key }) => key)
+  })
+  return index.get(keyOf(writer, writer.name))?.map(({ branch }) => branch) ?? []
 }
 
 function* compareFields(reader: Type, writer: Type): Steps<Type> {
@@ -87,7 +104,7 @@ function* compareFields(reader: Type, writer: Type): Steps<Type> {
 
 const isNamed = ({ kind }: Type): boolean => ['record', 'enum', 'fixed'].includes(kind)
 
-const shortName = ({ name }: Type): string => name.slice(name.lastIndexOf('.') + 1)
+const shortName = ({ name }: Pick<Type, 'name'>): string => name.slice(name.lastIndexOf('.') + 1)
 
 const describe = (type: Type): string => (isNamed(type) ? `${type.kind} ${type.name}` : type.kind)
 

@@ -18,7 +18,7 @@ export type Steps<T, Result = readonly Reason[]> = Generator<
 >
 
 export const reasonsMax = 20
-const stepsMax = 500_000
+const stepsMax = 200_000
 const pathLengthMax = 300
 
 /** Returns a function that counts steps, and throws after too many. */

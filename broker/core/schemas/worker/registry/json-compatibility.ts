@@ -87,15 +87,18 @@ function* compareCombinations(reader: Shape, writer: Shape): Steps<Shape> {
   const compareParts = (part: Part, other: Part): Steps<Shape> =>
     isByReader ? at(part.path, part.shape, other.shape) : at(other.path, other.shape, part.shape)
   const owners = new Map<Part, number>()
-  // Finds an augmenting path. It starts at the same position, where an unchanged part is.
+  let next = 0
+  // Finds an augmenting path. It starts after the previous match, since parts usually keep their order.
   function* assign(i: number, visited: Set<Part>): Steps<Shape, boolean> {
+    const start = next
     for (let step = 0; step < offered.length; step++) {
-      const other = offered[(i + step) % offered.length] as Part
+      const other = offered[(start + step) % offered.length] as Part
       if (visited.has(other) || (yield* compareParts(needed[i] as Part, other)).length > 0) continue
       const owner = owners.get(other)
       visited.add(other)
       if (owner !== undefined && !(yield* assign(owner, visited))) continue
       owners.set(other, i)
+      next = start + step + 1
       return true
     }
     return false

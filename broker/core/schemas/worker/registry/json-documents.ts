@@ -63,11 +63,12 @@ class Loader {
     const targets = new Map<JsonObject, { schema: JsonSchema; hasSiblings: boolean }>()
     // A target under an unknown keyword is added during the iteration.
     for (const [schema, location] of this.locations) {
-      const { $ref } = schema
+      // The target of a dynamic reference is at least compared where it points by default.
+      const { $dynamicRef, $ref = $dynamicRef } = schema
       if (typeof $ref === 'string')
         targets.set(schema, {
           schema: this.resolve($ref, location),
-          hasSiblings: location.draft > 7,
+          hasSiblings: location.draft > 7 || $ref === $dynamicRef,
         })
     }
     const finite = new Set<JsonSchema>()
@@ -124,7 +125,8 @@ class Loader {
     const fragment = reference.slice(name.length + 1)
     const uri = name === '' ? from.base : (URL.parse(name, from.base)?.href ?? name)
     const document = this.named.get(uri) ?? this.named.get(name)
-    if (document === undefined && metaSchema.test(uri)) return true
+    // The content of a meta-schema is not known here, so it only equals itself.
+    if (document === undefined && metaSchema.test(uri)) return { $dynamicRef: uri }
     const fail = (reason: string): never => {
       throw new Error(`${from.path}: the $ref ${excerpt(reference)} ${reason}`)
     }

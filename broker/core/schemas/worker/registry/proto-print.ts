@@ -109,7 +109,7 @@ class Printer {
     ])
   }
 
-  /** The fields and the extensions, and each declared message as late as its position allows. */
+  /** The fields and the extensions, and each nested message as late as its position allows. */
   private members(
     scope: string,
     messages: readonly Message[],
@@ -142,6 +142,8 @@ class Printer {
         parts.push(block(`${visibility(next)}message ${next.name}`, this.messageBody(next, scope)))
     }
     for (const statement of statements) {
+      // Some clients take the first declaration of a file as the record's type.
+      if (parent === undefined) declareMessages()
       for (const field of statement.fields) {
         if (!this.inlined.has(field)) continue
         declareMessages()
