@@ -4,7 +4,7 @@
 import { FuzzRandom } from '../../support/fuzz/random.ts'
 
 const primitives = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string']
-const typeNames = [...'ABCDEFGHIJKL']
+const typeNames = 'ABCDEFGHIJKL'.split('')
 const defaults = [null, true, 1, 2 ** 31, 1.5, 'X', 'NaN', '', [], [1], ['X'], {}, { a: 1 }]
 const wrongValues = [undefined, null, 7, -1, 1.5, '', '9a', 'a-b', 'int', 'x..A', [], [7], {}, [[]]]
 
@@ -29,7 +29,7 @@ export function generateAvro(seed: number, noise?: FuzzRandom): string {
   function named(random: FuzzRandom, type: string, more: () => object): object {
     let name = fork(random).pick(typeNames)
     // Java confuses a type without a namespace with one of the same name in the enclosing namespace.
-    while (hasNamespaces && defined.some(each => each.split('.').at(-1) === name)) name += '_'
+    if (hasNamespaces) while (defined.some(each => each.split('.').at(-1) === name)) name += '_'
     const namespace = hasNamespaces ? sometimes(random, 2, ['x', 'x.y', '']) : undefined
     defined.push(namespace ? `${namespace}.${name}` : name)
     const aliases = sometimes(random, 3, [typeNames.slice(0, 6), ['x.A', 'x.B', '.C']])
@@ -80,8 +80,8 @@ export function generateAvro(seed: number, noise?: FuzzRandom): string {
       return random.oneIn(3)
         ? named(random, 'fixed', () => ({ size: fork(random).below(3) }))
         : named(random, 'enum', () => ({
-            symbols: ['X', ...some(random, [...'YZ'])],
-            default: sometimes(random, 5, [...'XXXY']),
+            symbols: ['X', ...some(random, ['Y', 'Z'])],
+            default: sometimes(random, 5, ['X', 'X', 'X', 'Y']),
           }))
     if (kind === 5) return damaged({ type: 'array', items: generate(fork(random), depth + 1) })
     if (kind === 6) return damaged({ type: 'map', values: generate(fork(random), depth + 1) })
