@@ -33,7 +33,7 @@ export const entryName = (field: string): string => `${jsonName(`_${field}`)}Ent
 export const jsonName = (field: string): string =>
   field.replaceAll(/_+(.?)/g, (_, first: string) => first.toUpperCase())
 
-const scalarTypes = new Map(
+export const scalarTypes = new Map(
   wkt.FieldDescriptorProto_TypeSchema.values
     .filter(({ localName }) => !['GROUP', 'MESSAGE', 'ENUM'].includes(localName))
     .map(({ localName, number }) => [localName.toLowerCase(), number]),

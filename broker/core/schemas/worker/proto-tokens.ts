@@ -1,7 +1,18 @@
 // The tokens and literals of `.proto` text (protobuf.dev, "Protocol Buffers Language Specification").
 
-const tokenPattern =
-  /(\s+|\/\/.*|\/\*[\s\S]*?\*\/)|[A-Za-z_]\w*|0[xX]\w*|\.?\d(?:[eE][-+]|[\w.])*|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|'[^'\\\n]*(?:\\.[^'\\\n]*)*'|\/(?!\*)|[-+=;:,.(){}[\]<>]/y
+/** Space or a comment, which is captured; a name; a number; a string; or punctuation. */
+const tokenPattern = new RegExp(
+  [
+    /(\s+|\/\/.*|\/\*[\s\S]*?\*\/)/,
+    /[A-Za-z_]\w*/,
+    /0[xX]\w*|\.?\d(?:[eE][-+]|[\w.])*/,
+    /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|'[^'\\\n]*(?:\\.[^'\\\n]*)*'/,
+    /\/(?!\*)|[-+=;:,.(){}[\]<>]/,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+  'y',
+)
 const escapePattern = /(\\(?:[0-7]{1,3}|[xX][\da-fA-F]{1,2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|.))/
 const [escapeLetters, escapedCharacters] = ['abfnrtv\\\'"?', '\x07\b\f\n\r\t\v\\\'"?']
 

@@ -36,7 +36,8 @@ export function checkDefaults(types: readonly Named[]): void {
     for (const field of fields)
       if (field.default !== undefined && !fitsDefault(field, 0))
         throw new Error(
-          `${fullName}.${field.name}: the default ${excerpt(field.default)} is not of the field's type, ${describe(field.type)}`,
+          `${fullName}.${field.name}: the default ${excerpt(field.default)} ` +
+            `is not of the field's type, ${describe(field.type)}`,
         )
 }
 

@@ -69,7 +69,7 @@ function* compareWithParts(reader: Shape, writer: Shape): Steps<Shape> {
   return closest ?? mismatch(reader, writer)
 }
 
-/** Each alternative of the writer needs its own in the reader, and each conjunct of the reader its own in the writer. */
+/** Each of the writer's alternatives, and each of the reader's conjuncts, needs its own match on the other side. */
 function* compareCombinations(reader: Shape, writer: Shape): Steps<Shape> {
   const [read, written] = [reader.parts?.() ?? [], writer.parts?.() ?? []]
   const isComparable =
@@ -123,7 +123,8 @@ function mismatch(reader: Shape, writer: Shape): Reason[] {
   if (reader.kind === 'never')
     return reason('the reader allows no value, but the writer does: keep allowing it')
   return reason(
-    `the writer allows ${describe(writer)}, but the reader only ${describe(reader)}: keep the writer's type, or allow both with anyOf`,
+    `the writer allows ${describe(writer)}, but the reader only ${describe(reader)}: ` +
+      "keep the writer's type, or allow both with anyOf",
   )
 }
 

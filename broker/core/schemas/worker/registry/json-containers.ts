@@ -32,7 +32,9 @@ export function* compareObjects(reader: Shape, writer: Shape): Steps<Shape> {
     if (isOpenFor(name) && target.kind !== 'any')
       reasons.push({
         path,
-        text: 'the reader adds a property that the writer\'s open content model allows with any value: set "additionalProperties": false from the first version on',
+        text:
+          "the reader adds a property that the writer's open content model allows with any value: " +
+          'set "additionalProperties": false from the first version on',
       })
     else if (!to.properties.has(name) && target.kind === 'never' && source.kind !== 'never')
       reasons.push({

@@ -7,7 +7,7 @@ import { isObject, type JsonObject } from './exact-json.ts'
 import type { JsonDocuments, JsonSchema } from './json-documents.ts'
 
 export interface Shape {
-  /** A type (`number` includes integers), `any`, `never`, `enum`, `not`, `if`, `dynamic`, `allOf`, `anyOf` or `oneOf`. */
+  /** A type (`number` includes integers), `any`, `never`, `dynamic`, or a keyword such as `enum` or `oneOf`. */
   readonly kind: string
   readonly keywords: JsonObject
   /** The shape of a subschema in `keywords`. A missing one allows everything. */

@@ -36,7 +36,8 @@ export function compareValues(kind: string, reader: JsonObject, writer: JsonObje
     text:
       writer[name] === undefined
         ? `the reader adds the constraint ${excerpt(reader[name])}: remove it`
-        : `the reader's ${excerpt(reader[name])} rejects values that the writer's ${excerpt(writer[name])} allows: keep the writer's`,
+        : `the reader's ${excerpt(reader[name])} rejects values ` +
+          `that the writer's ${excerpt(writer[name])} allows: keep the writer's`,
   }))
 }
 

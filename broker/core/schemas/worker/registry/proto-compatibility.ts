@@ -125,7 +125,8 @@ function compareMessages(comparison: Comparison, reader: Message, writer: Messag
     if (oneof && second !== undefined)
       report(
         `${reader.name}.${oneof.name}`,
-        `the writer can set both ${first} and ${second}, but the reader's oneof keeps only one: move at most one field into a new oneof`,
+        `the writer can set both ${first} and ${second}, but the reader's oneof keeps only one: ` +
+          'move at most one field into a new oneof',
       )
   }
   matchMessages(comparison, reader.name, writer.name, writer.proto.nestedType)
@@ -135,7 +136,9 @@ function compareMessages(comparison: Comparison, reader: Message, writer: Messag
 function compareTypes(comparison: Comparison, to: Field, from: Field): string | undefined {
   const { reader, writer, pairs } = comparison
   const [target, source] = [messageOf(reader, to.typeName), messageOf(writer, from.typeName)]
-  const mismatch = `the writer's ${describe(writer, from)} cannot be read as ${describe(reader, to)}: keep the type, or use a new field number`
+  const mismatch =
+    `the writer's ${describe(writer, from)} cannot be read as ${describe(reader, to)}: ` +
+    'keep the type, or use a new field number'
   if (to.type !== from.type)
     return encodings.some(types => types.includes(to.type) && types.includes(from.type))
       ? undefined

@@ -17,6 +17,7 @@ import {
   jsonName,
   type OptionOwner,
   type Range,
+  scalarTypes,
 } from '../proto-text.ts'
 import { escapeLiteral, isIdentifier, unescapeBytes } from '../proto-tokens.ts'
 import type { LinkedFile } from './proto-link.ts'
@@ -44,8 +45,11 @@ interface Statement {
 const { FieldDescriptorProto_Label: Label, FieldDescriptorProto_Type: Type } = wkt
 
 /** A type name that starts with one of these would be read as something else. */
-const keywords =
-  /^(double|float|[su]?int(32|64)|s?fixed(32|64)|bool|string|bytes|group|map|optional|required|repeated|message|enum|oneof|option|reserved|extend|extensions|stream|export|local)(\.|$)/
+const keywords = new Set([
+  ...scalarTypes.keys(),
+  ...'group map optional required repeated stream export local'.split(' '),
+  ...'message enum oneof option reserved extend extensions'.split(' '),
+])
 
 export const printProto = (file: LinkedFile, options: PrintOptions): string =>
   new Printer(file, options).printFile()
@@ -305,7 +309,8 @@ class Printer {
         const kind = symbols.get(each)?.kind
         return kind === undefined ? packages.has(each) : kind === 'service' || canHide(kind)
       })
-      if (first === `.${parts.slice(0, i + 1).join('.')}` && !keywords.test(name)) return name
+      if (first === `.${parts.slice(0, i + 1).join('.')}` && !keywords.has(parts[i] as string))
+        return name
     }
     return fullName
   }
