@@ -18,7 +18,6 @@ const importers: Readonly<Record<string, RegExp>> = {
   '@aws-sdk/credential-provider-node': /^broker\/core\/backends\/aws-sdk\.ts$/,
   aws4: /^(loglets\/s3\/signature|broker\/cli\/import\/msk-token)\.ts$/,
   '@bufbuild/protobuf': /^(broker\/core\/schemas\/worker\/|loglets\/etcd\/transaction\.ts$)/,
-  protobufjs: /^broker\/core\/schemas\/worker\/proto-text\.ts$/,
   croner: /^broker\/applications\/jobs\/repeat\.ts$/,
   'libpg-query': /^broker\/applications\/sql\/session\/postgres-parser\.ts$/,
   commander: /^broker\/cli\//,

@@ -13,7 +13,7 @@ import { schemaReferencesMax } from '../../core/schemas/registry-client.ts'
 import type { SchemaCheck } from '../../core/schemas/worker/messages.ts'
 import { registryError, shown } from './errors.ts'
 import { checkSubject, isInRange, type RegistryRequest, topicOf } from './request.ts'
-import { keys, type SchemaContent, type Version } from './rows.ts'
+import { isLive, keys, type SchemaContent, type Version } from './rows.ts'
 
 /** A schema is one row, which also has its GUID. */
 export const registeredBytesMax = tableLimits.rowValueBytesMax - 144
@@ -40,9 +40,13 @@ export class Candidate {
   constructor(request: RegistryRequest) {
     this.request = request
     this.body = request.body(schemaFields)
-    this.given = parseContent(this.body)
-    for (const { subject } of this.given.references)
+    const content = parseContent(this.body)
+    const references = content.references.map(({ name, subject, version }) => {
       request.caller.access?.require('topic', topicOf(subject), 'describe')
+      const latest = version === -1 && request.catalog.subject(subject).versions.findLast(isLive)
+      return { name, subject, version: latest ? latest[0] : version }
+    })
+    this.given = { ...content, references }
   }
 
   /** The schema as it would be stored. @throws INVALID_SCHEMA, LIMIT_EXCEEDED */
@@ -59,6 +63,7 @@ export class Candidate {
       check: 'canonicalText',
       source,
       normalize,
+      isNew: false,
     }))
     const references = normalize
       ? given.references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
@@ -73,8 +78,15 @@ export class Candidate {
     earlier: readonly Version[],
   ): Promise<readonly string[]> {
     const { catalog } = this.request
-    if (level === 'NONE') return []
     const source = catalog.sourceOf(content)
+    if (content.type === 'AVRO' && catalog.idsOfContent(content).length === 0)
+      await this.remember('new', () => ({
+        check: 'canonicalText',
+        source,
+        normalize: false,
+        isNew: true,
+      }))
+    if (level === 'NONE') return []
     for (const [version, id] of (level.endsWith('TRANSITIVE')
       ? earlier
       : earlier.slice(-1)
@@ -142,8 +154,15 @@ function parseContent({
 
 function parseReference(item: unknown): SchemaReference {
   const { name, subject, version } = (item ?? {}) as Frame
-  if (typeof name !== 'string' || name === '' || typeof subject !== 'string' || !isInRange(version))
-    invalid('each reference needs a name, a subject, and the number of a version')
+  if (
+    typeof name !== 'string' ||
+    name === '' ||
+    typeof subject !== 'string' ||
+    (!isInRange(version) && version !== -1)
+  )
+    invalid(
+      'each reference needs a name, a subject, and the number of a version, or -1 for the latest',
+    )
   checkSubject(subject)
   return { name, subject, version }
 }

@@ -240,11 +240,9 @@ function forkWorker(): ChildProcess {
   const require = createRequire(import.meta.url)
   const manifest = join(packageRoot(), 'package.json')
   const dist = join(packageRoot(), 'dist')
-  // The libraries may be hoisted out of this package, or linked from a store.
-  const libraries = ['@bufbuild/protobuf', 'protobufjs'].map(name =>
-    require.resolve(name).replace(/(node_modules).*/, '$1'),
-  )
-  const readable = new Set([dist, manifest, ...libraries])
+  // The library may be hoisted out of this package, or linked from a store.
+  const libraries = require.resolve('@bufbuild/protobuf').replace(/(node_modules).*/, '$1')
+  const readable = new Set([dist, manifest, libraries])
   const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
   return fork(join(dist, 'broker/core/schemas/worker/main.js'), {
     execArgv: [
@@ -252,6 +250,8 @@ function forkWorker(): ChildProcess {
       ...[...readable].map(path => `--allow-fs-read=${path}`),
       '--no-warnings',
       '--disallow-code-generation-from-strings',
+      // A pattern in a JSON Schema can take exponential time.
+      '--enable-experimental-regexp-engine-on-excessive-backtracks',
       `--max-old-space-size=${decoderHeapMiB}`,
     ],
     env: {},

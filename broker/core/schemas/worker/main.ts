@@ -69,7 +69,8 @@ function handle(request: WorkerRequest, results: Result[]): void {
 }
 
 function check(request: SchemaCheck): string | readonly string[] {
-  if (request.check === 'canonicalText') return canonicalText(request.source, request.normalize)
+  if (request.check === 'canonicalText')
+    return canonicalText(request.source, request.normalize, request.isNew)
   if (request.check === 'serializedDescriptor') return serializedDescriptor(request.source)
   return incompatibilities(request.reader, request.writer)
 }

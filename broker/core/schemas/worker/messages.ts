@@ -5,7 +5,12 @@ import type { SchemaSource } from '../registry-client.ts'
 
 /** A question of the built-in registry, for worker/registry/formats.ts. Its one result is JSON, or an error. */
 export type SchemaCheck =
-  | { readonly check: 'canonicalText'; readonly source: SchemaSource; readonly normalize: boolean }
+  | {
+      readonly check: 'canonicalText'
+      readonly source: SchemaSource
+      readonly normalize: boolean
+      readonly isNew: boolean
+    }
   | { readonly check: 'serializedDescriptor'; readonly source: SchemaSource }
   | {
       readonly check: 'incompatibilities'

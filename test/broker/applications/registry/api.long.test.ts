@@ -209,7 +209,7 @@ describe('the API', () => {
 
   it('keeps a referenced version until its referrers are gone, and decodes through it', async () => {
     const api = open()
-    const references = [{ name: 'R', subject: 'inner', version: 1 }]
+    const references = [{ name: 'R', subject: 'inner', version: -1 }]
     const outer = JSON.stringify({
       type: 'record',
       name: 'Outer',
@@ -251,6 +251,31 @@ describe('the API', () => {
     expect(await api.register('u', avro('y'))).toBe(70)
     await expect(api.register('u', avro())).rejects.toThrow(/^42205: .*read-only/)
     expect(await api.outcome('DELETE /subjects/u')).toEqual({ error: 42205 })
+  })
+
+  it('rejects an invalid default, unless the schema was imported', async () => {
+    const api = open()
+    const schema = avro('x?').replace(':0', ':"null"')
+    await expect(api.register('s', schema)).rejects.toThrow(/^42201: .*default/)
+    await api.call('POST /subjects/s/versions?force=true', { schema, id: 7 })
+    expect(await api.register('s', ` ${schema}`)).toBe(7)
+    expect(await api.register('s', avro('x?'))).toBe(8)
+  })
+
+  it('compares a pattern that would take exponential time', async () => {
+    const api = open()
+    const register = (properties: object): Promise<number> =>
+      api.register(
+        's',
+        JSON.stringify({
+          type: 'object',
+          properties,
+          patternProperties: { '^(a+)+$': { type: 'string' } },
+        }),
+        { schemaType: 'JSON' },
+      )
+    await register({})
+    await expect(register({ [`${'a'.repeat(50)}!`]: { type: 'string' } })).rejects.toThrow(/^409/)
   })
 
   it('deletes a subject whose rows do not fit into one commit', async () => {

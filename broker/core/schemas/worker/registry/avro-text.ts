@@ -8,8 +8,9 @@ import { type AvroNode, isTypeKeyword, type Named, parseAvro } from './avro-synt
 import { type JsonObject, sortMembers } from './exact-json.ts'
 import { mapFiles } from './source-files.ts'
 
-export function canonicalAvro(source: SchemaSource, normalize: boolean): string {
-  return canonicalFiles(source, normalize, checkDefaults).files.at(-1)?.text as string
+export function canonicalAvro(source: SchemaSource, normalize: boolean, isNew: boolean): string {
+  return canonicalFiles(source, normalize, isNew ? checkDefaults : undefined).files.at(-1)
+    ?.text as string
 }
 
 /** `check` gets the types that the last file defines. */

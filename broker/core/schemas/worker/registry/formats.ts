@@ -17,11 +17,12 @@ const formats = {
 
 /**
  * The text that the registry stores, and that identifies the schema. It is its own canonical text. `normalize` also
- * sorts what has no meaningful order.
+ * sorts what has no meaningful order. Avro's defaults are checked only with `isNew`, since other registries have
+ * accepted invalid ones, which must survive an import.
  * @throws with the cause and its location if the schema is invalid or exceeds a limit
  */
-export function canonicalText(source: SchemaSource, normalize: boolean): string {
-  return formats[source.type].canonical(source, normalize)
+export function canonicalText(source: SchemaSource, normalize: boolean, isNew = true): string {
+  return formats[source.type].canonical(source, normalize, isNew)
 }
 
 /**

@@ -17,7 +17,8 @@ export const pointerTo = (name: string): string =>
 /** Undefined if the pattern is invalid. Schemas for Java often start a pattern with flags. */
 export function regExpOf(pattern: string): RegExp | undefined {
   const [prefix = '', flags = ''] = /^\(\?([ims]+)\)/.exec(pattern) ?? []
-  for (const mode of ['u', ''])
+  // V8's linear engine, which takes over from one that backtracks too much, lacks the Unicode mode.
+  for (const mode of /\\[pu]\{|\P{ASCII}/iu.test(pattern) ? ['u', ''] : [''])
     try {
       return new RegExp(pattern.slice(prefix.length), flags + mode)
     } catch {
