@@ -231,4 +231,12 @@ export type { TransactionRow } from './table/table-view.ts'
 export type { RowChange, TableState, WatchOptions } from './table/watch.ts'
 export type { TracingApi, TracingMeter, TracingOptions } from './tracing/api.ts'
 export type { Transaction, TransactionOptions } from './transaction.ts'
+export { aggregate } from './window/aggregate.ts'
+export type {
+  AggregateOptions,
+  WindowBounds,
+  WindowDefinition,
+  WindowRecord,
+  WindowResult,
+} from './window/aggregate-options.ts'
 export { connectWriter, type WriteClient } from './write-client.ts'
