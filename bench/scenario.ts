@@ -13,6 +13,7 @@ export const groups = [
   'old-records',
   'switch',
   'jobs',
+  'windows',
   'scale',
   'backends',
   'limits',

@@ -25,6 +25,7 @@ import { storage } from './storage/scenario.ts'
 import { stripeCosts } from './stripes/scenario.ts'
 import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
+import { windows } from './windows/scenario.ts'
 import { producerSettings } from './workloads/producer-settings.ts'
 import { workloads } from './workloads/scenario.ts'
 
@@ -44,6 +45,7 @@ export const scenarios: readonly Scenario[] = [
   reconfiguration,
   securityCost,
   jobCosts,
+  windows,
   nodeScaling,
   nodeCosts,
   stripeCosts,

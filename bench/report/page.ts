@@ -22,6 +22,7 @@ const areas: Readonly<Record<Group, { readonly title: string; readonly intro?: s
   'old-records': { title: 'Reading old records', intro: oldRecordsIntro },
   switch: { title: 'Switching the log under load' },
   jobs: { title: 'Jobs' },
+  windows: { title: 'Windows compared with Kafka Streams' },
   scale: { title: 'Scaling' },
   backends: { title: 'Storage backends' },
   limits: { title: 'Overhead' },

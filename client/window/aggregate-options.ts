@@ -136,8 +136,7 @@ export const windowsPerRecordMax = 2000
 /** Ten thousand years. Sums of such durations and a time are safe integers. */
 export const durationMsMax = 315_576_000_000_000
 
-/** A function, so that a bundle without `aggregate` can omit the table. */
-export const aggregateOptions = (): KnownOptions<AnyAggregateOptions> => ({
+export const aggregateOptions: KnownOptions<AnyAggregateOptions> = {
   call: 'aggregate',
   names: {
     ...pick(consumerOptions.names, [...consumerNames, 'topics', 'as', 'keyAs']),
@@ -160,11 +159,11 @@ export const aggregateOptions = (): KnownOptions<AnyAggregateOptions> => ({
     signal: true,
   },
   aliases: { to: 'output', groupby: 'key', timestamp: 'time', state: 'table', join: 'lookup' },
-})
+}
 
 /** @throws INVALID_REQUEST */
 export function aggregateSettings(o: AnyAggregateOptions): AggregateSettings {
-  checkOptions(aggregateOptions(), o)
+  checkOptions(aggregateOptions, o)
   if (o.topics === undefined) throw invalidRequest('aggregate needs topics', { field: 'topics' })
   const consumer: ConsumerOptions = {
     ...(pick(o, [...consumerNames, 'topics', 'as', 'keyAs']) as ConsumerOptions),

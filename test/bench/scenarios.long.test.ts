@@ -13,6 +13,7 @@ import { backendProgram } from '../harness/installed.ts'
 import { findSandboxProblem } from '../harness/lab/sandbox.ts'
 import { cliPath } from '../support/broker/cli/cli-process.ts'
 import { suiteDirectory } from '../support/test-directory.ts'
+import { toolsDirectory } from '../support/tools-directory.ts'
 
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
 const timeoutMs = 300_000
@@ -36,6 +37,7 @@ async function bench(
       JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
       ...(args.some(name => /^(?:sdk|old-records)$/.test(name)) ? kafkaHome : {}),
+      ...(args.includes('windows') && { KAFKA_HOME: join(toolsDirectory, 'kafka/lib') }),
     },
     stdio: ['ignore', 'ignore', 'pipe'],
   })
@@ -54,6 +56,7 @@ describe('npm run bench', () => {
   const needKafka = ['workloads', 'workloads-settings', 'replicated']
   const isMissing = (name: string): boolean =>
     (name === 'paper-move' && 'skip' in zookeeper) ||
+    (name === 'windows' && toolsDirectory === '' && process.env.CI !== 'true') ||
     (name === 'old-records' && 'skip' in kafka) ||
     (['storage', 'mirror'].includes(name) && 'skip' in minio)
   const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))

@@ -11,7 +11,7 @@ import { startBroker } from '../../broker/index.ts'
 import { Admin } from '../../client/admin/admin.ts'
 import { adminOptions } from '../../client/admin/admin-options.ts'
 import type { KnownOptions } from '../../client/base/check-options.ts'
-import { type Client, ce, connect } from '../../client/index.ts'
+import { aggregate, type Client, ce, connect } from '../../client/index.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { httpUrl } from '../support/metrics-page.ts'
 import { useMemoryBroker } from './memory-broker.ts'
@@ -52,6 +52,7 @@ const calls: Readonly<Record<string, Call>> = {
   'tx.list': (one, o) => one.transaction(tx => tx.list(one.table('t'), o).next()),
   'tx.put': (one, o) => one.transaction(tx => tx.put(one.table('t'), 'k', 'v', o)),
   'tx.delete': (one, o) => one.transaction(tx => tx.delete(one.table('t'), 'k', o)),
+  aggregate: (one, o) => aggregate(one, o),
   lease: (one, o) => one.lease(o),
   table: (one, o) => one.table('t', o),
   'table.get': (one, o) => one.table('t').get('k', o),

@@ -28,6 +28,8 @@ export interface BundledPage {
   readonly gzippedBytes: number
   /** The chunks that the entry file imports statically. */
   readonly staticImports: readonly string[]
+  /** The modules in the entry file. */
+  readonly inputs: readonly string[]
 }
 
 /** The size of each page with the SDK that was built in `folder`. */
@@ -63,6 +65,7 @@ export async function bundlePage(folder: string, source: string): Promise<Bundle
     staticImports: output.imports
       .filter(({ kind, external }) => kind !== 'dynamic-import' && !external)
       .map(({ path }) => path),
+    inputs: Object.keys(output.inputs),
   }
 }
 

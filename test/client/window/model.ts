@@ -86,20 +86,20 @@ export async function send(
 }
 
 /** The number of records that the group has committed. */
-export async function committed(client: Client): Promise<number> {
-  if (!(await client.admin().listGroups()).some(({ group }) => group === 'g')) return 0
-  const { offsets } = await client.admin().fetchOffsets('g')
+export async function committed(client: Client, name = 'g'): Promise<number> {
+  if (!(await client.admin().listGroups()).some(({ group }) => group === name)) return 0
+  const { offsets } = await client.admin().fetchOffsets(name)
   return offsets.reduce((sum, { offset }) => sum + offset, 0)
 }
 
-/** Waits until the workers are done, and checks their results, their late records and their state. */
+/** Waits until the workers are done, and checks their results and their late records. */
 export async function expectModel(
   client: Client,
   plan: Plan,
   events: readonly PlacedEvent[],
 ): Promise<void> {
   await until(async () => (await committed(client)) === events.length)
-  // Only the pages of the last records remain, and a delta may still name deleted slots.
+  // The last windows can close in transactions after that of the last record.
   await until(async () => {
     for await (const { value } of client.table('g-windows').list({ prefix: 'state/' })) {
       const { watermark, pages } = JSON.parse(value) as { watermark: number; pages?: number[][] }

@@ -47,6 +47,9 @@ import {
 import * as queues from '../../../broker/core/state/share-limits.ts'
 import { partitionsMax } from '../../../broker/core/state/topics/topics.ts'
 import { bodyElementsMax } from '../../../broker/gateway/http/routes.ts'
+import { windowsPerRecordMax } from '../../../client/window/aggregate-options.ts'
+import { windowKeyLengthMax } from '../../../client/window/inputs.ts'
+import { stateDepthMax } from '../../../client/window/json-state.ts'
 import { entryBytesMax } from '../../../loglets/index.ts'
 import { stripesMax } from '../../../loglets/spec.ts'
 import { groupNameBytesMax } from '../../../wire/group-name.ts'
@@ -140,6 +143,9 @@ it('docs/reference/limits.md has each limit of the applications and of subjects,
     streamIdsMax: streamIdsMax.value,
     ...tableLimits,
     ...searchLimits,
+    windowsPerRecordMax,
+    windowKeyLengthMax,
+    stateDepthMax,
     sqlEnginesMax,
     sqlQueuedMax,
     sqlEngineIdleMs,

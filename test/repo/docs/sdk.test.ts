@@ -36,6 +36,7 @@ import {
 } from '../../../client/table/table-options.ts'
 import { watchOptions } from '../../../client/table/watch.ts'
 import { transactionOptions } from '../../../client/transaction.ts'
+import { aggregateOptions, aggregateSettings } from '../../../client/window/aggregate-options.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const page = readFileSync(`${root}docs/reference/sdk.md`, 'utf8')
@@ -137,6 +138,7 @@ describe('options in docs/reference/sdk.md', () => {
     addOptions,
     repeatOptions,
     workOptions,
+    aggregateOptions,
     sqlOptions,
     tableOptions,
     getOptions,
@@ -185,6 +187,15 @@ describe('options in docs/reference/sdk.md', () => {
 
   const producer = producerSettings({}, 1)
   const reader = readSettings(['t'], {})
+  const aggregation = aggregateSettings({
+    groupId: 'g',
+    topics: 't',
+    window: { type: 'tumbling', sizeMs: 1 },
+    graceMs: 0,
+    initial: () => 0,
+    reduce: () => 0,
+    output: 'o',
+  })
   const used: Readonly<Record<string, object>> = {
     producer: {
       ...producer,
@@ -198,6 +209,7 @@ describe('options in docs/reference/sdk.md', () => {
     read: { ...reader, from: 'from' in reader.start ? reader.start.from : undefined },
     consumer: consumerSettings({ groupId: 'g', topics: 't' }),
     queue: queueSettings({ group: 'g', topics: 't' }),
+    aggregate: { ...aggregation.consumer, ...aggregation },
   }
 
   it.each(Object.entries(used))('have the defaults of %s', (call, settings) => {
