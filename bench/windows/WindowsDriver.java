@@ -84,10 +84,11 @@ public class WindowsDriver {
   }
 
   static void await(String topic, long target) {
-    var deadline = System.nanoTime() + Duration.ofMinutes(5).toNanos();
     while (sum < target) {
-      if (System.nanoTime() > deadline) throw new IllegalStateException(topic + " has " + sum + " of " + target);
-      for (var record : results.poll(Duration.ofSeconds(1))) {
+      var records = results.poll(Duration.ofMinutes(2));
+      if (records.isEmpty() && records.nextOffsets().isEmpty())
+        throw new IllegalStateException(topic + " has stopped at " + sum + " of " + target);
+      for (var record : records) {
         var json = record.value();
         var at = json.lastIndexOf(':');
         var count = Long.parseLong(json, at + 1, json.length() - 1, 10);

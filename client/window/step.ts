@@ -17,8 +17,8 @@ import { type Budget, outputWork } from './budget.ts'
 import { committedOffsets, type Definition, startOverHint } from './definition.ts'
 import { type Input, type InputRecord, inputOf, lookUpRows, recordError } from './inputs.ts'
 import { checkState, copyState } from './json-state.ts'
-import type { Page, PageContent } from './page.ts'
-import type { OpenWindow, Slot } from './window-kinds.ts'
+import { type Page, type PageContent, Slots } from './page.ts'
+import type { Addition } from './window-kinds.ts'
 import { type Source, type StoreContext, WindowStore } from './window-store.ts'
 
 /** The input partitions that share a state: one, or all. */
@@ -46,13 +46,6 @@ export interface StepContext extends StoreContext {
   readonly partitions: Map<string, number>
 }
 
-/** An input, with the slots of its windows and their pages. */
-interface Located {
-  readonly input: Input
-  readonly ids: readonly string[]
-  readonly pages: readonly Page[]
-}
-
 /** The records whose rows are looked up together. */
 const chunkRecordsMax = 1000
 /** The pages that are read together, or searched for closed windows. */
@@ -69,6 +62,8 @@ export class Step {
   readonly #context: StepContext
   readonly #settings: AggregateSettings
   readonly #tx: Transaction
+  /** The changed slots with objects in them. Each is checked once, because that takes time in proportion to its size. */
+  #unchecked = new Slots()
 
   constructor(context: StepContext, tx: Transaction, budget: Budget) {
     this.#context = context
@@ -94,6 +89,7 @@ export class Step {
       for (const queued of task.batches)
         if (!this.budget.isSpent) await this.#addBatch(store, queued)
       this.#advanceWatermark(task, store)
+      this.#checkStates()
       await this.#close(store)
     }
     for (const finish of stores.map(store => store.write(this.#tx, this.budget))) finish()
@@ -155,28 +151,30 @@ export class Step {
     const { kind, clock } = this.#context
     const rows = await lookUpRows(this.#settings, records)
     const wallMs = clock.wallMs()
-    const all = records.map((record, i): Located | LogloomError => {
-      const input = inputOf(this.#settings, record, rows[i], wallMs)
-      if (input instanceof LogloomError) return input
-      const ids = kind.slotIds(input.key, input.time)
-      return { input, ids, pages: ids.map(id => store.pageOf(id)) }
-    })
+    const all = records.map((record, i) => inputOf(this.#settings, record, rows[i], wallMs))
     let i = 0
     do {
-      const located = all[i] as Located | LogloomError
+      const input = all[i] as Input | LogloomError
       this.budget.workLeft--
-      if (located instanceof LogloomError) {
-        await this.#reject(records[i] as InputRecord, located)
+      if (input instanceof LogloomError) {
+        await this.#reject(records[i] as InputRecord, input)
         continue
       }
-      const { input } = located
       source.time = Math.max(source.time, store.watermark, input.time)
-      if (kind.isLate(input.time, source.time)) {
+      const first = kind.firstPeriod(input.time, source.time)
+      const last = kind.lastPeriod(input.time)
+      if (first > last) {
         await this.#skipLate(input)
         continue
       }
-      if (!located.pages.every(isLoaded)) await store.load(missingPages(all, i))
-      const updates = this.#add(store, located, source.time)
+      const addition = this.#additionOf(input)
+      for (let period = first, page: Page | undefined; period <= last; period++) {
+        if (page === undefined || period % kind.periodsPerPage === 0)
+          page = store.pageOf(period, input.key)
+        if (page.content === undefined) await store.load(this.#missingPages(store, all.slice(i)))
+        this.#add(store, page, period, input, addition)
+      }
+      const { updates } = addition
       if (updates === undefined) continue
       for (const update of updates) {
         const value = copyState(update.key, update.value)
@@ -187,31 +185,46 @@ export class Step {
     return i
   }
 
-  /** @returns the changed windows, if they are to be emitted */
-  #add(
-    store: WindowStore,
-    { input, ids, pages }: Located,
-    streamTime: number,
-  ): readonly WindowResult<unknown>[] | undefined {
-    const { record, row, key, time } = input
+  #additionOf({ record, row, key, time }: Input): Addition {
     const settings = this.#settings
     const reduce = (state: unknown): unknown => {
       const next = settings.reduce(state, record, row)
       checkState(key, next, false)
       return next
     }
-    const updates = settings.emit === 'update' ? [] : undefined
-    const addition = { key, time, streamTime, reduce, updates }
-    for (let i = 0; i < ids.length; i++) {
-      const id = ids[i] as string
-      const page = pages[i] as Page
-      const stored = (page.content as PageContent).slots.get(id)
-      if (stored === undefined && !settings.isShared) this.#checkPartition(input)
-      const slot = stored ?? []
-      this.#context.kind.add(slot, i, addition)
-      if (slot.length > 0) store.set(page, id, slot, this.budget)
+    return { key, time, reduce, updates: settings.emit === 'update' ? [] : undefined }
+  }
+
+  #add(store: WindowStore, page: Page, period: number, input: Input, addition: Addition): void {
+    const { key } = input
+    const stored = (page.content as PageContent).slots.get(period, key)
+    if (stored === undefined && !this.#settings.isShared) this.#checkPartition(input)
+    const slot = this.#context.kind.add(period, stored, addition)
+    store.set(page, period, key, slot, this.budget)
+    if (typeof slot === 'object') this.#unchecked.set(period, key, slot)
+  }
+
+  #checkStates(): void {
+    for (const slots of this.#unchecked.periods.values())
+      for (const [key, slot] of slots)
+        for (const state of this.#context.kind.statesOf(slot)) checkState(key, state, true)
+    this.#unchecked = new Slots()
+  }
+
+  /** The pages to load for the first input, and for as many of the next ones as one request should have. */
+  #missingPages(store: WindowStore, inputs: readonly (Input | LogloomError)[]): ReadonlySet<Page> {
+    const { kind } = this.#context
+    const missing = new Set<Page>()
+    for (const input of inputs) {
+      if (missing.size >= pagesAtOnceMax) break
+      if (input instanceof LogloomError) continue
+      const { key, time } = input
+      for (let period = kind.firstPeriod(time, time); period <= kind.lastPeriod(time); period++) {
+        const page = store.pageOf(period, key)
+        if (page.content === undefined) missing.add(page)
+      }
     }
-    return updates
+    return missing
   }
 
   /** A partition has its own state, so a key that also occurred in another one would have two partial results. */
@@ -267,33 +280,33 @@ export class Step {
   /** Removes the closed windows, and emits each key's in the order of time. */
   async #close(store: WindowStore): Promise<void> {
     const { kind } = this.#context
-    // The first pass can be in vain if pages are due later than their `due` says, but it corrects that.
-    for (let pass = 0; pass < 2 && !this.budget.isSpent; pass++) {
-      const pages = store.duePages()
-      if (pages.length === 0) return
-      const [nextPage] = pages.splice(pagesAtOnceMax)
-      const until = nextPage === undefined || kind.isSlotPerKey ? store.watermark : nextPage.due
-      await store.load(pages)
-      const closed: { page: Page; id: string; slot: Slot; due: number }[] = []
-      for (const page of pages)
-        for (const [id, slot] of (page.content as PageContent).slots)
-          for (const window of slot) {
-            const due = kind.dueOf(window)
-            if (due > until) break
-            closed.push({ page, id, slot, due })
-          }
-      for (const { page, id, slot } of closed.sort((a, b) => a.due - b.due)) {
-        if (this.budget.isSpent) break
-        const result = kind.resultOf(id, slot.shift() as OpenWindow)
-        store.set(page, id, slot, this.budget)
-        this.budget.workLeft--
-        if (this.#settings.emit === 'update') continue
-        checkState(result.key, result.value, true)
-        const emitting = this.#emit(result, kind.lastTimeOf(result))
-        if (emitting !== undefined) await emitting
+    const pages = this.budget.isSpent ? [] : store.duePages()
+    if (pages.length === 0) return
+    const [nextPage] = pages.splice(pagesAtOnceMax)
+    // The other pages can have an earlier window of the same key, but not an earlier session.
+    const until = nextPage !== undefined && kind.isAligned ? nextPage.due : store.watermark
+    await store.load(pages)
+    const periods = pages.flatMap(page =>
+      [...(page.content as PageContent).slots.periods].map(([period, slots]) => ({
+        page,
+        period,
+        slots,
+      })),
+    )
+    for (const { page, period, slots } of periods.sort((a, b) => a.period - b.period))
+      for (let [key, slot] of slots) {
+        if (this.budget.isSpent || (kind.isAligned && kind.dueOf(period, slot) > until)) break
+        while (slot !== undefined && kind.dueOf(period, slot) <= until && !this.budget.isSpent) {
+          const { result, rest } = kind.shift(period, key, slot)
+          slot = rest
+          store.set(page, period, key, rest, this.budget)
+          this.budget.workLeft--
+          if (this.#settings.emit === 'update') continue
+          const emitting = this.#emit(result, kind.lastTimeOf(result))
+          if (emitting !== undefined) await emitting
+        }
       }
-      for (const page of pages) store.updateDue(page)
-    }
+    for (const page of pages) store.updateDue(page)
   }
 
   #emit(result: WindowResult<unknown>, timestamp: number): unknown {
@@ -312,17 +325,4 @@ function sourceOf({ sources }: WindowStore, name: string): Source {
   const source = sources.get(name) ?? { time: -1, next: 0 }
   sources.set(name, source)
   return source
-}
-
-const isLoaded = (page: Page): boolean => page.content !== undefined
-
-/** The pages to load for the record at `from`, and for as many of the next ones as one request should have. */
-function missingPages(all: readonly (Located | LogloomError)[], from: number): ReadonlySet<Page> {
-  const missing = new Set<Page>()
-  for (const each of all.slice(from)) {
-    if (missing.size >= pagesAtOnceMax) break
-    if (each instanceof LogloomError) continue
-    for (const page of each.pages) if (!isLoaded(page)) missing.add(page)
-  }
-  return missing
 }

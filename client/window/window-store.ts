@@ -15,18 +15,17 @@ import { randomId } from '../base/random-id.ts'
 import type { Table } from '../table/table.ts'
 import type { Transaction } from '../transaction.ts'
 import type { Budget } from './budget.ts'
-import { checkState } from './json-state.ts'
 import {
   childOf,
   decodeRow,
   depthOf,
-  encodeSlots,
   hashOf,
   type Page,
   type PageCache,
   PageContent,
+  Slots,
 } from './page.ts'
-import type { OpenWindow, Slot, WindowKind } from './window-kinds.ts'
+import type { WindowKind } from './window-kinds.ts'
 
 export const statePrefix = 'state/'
 
@@ -107,8 +106,8 @@ export class WindowStore {
     return pages.sort((a, b) => a.due - b.due)
   }
 
-  pageOf(slotId: string): Page {
-    const hash = hashOf(slotId, this.#seed)
+  pageOf(period: number, key: string): Page {
+    const hash = this.#hashOf(period, key)
     for (let id = 1; ; id = childOf(id, hash)) {
       const page = this.#pages.get(id)
       if (page !== undefined) return page
@@ -140,8 +139,8 @@ export class WindowStore {
     }
   }
 
-  /** Call this after each change of a slot. Its page must be loaded. */
-  set(page: Page, id: string, slot: Slot, budget: Budget): void {
+  /** Stores a slot in its page, which must be loaded, or deletes it if it is undefined. */
+  set(page: Page, period: number, key: string, slot: unknown, budget: Budget): void {
     const content = page.content as PageContent
     if (!this.#dirty.has(page)) {
       this.#dirty.add(page)
@@ -149,32 +148,34 @@ export class WindowStore {
       budget.changedBytes += content.deltaBytes
       budget.loadedBytes += content.bytes
     }
-    if (!content.changed.has(id)) budget.changedBytes += this.#slotBytes
-    content.set(id, slot)
-    if (slot[0] !== undefined) page.due = Math.min(page.due, this.#context.kind.dueOf(slot[0]))
+    if (content.set(period, key, slot)) budget.changedBytes += this.#slotBytes
+    if (slot !== undefined) page.due = Math.min(page.due, this.#context.kind.dueOf(period, slot))
     this.isChanged = true
   }
 
   /** Makes `page.due` exact. It is too low after a window has closed or a session has grown. */
   updateDue(page: Page): void {
+    const { kind } = this.#context
     page.due = Infinity
-    for (const slot of (page.content as PageContent).slots.values())
-      page.due = Math.min(page.due, this.#context.kind.dueOf(slot[0] as OpenWindow))
+    for (const [period, slots] of (page.content as PageContent).slots.periods)
+      for (const slot of slots.values()) {
+        page.due = Math.min(page.due, kind.dueOf(period, slot))
+        if (kind.isAligned) break
+      }
     this.isChanged = true
   }
 
   /**
    * The first half of writing the changes, which reserves the rows that the commit needs at least.
    * @returns the second half, which may use what all stores have left of the budget
-   * @throws INVALID_REQUEST if a state is not JSON; LIMIT_EXCEEDED if a slot does not fit in a row
+   * @throws LIMIT_EXCEEDED if a slot does not fit in a row
    */
   write(tx: Transaction, budget: Budget): () => void {
     const deltas: (readonly [Page, Uint8Array])[] = []
     for (const page of this.#dirty) {
       const { slots, changed } = page.content as PageContent
-      for (const [id, slot] of changed) this.#check(id, slot)
       const isMostlyChanged = page.rows === 0 || changed.size >= 0.75 * slots.size
-      const delta = isMostlyChanged ? undefined : encodeSlots(changed)
+      const delta = isMostlyChanged ? undefined : changed.encode()
       if (delta === undefined || delta.length > largePage.bytesMax) this.#compact(tx, page, budget)
       else {
         deltas.push([page, delta])
@@ -195,11 +196,8 @@ export class WindowStore {
     for (const page of this.#pages.values()) this.#context.cache.remove(page)
   }
 
-  #check(id: string, slot: Slot): void {
-    // `reduce` has been checked for returning a valid primitive.
-    for (const window of slot)
-      if (typeof window[1] === 'object')
-        checkState(this.#context.kind.resultOf(id, window).key, window[1], true)
+  #hashOf(period: number, key: string): number {
+    return hashOf(key, Math.floor(period / this.#context.kind.periodsPerPage), this.#seed)
   }
 
   #writeDelta(tx: Transaction, page: Page, delta: Uint8Array, budget: Budget): void {
@@ -222,7 +220,7 @@ export class WindowStore {
     const { table, cache } = this.#context
     const content = page.content as PageContent
     const { slots } = content
-    const base = slots.size > 0 ? encodeSlots(slots) : undefined
+    const base = slots.size > 0 ? slots.encode() : undefined
     const keys = this.#rowKeys(page)
     const isSplit = [smallPage, largePage].some(
       ({ bytesMax, depthMax }) =>
@@ -242,7 +240,7 @@ export class WindowStore {
       this.#slotBytes = base.length / slots.size
     }
     page.rows = rows
-    content.changed.clear()
+    content.changed = new Slots()
     content.baseBytes = base?.length ?? 0
     content.deltaBytes = content.writtenBytes = 0
     cache.use(page)
@@ -255,8 +253,11 @@ export class WindowStore {
       rows: 0,
       content: new PageContent(),
     }))
-    for (const [id, slot] of (page.content as PageContent).slots)
-      children[childOf(page.id, hashOf(id, this.#seed)) & 1]?.content.slots.set(id, slot)
+    for (const [period, slots] of (page.content as PageContent).slots.periods)
+      for (const [key, slot] of slots) {
+        const child = children[childOf(page.id, this.#hashOf(period, key)) & 1]
+        child?.content.slots.set(period, key, slot)
+      }
     this.#pages.delete(page.id)
     this.#context.cache.remove(page)
     for (const child of children) {
@@ -266,11 +267,10 @@ export class WindowStore {
     return children
   }
 
-  #checkSize({ length: actual }: Uint8Array, slots: ReadonlyMap<string, Slot>): void {
+  #checkSize({ length: actual }: Uint8Array, { periods }: Slots): void {
     const limit = tableLimits.rowValueBytesMax
     if (actual <= limit) return
-    const [id, slot] = slots.entries().next().value as [string, Slot]
-    const { key } = this.#context.kind.resultOf(id, slot[0] as OpenWindow)
+    const [key] = periods.values().next().value?.keys() ?? []
     throw new LogloomError(
       'LIMIT_EXCEEDED',
       `the window state of ${JSON.stringify(key)} has ${actual} bytes, the limit is ${limit} (rowValueBytesMax)`,
