@@ -5,6 +5,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
+import org.apache.kafka.streams.processor.api.*;
 
 /** Kafka Streams' side of sdk-worker.ts, with the same commands. StreamsWorker BOOTSTRAP WINDOW-MS STATE-DIR */
 public class StreamsWorker {
@@ -27,15 +28,23 @@ public class StreamsWorker {
         "application.id", name,
         "group.instance.id", "worker",
         "state.dir", args[2],
-        "processing.guarantee", "exactly_once_v2"));
+        "processing.guarantee", "exactly_once_v2",
+        // With the default of 100 ms, a small machine spends most of its time on commits.
+        "commit.interval.ms", "1000"));
     var text = Serdes.String();
     var hasBegun = new AtomicBoolean();
     var builder = new StreamsBuilder();
     var counts = builder.stream(input, Consumed.with(text, text))
-        .peek((key, value) -> {
-          if (!hasBegun.getPlain() && !hasBegun.getAndSet(true)) System.out.println("begun");
+        .processValues(() -> new ContextualFixedKeyProcessor<String, String, String>() {
+          @Override
+          public void process(FixedKeyRecord<String, String> record) {
+            if (!hasBegun.getPlain() && !hasBegun.getAndSet(true)) System.out.println("begun");
+            // The wait for the next commit is not part of the measurement.
+            if (record.value().equals("last")) context().commit();
+            context().forward(record);
+          }
         })
-        .groupByKey()
+        .groupByKey(Grouped.with(text, text))
         .windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofMillis(Long.parseLong(args[1]))))
         .count();
     if (isFinal) counts = counts.suppress(Suppressed.untilWindowCloses(Suppressed.BufferConfig.unbounded()));

@@ -61,13 +61,13 @@ public class WindowsDriver {
     }
   }
 
-  /** Writes one record to each partition, with the first key that belongs there. */
+  /** Writes a last record to each partition, with the first key that belongs there. */
   static void touch(String bootstrap, String topic, long timeMs) {
     try (var producer = producer(bootstrap)) {
       for (int n = 0, partition = 0; partition < partitions; n++) {
         var key = "key-" + n;
         if (Utils.toPositive(Utils.murmur2(key.getBytes())) % partitions != partition) continue;
-        producer.send(new ProducerRecord<>(topic, partition++, timeMs, key, value));
+        producer.send(new ProducerRecord<>(topic, partition++, timeMs, key, "last"));
       }
     }
   }

@@ -11,7 +11,6 @@ import {
   sectionOf,
   type WindowsParams,
   type WindowsResult,
-  windowCount,
 } from './section.ts'
 import { partitions, type Results, type Side, startSides, windowMs } from './sides.ts'
 
@@ -22,11 +21,11 @@ export const windows = scenario<WindowsParams, WindowsResult>({
   isOptIn: true,
   params: {
     tiny: { keys: [100], records: 2000, storedKeys: 1000, rounds: 1 },
-    short: { keys: [100, 100_000], records: 600_000, storedKeys: 1_000_000, rounds: 5 },
+    short: { keys: [100, 100_000], records: 400_000, storedKeys: 1_000_000, rounds: 5 },
     full: { keys: [100, 100_000], records: 3_000_000, storedKeys: 1_000_000, rounds: 9 },
   },
   seconds: p =>
-    30 + (p.rounds + 1) * ((p.keys.length * p.records) / 60_000 + p.storedKeys / 50_000),
+    60 + (p.rounds + 1) * ((p.keys.length * p.records) / 40_000 + p.storedKeys / 50_000),
   run: async (p, context) => {
     const { sides, versions } = await startSides(context)
     // Recent, so that Kafka's retention deletes nothing.
@@ -54,8 +53,8 @@ async function measureThroughput(run: Run): Promise<WindowsResult['throughput']>
     const input = `input-${keys}`
     for (const { drive } of sides) {
       await drive('create', input)
-      await drive('write', input, records, keys, fromMs, windowCount * windowMs)
-      await drive('touch', input, fromMs + (windowCount + 1) * windowMs)
+      await drive('write', input, records, keys, fromMs, windowMs)
+      await drive('touch', input, fromMs + 2 * windowMs)
     }
     const count = async (side: Side, round: number | string): Promise<Round> => {
       const worker = workers.get(side) as LaunchedProcess
@@ -69,7 +68,7 @@ async function measureThroughput(run: Run): Promise<WindowsResult['throughput']>
       const before = usage()
       const results = await side.drive('await', name, records)
       const [ms = 0, workerMs = 0, brokerMs = 0] = usage().map((now, i) => now - (before[i] ?? 0))
-      check(results, { sum: records, windows: Math.min(records, windowCount * keys) })
+      check(results, { sum: records, windows: Math.min(records, keys) })
       worker.writeLine('stop')
       await worker.line()
       context.tick(`${name}: ${Math.round(ms)} ms on ${side.name}`)

@@ -6,9 +6,6 @@ import type { Section } from '../scenario.ts'
 import { medianOf, ratioOf, type Spread, spreadOf } from '../stats.ts'
 import { partitions } from './sides.ts'
 
-/** The windows over which the records are spread. */
-export const windowCount = 2
-
 export interface WindowsParams {
   /** A row of the throughput for each. */
   readonly keys: readonly number[]
@@ -65,10 +62,12 @@ export function sectionOf(result: WindowsResult, p: WindowsParams): Section {
     body: blocks(
       `One worker counts records of 100 B by key, in tumbling windows, from a topic with ${partitions} partitions. It is
       [\`aggregate\`](../../develop/windows.md) on Logloom, or Kafka Streams with \`exactly_once_v2\` and its default RocksDB
-      store on Kafka. Both have default settings and a static member ID, so only Logloom syncs to disk. Kafka's Java client
+      store on Kafka. Both brokers have default settings, so only Logloom syncs to disk, and both workers are static members.
+      To favor Kafka Streams, it commits each second instead of every 100 ms, and at once after a partition's last record.
+      Kafka's Java client
       writes the input of both, and reads and checks their committed results. Versions: ${versions.join(', ')}.`,
-      `A round has ${count(p.records)} records in ${windowCount} windows, and lasts from the worker's first record until the last
-      result has been read. Each window is emitted once when it closes, for which Kafka Streams uses \`suppress\`. The
+      `A round has ${count(p.records)} records in one window, and lasts from the worker's first record until the last
+      result has been read. Each key's count is emitted once when the window closes, for which Kafka Streams uses \`suppress\`. The
       processes are warmed up. CPU is that of the worker plus that of the broker, in µs per record.`,
       table(
         ['keys', 'Logloom, 1,000/s', 'Kafka Streams, 1,000/s', 'ratio', 'Logloom CPU', 'Kafka CPU'],

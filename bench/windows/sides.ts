@@ -47,7 +47,12 @@ export interface Side {
   /** Starts sdk-worker.ts, or StreamsWorker.java with an empty state directory. */
   startWorker(): LaunchedProcess
   /** Calls must not overlap. */
-  drive<C extends keyof Commands>(command: C, topic: string, ...args: Commands[C]): Promise<Results>
+  drive<C extends keyof Commands>(
+    this: void,
+    command: C,
+    topic: string,
+    ...args: Commands[C]
+  ): Promise<Results>
 }
 
 export interface Sides {

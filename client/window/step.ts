@@ -309,15 +309,12 @@ export class Step {
     for (const page of pages) store.updateDue(page)
   }
 
-  #emit(result: WindowResult<unknown>, timestamp: number): unknown {
+  #emit(result: WindowResult<unknown>, timestamp: number): Promise<unknown> | undefined {
     const { output } = this.#settings
     this.budget.workLeft -= outputWork
-    if (typeof output === 'function') return output(result, this.#tx)
-    return this.#tx.send<WindowResult<unknown>>(output, {
-      key: result.key,
-      value: result,
-      timestamp,
-    })
+    if (typeof output === 'function') return Promise.resolve(output(result, this.#tx))
+    this.#tx.send<WindowResult<unknown>>(output, { key: result.key, value: result, timestamp })
+    return undefined
   }
 }
 

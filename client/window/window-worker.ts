@@ -50,7 +50,7 @@ export class WindowWorker {
   constructor(context: WorkerContext, options: ConsumerOptions) {
     this.#context = context
     this.#consumer = context.client.consumer(options)
-    this.#consumer.on('assigned', partitions => this.#onAssigned(partitions))
+    this.#consumer.on('assigned', (partitions): unknown => this.#onAssigned(partitions))
   }
 
   /** Resolves once a signal has aborted or the client has closed, and the worker has left its group. */

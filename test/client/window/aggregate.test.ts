@@ -14,7 +14,7 @@ import {
 import { until } from '../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { collectWarnings } from '../warnings.ts'
-import { readAll } from './model.ts'
+import { committed, readAll } from './model.ts'
 
 const { client: connect } = useMemoryBroker()
 
@@ -29,7 +29,7 @@ const counting = {
 } as const
 
 type Changes = Partial<Record<keyof AggregateOptions<unknown> | 'topics', unknown>>
-type Input = OutgoingRecord & { readonly partition?: number }
+type Input = OutgoingRecord<string> & { readonly partition?: number }
 
 const at = (timestamp: number, key = 'a', value = 'v'): Input => ({ key, value, timestamp })
 
@@ -230,6 +230,20 @@ describe('a restart', () => {
     await client.admin().resetOffsets('g', { to: 'beginning' })
     await expect(run()).rejects.toThrow('the group was reset')
   })
+})
+
+it('a shared state survives added partitions and a lost lock', async () => {
+  const inEach = (time: number, count: number) =>
+    Array.from({ length: count }, (_, partition) => ({ ...at(time), partition }))
+  const { client, results } = await setUp(inEach(1, 2), 2)
+  const found = results(1, { key: () => 'all' })
+  await until(async () => (await committed(client)) === 2)
+  await client.admin().createPartitions('in', 3)
+  await send(client, inEach(2, 3))
+  await until(async () => (await committed(client)) === 5)
+  await client.table('g-windows').delete('worker')
+  await send(client, [...inEach(3, 3), ...inEach(10, 3)])
+  expect(await found).toMatchObject([{ start: 0, value: 8 }])
 })
 
 it('ends with the client, also as a standby', async () => {

@@ -104,6 +104,5 @@ it.skipIf(toolsDirectory === '' && process.env['CI'] !== 'true')(
     expect(counted).toBeGreaterThan(0.9 * flights.length)
     expect(counted).toBeLessThan(flights.length)
     await expect.poll(() => resultsOf('daily-flights')).toEqual(expected)
-    console.log('DEBUG', expected.length, counted)
   },
 )

@@ -64,7 +64,7 @@ it.each([
 })
 
 it('writes few rows for a large state, caches a bounded part, and reads one page after a restart', async () => {
-  const [keys, cacheBytes] = [100_000, 1 << 20]
+  const [keys, cacheBytes] = [100_000, 512 << 10]
   const client = await connect()
   await sendKeys(client, keys, 0)
   await sendKeys(client, keys, 1)
