@@ -1,7 +1,7 @@
 // Counts records by key in tumbling windows. Usage: sdk-worker.js URL WINDOW-MS
 //
-// A line `INPUT NAME EMIT` on stdin starts a count with the group and the output topic NAME, and the next line stops it.
-// The worker prints `begun` at its first record, and `stopped` at the end.
+// A line `INPUT NAME EMIT` on stdin starts a count with the group and the output topic NAME, and the next line stops
+// it. The worker prints `begun` at its first record, and `stopped` at the end.
 
 import { createInterface } from 'node:readline'
 import { aggregate, connect } from '../../client/index.ts'

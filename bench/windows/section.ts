@@ -61,14 +61,14 @@ export function sectionOf(result: WindowsResult, p: WindowsParams): Section {
   return {
     body: blocks(
       `One worker counts records of 100 B by key, in tumbling windows, from a topic with ${partitions} partitions. It is
-      [\`aggregate\`](../../develop/windows.md) on Logloom, or Kafka Streams with \`exactly_once_v2\` and its default RocksDB
-      store on Kafka. Both brokers have default settings, so only Logloom syncs to disk, and both workers are static members.
-      To favor Kafka Streams, it commits each second instead of every 100 ms, and at once after a partition's last record.
-      Kafka's Java client
-      writes the input of both, and reads and checks their committed results. Versions: ${versions.join(', ')}.`,
+      [\`aggregate\`](../../develop/windows.md) on Logloom, or Kafka Streams with \`exactly_once_v2\` and its default
+      RocksDB store on Kafka. Both brokers have default settings, so only Logloom syncs to disk, and both workers are
+      static members. To favor Kafka Streams, it commits each second instead of every 100 ms, and at once after a
+      partition's last record. Kafka's Java client writes the input of both, and reads and checks their committed
+      results. Versions: ${versions.join(', ')}.`,
       `A round has ${count(p.records)} records in one window, and lasts from the worker's first record until the last
-      result has been read. Each key's count is emitted once when the window closes, for which Kafka Streams uses \`suppress\`. The
-      processes are warmed up. CPU is that of the worker plus that of the broker, in µs per record.`,
+      result has been read. Each key's count is emitted once when the window closes, for which Kafka Streams uses
+      \`suppress\`. The processes are warmed up. CPU is that of the worker plus that of the broker, in µs per record.`,
       table(
         ['keys', 'Logloom, 1,000/s', 'Kafka Streams, 1,000/s', 'ratio', 'Logloom CPU', 'Kafka CPU'],
         throughput.map(({ keys, rounds }) => [
@@ -81,8 +81,8 @@ export function sectionOf(result: WindowsResult, p: WindowsParams): Section {
       ...(hasReplacement
         ? [
             `Then a worker that emits updates, and has an open window for each of ${stored}, gets SIGKILL. A new process
-            starts with an empty disk, and finds one new record in each partition. The time includes the start of Node or of
-            the JVM. Kafka Streams has no standby replica, and restores its store from the changelog.`,
+            starts with an empty disk, and finds one new record in each partition. The time includes the start of Node
+            or of the JVM. Kafka Streams has no standby replica, and restores its store from the changelog.`,
             table(
               ['time until', 'Logloom, s', 'Kafka Streams, s', 'ratio'],
               [

@@ -20,12 +20,17 @@ import { PageCache } from './page.ts'
 import { windowKindOf } from './window-kinds.ts'
 import { WindowWorker, type WorkerContext } from './window-worker.ts'
 
-interface Decoded {
+/** Nothing infers `Json`, so it is `unknown` in TypeScript and `any` in JavaScript. */
+interface Decoded<Json> {
   readonly text: string
-  readonly json: unknown
+  readonly json: Json
   readonly bytes: Uint8Array
 }
-type ValueOf<T, As> = As extends ReadAs ? Decoded[As] : T extends Topic<infer V, never> ? V : string
+type ValueOf<T, As, Json> = As extends ReadAs
+  ? Decoded<Json>[As]
+  : T extends Topic<infer V, never>
+    ? V
+    : string
 type KeyOf<As, KeyAs> = (KeyAs extends undefined ? As : KeyAs) extends 'bytes' ? Uint8Array : string
 
 const lockKey = 'worker'
@@ -41,12 +46,14 @@ const lockTtlMs = 5000
 export function aggregate<
   S,
   T extends TopicOrName,
+  Json,
   As extends ReadAs | undefined = undefined,
   KeyAs extends 'bytes' | 'text' | undefined = undefined,
   R = never,
 >(
   client: Client,
-  options: AggregateInput<T, As, KeyAs> & AggregateOptions<S, ValueOf<T, As>, KeyOf<As, KeyAs>, R>,
+  options: AggregateInput<T, As, KeyAs> &
+    AggregateOptions<S, ValueOf<T, As, Json>, KeyOf<As, KeyAs>, R>,
 ): Promise<void>
 export async function aggregate(client: Client, options: object): Promise<void> {
   if (typeof client?.transaction !== 'function')

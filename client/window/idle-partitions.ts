@@ -1,7 +1,7 @@
 // Finds the partitions of a worker that have had no records for a while.
 //
 // A backlog or an outage is not idleness: the worker must have reached the partition's end, and the time counts only
-// while one connection lasts. After a broker's restart, producers therefore have a whole timeout to send what they hold.
+// while one connection lasts. After a broker's restart, producers therefore have a whole timeout to catch up.
 
 import type { Admin } from '../admin/admin.ts'
 import { isTransient } from '../base/failures.ts'

@@ -8,7 +8,7 @@ import { encodeUtf8 } from '../../wire/index.ts'
 import { evictOldest } from '../../wire/lru.ts'
 import { parseJson } from '../../wire/text/parse-json.ts'
 
-/** Pages are the leaves of a binary trie over the hash. The root has the ID 1, and the children of n have 2n and 2n+1. */
+/** A leaf of a binary trie over the hash. The root has the ID 1, and the children of n have 2n and 2n+1. */
 export interface Page {
   readonly id: number
   /** No window of the page is due earlier. */

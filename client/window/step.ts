@@ -62,7 +62,7 @@ export class Step {
   readonly #context: StepContext
   readonly #settings: AggregateSettings
   readonly #tx: Transaction
-  /** The changed slots with objects in them. Each is checked once, because that takes time in proportion to its size. */
+  /** The changed slots that contain objects. A full check after each record would take quadratic time. */
   #unchecked = new Slots()
 
   constructor(context: StepContext, tx: Transaction, budget: Budget) {

@@ -260,6 +260,7 @@ export class WindowStore {
       }
     this.#pages.delete(page.id)
     this.#context.cache.remove(page)
+    page.content = undefined
     for (const child of children) {
       this.#pages.set(child.id, child)
       this.updateDue(child)

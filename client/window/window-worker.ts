@@ -30,7 +30,7 @@ const queuedBatchesMax = 128
 const queuedRecordsMax = 65_536
 const tasksPerStepMax = 100
 const idleCheckMsMax = 1000
-/** Without `idleTimeoutMs`, an idle partition that keeps the windows of others open causes a warning after this time. */
+/** Without `idleTimeoutMs`, an idle partition that keeps windows open causes a warning after this time. */
 const idleWarningMs = 10_000
 /** The wait for the news of a lost partition, after the broker has rejected its offset. */
 const fencedRetryMs = 50
@@ -146,7 +146,7 @@ export class WindowWorker {
         return attempt.run(tasks)
       })
     try {
-      // As a handler, it waits only for its own writes, and its failure is not blamed on the batch that is being queued.
+      // As a handler, it waits only for its own writes, and its failure is not blamed on a batch that is being read.
       await callHandler(transact, undefined, undefined, undefined, connection.writes?.openHandler())
     } catch (error) {
       discardAttempt()

@@ -5,7 +5,7 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
 
-/** The daily counts of docs/develop/windows.md in Kafka Streams, until it is killed. DailyFlights BOOTSTRAP STATE-DIR */
+/** The daily counts of docs/develop/windows.md in Kafka Streams. Usage: DailyFlights BOOTSTRAP STATE-DIR */
 public class DailyFlights {
   public static void main(String[] args) {
     var settings = new Properties();
@@ -18,8 +18,8 @@ public class DailyFlights {
     var text = Serdes.String();
     var format = DateTimeFormatter.ofPattern("'{\"date\":\"'yyyy/MM/dd HH:mm").withZone(ZoneOffset.UTC);
     var builder = new StreamsBuilder();
-    builder.stream("flights", Consumed.with(text, text).withTimestampExtractor(
-            (record, previous) -> format.parse(((String) record.value()).substring(0, 25), Instant::from).toEpochMilli()))
+    builder.stream("flights", Consumed.with(text, text).withTimestampExtractor((record, previous) ->
+            format.parse(((String) record.value()).substring(0, 25), Instant::from).toEpochMilli()))
         .groupByKey()
         .windowedBy(TimeWindows.ofSizeAndGrace(Duration.ofDays(1), Duration.ofHours(1)))
         .count()

@@ -74,7 +74,7 @@ it('writes few rows for a large state, caches a bounded part, and reads one page
   use.mockRestore()
   const stored = (await client.admin().listTables())[0]?.bytes ?? 0
   expect(stored).toBeGreaterThan(2 * cacheBytes)
-  const cached = pages.filter(({ rows }) => rows > 0).map(({ content }) => content?.bytes ?? 0)
+  const cached = pages.map(({ content }) => content?.bytes ?? 0)
   expect(cached.reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(cacheBytes)
   expect(await endOf(client, 'g-windows')).toBeLessThan((2 * keys) / 10)
 

@@ -209,7 +209,14 @@ describe('options in docs/reference/sdk.md', () => {
     read: { ...reader, from: 'from' in reader.start ? reader.start.from : undefined },
     consumer: consumerSettings({ groupId: 'g', topics: 't' }),
     queue: queueSettings({ group: 'g', topics: 't' }),
-    aggregate: { ...aggregation.consumer, ...aggregation },
+    aggregate: {
+      ...aggregation.consumer,
+      ...aggregation,
+      // These are required, or depend on the group.
+      graceMs: undefined,
+      output: undefined,
+      table: undefined,
+    },
   }
 
   it.each(Object.entries(used))('have the defaults of %s', (call, settings) => {
