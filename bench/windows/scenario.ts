@@ -3,6 +3,7 @@
 
 import { cpuMsOf } from '../../test/harness/process-usage.ts'
 import type { LaunchedProcess } from '../../test/harness/processes.ts'
+import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { scenario } from '../scenario.ts'
 import {
@@ -21,7 +22,7 @@ export const windows = scenario<WindowsParams, WindowsResult>({
   isOptIn: true,
   params: {
     tiny: { keys: [100], records: 2000, storedKeys: 1000, rounds: 1 },
-    short: { keys: [100, 100_000], records: 400_000, storedKeys: 1_000_000, rounds: 5 },
+    short: { keys: [100, 100_000], records: 300_000, storedKeys: 1_000_000, rounds: 5 },
     full: { keys: [100, 100_000], records: 3_000_000, storedKeys: 1_000_000, rounds: 9 },
   },
   seconds: p =>
@@ -48,14 +49,14 @@ interface Run extends WindowsParams {
 async function measureThroughput(run: Run): Promise<WindowsResult['throughput']> {
   const { context, sides, records, fromMs } = run
   const workers = new Map(sides.map(side => [side, side.startWorker()]))
-  const rows = []
+  const rows: WindowsResult['throughput'][number][] = []
   for (const keys of run.keys) {
     const input = `input-${keys}`
-    for (const { drive } of sides) {
+    await forEachConcurrent(sides, sides.length, async ({ drive }) => {
       await drive('create', input)
       await drive('write', input, records, keys, fromMs, windowMs)
       await drive('touch', input, fromMs + 2 * windowMs)
-    }
+    })
     const count = async (side: Side, round: number | string): Promise<Round> => {
       const worker = workers.get(side) as LaunchedProcess
       const name = `counts-${keys}-${round}`
@@ -75,7 +76,7 @@ async function measureThroughput(run: Run): Promise<WindowsResult['throughput']>
       const us = 1000 / records
       return { perSecond: (1000 * records) / ms, workerUs: workerMs * us, brokerUs: brokerMs * us }
     }
-    for (const side of sides) await count(side, 'warm-up')
+    if (rows.length === 0) for (const side of sides) await count(side, 'warm-up')
     rows.push({ keys, rounds: await alternate(context, run.rounds, sides, count) })
   }
   for (const worker of workers.values()) await worker.stop('SIGKILL')
@@ -97,13 +98,13 @@ async function replace(run: Run): Promise<WindowsResult['replacementMs']> {
     await worker.stop('SIGKILL')
     return ms
   }
-  for (const side of sides) {
+  await forEachConcurrent(sides, sides.length, async side => {
     for (const topic of [input, name]) await side.drive('create', topic)
     await side.drive('write', input, storedKeys, storedKeys, fromMs, 1)
     await side.drive('follow', name)
     const ms = await countUpTo(side, storedKeys, storedKeys)
-    context.tick(`stored ${storedKeys} keys in ${Math.round(ms)} ms`)
-  }
+    context.tick(`stored ${storedKeys} keys: ${Math.round(ms)} ms on ${side.name}`)
+  })
   return alternate(context, run.rounds, sides, async (side, round) => {
     const sum = storedKeys + round * partitions
     await side.drive('touch', input, fromMs)

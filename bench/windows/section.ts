@@ -68,7 +68,8 @@ export function sectionOf(result: WindowsResult, p: WindowsParams): Section {
       results. Versions: ${versions.join(', ')}.`,
       `A round has ${count(p.records)} records in one window, and lasts from the worker's first record until the last
       result has been read. Each key's count is emitted once when the window closes, for which Kafka Streams uses
-      \`suppress\`. The processes are warmed up. CPU is that of the worker plus that of the broker, in µs per record.`,
+      \`suppress\`. The first row starts with an unmeasured round. CPU is that of the worker plus that of the broker,
+      in µs per record.`,
       table(
         ['keys', 'Logloom, 1,000/s', 'Kafka Streams, 1,000/s', 'ratio', 'Logloom CPU', 'Kafka CPU'],
         throughput.map(({ keys, rounds }) => [

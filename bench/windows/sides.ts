@@ -46,7 +46,7 @@ export interface Side {
   readonly brokerPid: number
   /** Starts sdk-worker.ts, or StreamsWorker.java with an empty state directory. */
   startWorker(): LaunchedProcess
-  /** Calls must not overlap. */
+  /** A side's calls must not overlap. */
   drive<C extends keyof Commands>(
     this: void,
     command: C,

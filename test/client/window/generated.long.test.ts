@@ -43,7 +43,8 @@ it.each(cases)('$type windows equal the model: seed $seed', async ({ seed, type,
     await send(main, plan, events.slice(from, from + 1000))
     if (random.oneIn(2)) await until(async () => (await committed(main)) > from)
     if (random.below(3) > 0) workers.push(await start())
-    if (workers.length > 1 && random.oneIn(2)) await workers.shift()?.()
+    if (workers.length > 1 && random.oneIn(2))
+      await workers.splice(random.below(workers.length), 1)[0]?.()
   }
   await expectModel(main, plan, events)
   await expect(Promise.all(workers.map(stop => stop()))).resolves.toBeDefined()

@@ -232,6 +232,44 @@ describe('a restart', () => {
   })
 })
 
+describe('a rebalance', () => {
+  it('makes a worker reload a partition that comes back', async () => {
+    const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+    const inAll = (time: number) => keys.map(key => at(time, key))
+    const { client, run, results } = await setUp(inAll(1), 2)
+    const found = results(keys.length)
+    await until(async () => (await committed(client)) === keys.length)
+    const stop = new AbortController()
+    const second = run({ signal: stop.signal })
+    await until(async () => {
+      const { members, state } = await client.admin().describeGroup('g')
+      return state === 'stable' && members.length === 2
+    })
+    await send(client, inAll(2))
+    await until(async () => (await committed(client)) === 2 * keys.length)
+    stop.abort()
+    await second
+    await send(client, [...inAll(3), ...inAll(10)])
+    expect((await found).map(({ value }) => value)).toEqual(keys.map(() => 3))
+  })
+
+  it('fences a worker that is in the middle of a transaction', async () => {
+    const { client, run, results } = await setUp([at(0), at(10)])
+    const [entered, resume] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const output: AggregateOptions<number>['output'] = async (value, tx) => {
+      entered.resolve()
+      await resume.promise
+      tx.send('out', { value })
+    }
+    const zombie = run({ groupInstanceId: 'one', output })
+    await entered.promise
+    await results(1, { groupInstanceId: 'one' })
+    resume.resolve()
+    await expect(zombie).rejects.toMatchObject({ code: 'MEMBER_FENCED' })
+    expect(await readAll(client, 'out')).toHaveLength(1)
+  })
+})
+
 it('a shared state survives added partitions and a lost lock', async () => {
   const inEach = (time: number, count: number) =>
     Array.from({ length: count }, (_, partition) => ({ ...at(time), partition }))
