@@ -129,7 +129,7 @@ export class Client {
       newProducer: metadata => this.#newProducer({}, { isInternal: true }, metadata),
       newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
     })
-    this.#streamWrites = new StreamWrites(connection, deliveryTimeoutMs)
+    this.#streamWrites = new StreamWrites(connection, deliveryTimeoutMs, committer.serializing)
     this.read = this.#readers.read
   }
 
@@ -353,7 +353,10 @@ export class Client {
     const run = (): Promise<readonly Ack[]> =>
       retryOnConflict(this.#tables, signal, write, attempt => {
         const tx = new Transaction(attempt, this.#jobs)
-        return { work: () => work(tx), commit: () => tx.complete(producer, options) }
+        return {
+          work: () => work(tx),
+          commit: () => attempt.commitInOrder(() => tx.complete(producer, options)),
+        }
       })
     const { tracing } = this.#connection
     return endWith(write, tracing === undefined ? run() : tracing.transaction(run))
@@ -469,6 +472,8 @@ export class Client {
       this.#draining.abort()
       await deadline.wait(Promise.all([...lockFunctions, this.#readers.close()]), deadline.work)
     }
+    const { serializing } = this.#tables.committer
+    if (serializing.size > 0) await deadline.wait(serializing.drained(), deadline.work)
     await deadline.wait(this.#jobs.whenSent())
     this.#ended = true
     const timeoutMs = deadline.leftMs

@@ -148,6 +148,7 @@ export {
 export type { Ack, OutgoingRecord, SealMet, Ticket } from './base/records.ts'
 export type { OffsetSpec } from './base/start-position.ts'
 export {
+  type JsonTopic,
   type PlainValue,
   type SchemaOptions,
   type Topic,

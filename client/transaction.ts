@@ -7,10 +7,11 @@
 
 import { invalidRequest } from '../wire/errors.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
+import { mapValue } from './base/maybe-promise.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import type { PlainValue, Topic } from './base/topic.ts'
-import { type CommitRequest, isConditional, putOf, type Write } from './commit/commit-request.ts'
+import { type CommitRequest, isConditional, putOf } from './commit/commit-request.ts'
 import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, originOf } from './consumer/group-record.ts'
 import { completion, Job } from './jobs/job.ts'
@@ -99,10 +100,11 @@ export class Transaction {
     const context = this.#contextOf(table)
     checkOptions(rowRangeOptions, range)
     const view = this.#attempt.view(context.name)
+    if (this.#attempt.deferred) await this.#attempt.afterSteps(async () => {})
     for await (const row of view.list(scanOf(range))) {
       this.#attempt.assertOpen()
       context.topicId = view.topicId
-      yield context.codec.decode(row)
+      yield this.#attempt.decode(context, row)
     }
   }
 
@@ -119,12 +121,10 @@ export class Transaction {
   ): void {
     const context = this.#contextOf(table)
     checkOptions(txPutOptions, options)
-    this.#write(
-      context,
-      putOf(encodeKey(key), context.codec.encodeValue(value), options),
-      options,
-      value,
-    )
+    const bytes = encodeKey(key)
+    const condition = requirementOf(context, bytes, options)
+    const write = mapValue(context.codec.encodeValue(value), each => putOf(bytes, each, options))
+    this.#attempt.write(context, write, value, condition)
   }
 
   /** Like {@link put}, for a delete. */
@@ -134,7 +134,9 @@ export class Transaction {
     options: Omit<DeleteOptions, 'signal'> = {},
   ): void {
     checkOptions(txDeleteOptions, options)
-    this.#write(this.#contextOf(table), { key: encodeKey(key) }, options)
+    const context = this.#contextOf(table)
+    const bytes = encodeKey(key)
+    this.#attempt.write(context, { key: bytes }, undefined, requirementOf(context, bytes, options))
   }
 
   /** Makes the transaction fail, without a retry, unless the lock is still held when it commits. */
@@ -155,9 +157,10 @@ export class Transaction {
     // A record that was read from a topic is partitioned by its key, not by its original partition.
     const own = Object(record) as { readonly partition?: number }
     const partition = options.partition ?? ('offset' in own ? undefined : own.partition)
-    const entry = publishEntry(topic, record, partition)
-    this.#entries.push(entry)
-    if (entry.record.key) this.#attempt.send(entry.topic, entry.record.key)
+    this.#attempt.step(publishEntry(topic, record, partition), entry => {
+      this.#entries.push(entry)
+      if (entry.record.key) this.#attempt.send(entry.topic, entry.record.key)
+    })
   }
 
   /**
@@ -188,7 +191,10 @@ export class Transaction {
       throw invalidRequest('tx.add expects jobs from client.jobs() of the same client', {
         field: 'jobs',
       })
-    this.#added.push(adder.action(value as never, options))
+    this.#attempt.step(
+      adder.action(value as never, options),
+      action => void this.#added.push(action),
+    )
   }
 
   /** Acknowledges a queue record or completes a job as part of the transaction. @throws INVALID_REQUEST */
@@ -260,15 +266,6 @@ export class Transaction {
     if (acked === undefined) return send(options)
     const [queue, records] = acked
     return queue.acknowledgeWith([...records], ack => send({ ...options, ack }))
-  }
-
-  #write<V, K>(
-    context: TableContext<V, K>,
-    write: Write,
-    options: DeleteOptions,
-    input?: unknown,
-  ): void {
-    this.#attempt.write(context, write, input, requirementOf(context, write.key, options))
   }
 
   #contextOf<V, K>(table: Table<V, K, never>): TableContext<V, K> {

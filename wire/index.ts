@@ -1,6 +1,7 @@
 // Exports of wire/. The broker uses ws through wire/transport/server.ts, which browsers never load.
 
 export {
+  bufferView,
   callHandler,
   callLockFunction,
   encodeUtf8,

@@ -10,26 +10,35 @@ import { applySchemaToStored, serializeWithSchema } from '../schema/schema-codec
 import type { StandardSchema } from '../schema/standard-schema.ts'
 import { checkWriteBack, type WriteBack } from '../schema/write-back.ts'
 import { checkOptions, type KnownOptions } from './check-options.ts'
+import { type CodecBytes, withCodecBytes } from './codec-bytes.ts'
 import { jsonDeserializers, jsonNull } from './json-null.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
 import { typeName } from './values.ts'
 
-/** Converts between values and bytes. In a record, `null` is a tombstone, and neither function is called for it. */
+/**
+ * Converts between values and bytes, at once or through a promise. In a record, `null` is a tombstone, and neither
+ * function is called for it.
+ */
 export interface TopicCodec<T> {
-  readonly serialize: (value: T) => Uint8Array | string
-  /** `bytes` may be a view into a larger buffer, so copy it if you retain it. */
-  readonly deserialize: (bytes: Uint8Array) => T
+  readonly serialize: (value: T) => Uint8Array | string | PromiseLike<Uint8Array | string>
+  /** `bytes` may be a view into a larger buffer, so copy it if you retain it. In Node, it is a `Buffer`. */
+  readonly deserialize: (bytes: CodecBytes) => T | PromiseLike<T>
 }
 
 /**
  * A topic name together with the codec for its values. Reads return `T`, and writes take `Input`. Create one with
  * {@link topic}.
  */
-export interface Topic<T, Input = T>
-  extends Pick<TopicCodec<Input>, 'serialize'>,
-    Pick<TopicCodec<T>, 'deserialize'> {
+export interface Topic<T, Input = T> extends Pick<TopicCodec<Input>, 'serialize'> {
   readonly name: string
+  readonly deserialize: (bytes: Uint8Array) => T | PromiseLike<T>
+}
+
+/** A typed topic that stores JSON. Its codec is synchronous. */
+export interface JsonTopic<T, Input = T> extends Topic<T, Input> {
+  readonly serialize: (value: Input) => string
+  readonly deserialize: (bytes: Uint8Array) => T
 }
 
 /** The options of a topic with a schema whose output type is `T`. Its writers and readers need the same ones. */
@@ -69,10 +78,16 @@ export function topic<T, Input>(
   name: string,
   schema: StandardSchema<T, Input>,
   options?: SchemaOptions<NoInfer<T>>,
-): Topic<T, T | (unknown extends Input ? never : Input)>
+): JsonTopic<T, T | (unknown extends Input ? never : Input)>
+/** Defines a typed topic that stores JSON, and validates it if there is a schema. @throws INVALID_TOPIC_NAME */
+export function topic<T = unknown>(
+  name: string,
+  schema?: StandardSchema<T>,
+  options?: SchemaOptions<NoInfer<T>>,
+): JsonTopic<T>
 /**
  * Defines a typed topic, which the SDK accepts in place of a name. It does not create the topic on the broker.
- * @param codec a Standard Schema validator or `{ serialize, deserialize }`. Default: JSON without validation.
+ * @param codec a Standard Schema validator or `{ serialize, deserialize }`, which may be asynchronous
  * @throws INVALID_TOPIC_NAME
  */
 export function topic<T = unknown>(
@@ -97,11 +112,11 @@ export function topic<T>(
   const { serialize, deserialize } = codec
   if (typeof serialize !== 'function' || typeof deserialize !== 'function')
     throw invalidRequest(`the codec of ${name} needs two functions: serialize and deserialize`)
-  return { name, serialize, deserialize }
+  return { name, serialize, deserialize: withCodecBytes(deserialize) }
 }
 
 /** Like {@link topic} without a codec. It keeps the code for schemas out of a bundle. */
-export function jsonTopic<T>(name: string): Topic<T> {
+export function jsonTopic<T>(name: string): JsonTopic<T> {
   const deserialize = (bytes: Uint8Array): T => decodeJson(bytes) as T
   jsonDeserializers.add(deserialize)
   return { name, serialize: stringifyStrict, deserialize }
@@ -111,7 +126,7 @@ function topicWithSchema<T>(
   name: string,
   writer: StandardSchema<T>,
   { store }: SchemaOptions<T>,
-): Topic<T> {
+): JsonTopic<T> {
   const storesInput = store === 'input'
   const reader = storesInput ? writer : (store ?? writer)
   if (reader['~standard'] === undefined) {

@@ -7,13 +7,16 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { type LogloomError, wireLimits } from '../../wire/index.ts'
 import { closedError, notStarted } from '../base/failures.ts'
+import type { MaybePromise } from '../base/maybe-promise.ts'
 import { Notifier } from '../base/notifier.ts'
+import { endWith } from '../base/pending-writes.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import type { UnitFields, UnitResult } from '../producer/merged-request.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { type Publisher, PublishMerger, type UnitOptions } from '../producer/publish-merger.ts'
 import { SendWindow } from '../producer/send-window.ts'
+import { SerializeQueue } from '../producer/serialize-queue.ts'
 import {
   type CommitRequest,
   checkCommitLimits,
@@ -38,6 +41,8 @@ export class Committer {
   readonly deliveryTimeoutMs: number
   /** The timeout of a request that is a step of a write, such as a transaction's read. It outlasts the same outages. */
   readonly stepTimeoutMs: number
+  /** Orders the client's writes that wait for a codec, other than those of producers. */
+  readonly serializing: SerializeQueue
   readonly #connection: Connection
   readonly #window: SendWindow
   readonly #ordered: PublishMerger
@@ -53,6 +58,7 @@ export class Committer {
     this.stepTimeoutMs = Math.max(deliveryTimeoutMs, connection.requestTimeoutMs)
     this.#connection = connection
     const { clock } = connection
+    this.serializing = new SerializeQueue(clock, deliveryTimeoutMs)
     this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
     this.#window.texts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
     this.#ordered = new PublishMerger(this.#newLane(), connection, jobMergePolicy)
@@ -106,6 +112,18 @@ export class Committer {
     return abortable(committed, signal)
   }
 
+  /** Like `serializing.run`. The ack or commit of the calling handler also waits for a write that has not started. */
+  afterCodec<V, R>(
+    key: unknown,
+    value: MaybePromise<V>,
+    write: (value: V) => Promise<R>,
+    signal?: AbortSignal,
+  ): Promise<R> {
+    if (!this.serializing.mustWait(key, value)) return write(value as V)
+    const written = this.serializing.run(key, value, take => write(take()), signal)
+    return endWith(this.#connection.writes?.begin(), written)
+  }
+
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
   publisherOf(
     request: CommitRequest,
@@ -150,6 +168,7 @@ export class Committer {
   #terminate(): void {
     const error = closedError('client')
     this.#stop.abort(error)
+    this.serializing.close(error)
     this.#window.close(notStarted(error))
     for (const lane of this.#lanes) lane.close(error)
     this.#idle.notify()

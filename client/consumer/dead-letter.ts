@@ -19,6 +19,7 @@ import { failureHeaderPrefix } from '../../wire/jobs.ts'
 import { isTooLarge, isTransient } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
+import type { PublishEntry } from '../producer/atomic-batches.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import { publishEntry } from '../producer/record-input.ts'
@@ -94,7 +95,12 @@ export class DeadLetters {
         try {
           if (ack === undefined && mode !== 'compressed')
             await producer.send<Uint8Array>(to, letter)
-          else await producer.sendAtomic([publishEntry(to, letter)], { ...(ack && { ack }) }, wrap)
+          else
+            await producer.sendAtomic(
+              [publishEntry(to, letter) as PublishEntry],
+              { ...(ack && { ack }) },
+              wrap,
+            )
           return undefined
         } catch (error) {
           if (!isTooLarge(error)) throw error

@@ -53,6 +53,7 @@ export class PartitionReader {
   readonly #options: PartitionReaderOptions
   readonly #feed: PartitionFeed
   readonly #context: DecodeContext
+  readonly #stop = new AbortController()
   #isStarted = false
   readonly #clock: ClientClock
   #isDecoding = false
@@ -72,6 +73,7 @@ export class PartitionReader {
     const snapshot = { positions: new ReadPositions([gate], [0]), at: 0 }
     this.#context = {
       clock: this.#clock,
+      signal: this.#stop.signal,
       settings,
       decoder,
       source: { topic, partition, snapshot },
@@ -119,6 +121,7 @@ export class PartitionReader {
 
   close(): void {
     this.#isClosed = true
+    if (this.#isDecoding) this.#stop.abort()
     this.#feed.close()
   }
 

@@ -1,7 +1,8 @@
 // Background jobs (docs/develop/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { encodeUtf8, LogloomError } from '../../wire/index.ts'
+import { encodeUtf8, LogloomError, type RecordInput } from '../../wire/index.ts'
 import {
   type JobCounts,
   type JobDescription,
@@ -25,12 +26,14 @@ import {
 } from '../base/check-options.ts'
 import { type CloseOptions, closeOptions } from '../base/close-deadline.ts'
 import { ifMissing } from '../base/failures.ts'
+import { isPromise, type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { endWith } from '../base/pending-writes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
 import { classTag, formatValue } from '../base/values.ts'
 import { recordInput } from '../producer/record-input.ts'
 import type { Queue } from '../queue/queue.ts'
+import { isCodecOutage } from '../reader/codec-outage.ts'
 import type { JobAction, JobClient } from './job-client.ts'
 import {
   type AddJobOptions,
@@ -67,8 +70,10 @@ export interface ListedJob<V> extends Omit<JobEntry, 'value'> {
 /** Builds the action that adds a job. For {@link Transaction.add}. */
 export const jobAdders = new WeakMap<
   object,
-  { client: JobClient; action(value: never, o: AddJobOptions): JobAction }
+  { client: JobClient; action(value: never, o: AddJobOptions): MaybePromise<JobAction> }
 >()
+
+const isAdded = (): boolean => true
 
 const noJobs: JobCounts = { scheduled: 0, waiting: 0, running: 0, failed: 0 }
 
@@ -99,22 +104,24 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   add(value: Input, options?: AddJobOptions): Promise<boolean>
   async add(value: Input, options?: AddJobOptions, extra?: unknown): Promise<boolean> {
     rejectJobName(extra)
-    const client = this.#client
-    client.options.committer.assertOpen()
-    const action = options === undefined ? undefined : this.#addAction(value, options)
-    if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined) {
-      // Returning the promise would create two more.
-      const isAdded = await this.#track(
-        client.write([action], ([traced]) => client.commit(traced as JobAction)),
-      )
-      return isAdded
-    }
-    const record = {
-      value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
-    }
-    await this.#write(() => client.producer.send(this.name, record))
-    return true
+    const { committer } = this.#client.options
+    committer.assertOpen()
+    // Returning the promise would create two more.
+    const result = await (options === undefined
+      ? committer.afterCodec(this.name, this.#serialize(value), this.#send)
+      : committer.afterCodec(this.name, this.#addAction(value, options), this.#add))
+    return result
   }
+
+  readonly #add = (action: JobAction): Promise<boolean> => {
+    const client = this.#client
+    if ((action['id'] ?? action['delayMs'] ?? action['at']) === undefined)
+      return this.#send(action['value'] as Uint8Array)
+    return this.#track(client.write([action], ([traced]) => client.commit(traced as JobAction)))
+  }
+
+  readonly #send = (value: string | Uint8Array): Promise<boolean> =>
+    this.#write(() => this.#client.producer.send(this.name, { value })).then(isAdded)
 
   /**
    * Adds a job at each time of a cron expression, or at an interval, until it is cancelled. Calling it again with the
@@ -124,9 +131,12 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   repeat(id: string, value: Input, when: JobRepeat): Promise<void>
   async repeat(id: string, value: Input, when: JobRepeat, extra?: unknown): Promise<void> {
     rejectOptions('jobs.repeat', extra)
-    this.#client.options.committer.assertOpen()
-    const fields = { ...repeatFields(when), id: checkJobId(id), value: this.#encode(value) }
-    if (await this.#write(() => this.#commit(fields.type, fields))) return
+    const { committer } = this.#client.options
+    committer.assertOpen()
+    const fields = { ...repeatFields(when), id: checkJobId(id) }
+    const write = (bytes: Uint8Array): Promise<boolean> =>
+      this.#write(() => this.#commit(fields.type, { ...fields, value: bytes }))
+    if (await committer.afterCodec(this.name, this.#encode(value), write)) return
     throw new LogloomError(
       'CONFLICT',
       `${this.name} has an unfinished job with the id ${id}, which does not repeat`,
@@ -231,7 +241,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   async *list(state: ListedState, extra?: unknown): AsyncGenerator<ListedJob<V>, void, void> {
     rejectOptions('jobs.list', extra)
     for await (const { value: bytes, ...entry } of this.#entries({ state }))
-      yield { ...entry, topic: this.name, value: this.#tryDecode(bytes), bytes }
+      yield { ...entry, topic: this.name, value: await this.#tryDecode(bytes), bytes }
   }
 
   async *#entries(selection: object): AsyncGenerator<JobEntry, void, void> {
@@ -347,23 +357,27 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     return endWith(this.#client.options.connection.writes?.begin(), written)
   }
 
-  #addAction(value: Input, options: AddJobOptions): JobAction {
-    return Object.assign(addFields(options), { topic: this.name, value: this.#encode(value) })
+  #addAction(value: Input, options: AddJobOptions): MaybePromise<JobAction> {
+    const fields = addFields(options)
+    return mapValue(this.#encode(value), bytes =>
+      Object.assign(fields, { topic: this.name, value: bytes }),
+    )
   }
 
   async #change(type: string, id: string): Promise<boolean> {
-    this.#client.options.committer.assertOpen()
+    const { committer } = this.#client.options
+    committer.assertOpen()
     const fields = { id: checkJobId(id) }
-    return this.#track(this.#client.inOrder(this.name, () => this.#commit(type, fields))).catch(
-      ifMissing(false),
-    )
+    const write = (): Promise<boolean> =>
+      this.#track(this.#client.inOrder(this.name, () => this.#commit(type, fields)))
+    return committer.afterCodec(this.name, undefined, write).catch(ifMissing(false))
   }
 
   #commit(type: string, fields: object): Promise<boolean> {
     return this.#client.commit({ ...fields, type, topic: this.name })
   }
 
-  #serialize(value: Input): string | Uint8Array {
+  #serialize(value: Input): MaybePromise<string | Uint8Array> {
     if (value === null || value === undefined)
       throw invalidRequest(`a job needs a value, not ${String(value)}`, {
         field: 'value',
@@ -375,20 +389,23 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
         field: 'value',
         hint: 'use topic(name, { serialize, deserialize })',
       })
-    const serialized = recordInput(this.#topic, { value }).value as string | Uint8Array
-    // The caller may modify its bytes while the job waits to be sent.
-    return typeof serialized === 'string' ? serialized : new Uint8Array(serialized)
+    return mapValue(recordInput(this.#topic, { value }), ownValue)
   }
 
-  #encode(value: Input): Uint8Array {
-    const serialized = this.#serialize(value)
-    return typeof serialized === 'string' ? encodeUtf8(serialized) : serialized
+  #encode(value: Input): MaybePromise<Uint8Array> {
+    return mapValue(this.#serialize(value), each =>
+      typeof each === 'string' ? encodeUtf8(each) : each,
+    )
   }
 
-  #tryDecode(bytes: Uint8Array | null): V | undefined {
+  async #tryDecode(bytes: Uint8Array | null): Promise<V | undefined> {
+    if (bytes === null) return undefined
+    const { closed } = this.#client.options.committer
     try {
-      return bytes === null ? undefined : this.#topic.deserialize(bytes)
-    } catch {
+      const value = this.#topic.deserialize(bytes)
+      return isPromise(value) ? ((await abortable(value, closed)) as V) : value
+    } catch (error) {
+      if (error === closed.reason || isCodecOutage(error)) throw error
       // The caller gets the bytes.
       return undefined
     }
@@ -421,6 +438,11 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
   #alter(change: object): Promise<unknown> {
     return this.#client.call('alterTopic', { topic: this.name, ...change })
   }
+}
+
+/** The caller may modify its bytes while the job waits to be sent. */
+function ownValue({ value }: RecordInput): string | Uint8Array {
+  return typeof value === 'string' ? value : new Uint8Array(value as Uint8Array)
 }
 
 function statusOf({ progress, result, ...rest }: JobDescription): JobStatus {

@@ -11,6 +11,7 @@ import { LogloomError, nextLoopIteration, readBatchHeader } from '../../wire/ind
 import { checkOptions, rejectOptions, signalOnly } from '../base/check-options.ts'
 import { closeOptions } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, notStarted, partialFailure } from '../base/failures.ts'
+import { allValues, type MaybePromise } from '../base/maybe-promise.ts'
 import { endWith, type PendingWrite } from '../base/pending-writes.ts'
 import {
   type Ack,
@@ -50,11 +51,19 @@ import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import { copyInput, publishEntry, recordInput } from './record-input.ts'
 import { SendWindow } from './send-window.ts'
+import { SerializeQueue } from './serialize-queue.ts'
 import { UnobservedFailures } from './unobserved-failures.ts'
-import { WaitingRecord } from './waiting-record.ts'
+import { type SerializedRecord, WaitingRecord } from './waiting-record.ts'
 
 /** Memory overhead of a record whose ack is being awaited (measured, then rounded up). */
 const sentRecordBytes = 400
+
+/** `ready` waits once an asynchronous codec has this many records, because their size is not known yet. */
+const serializingRecordsMax = 64
+/** The buffer space that `enqueue` assumes for each of them. */
+const serializingRecordBytes = 2048
+/** Atomic batches keep their order among themselves. No topic has this name. */
+const atomicKey = ''
 
 const readyOptions = signalOnly('ready')
 const sendEncodedOptions = signalOnly('sendEncoded')
@@ -71,6 +80,8 @@ export class Producer {
   readonly #settings: ProducerSettings
   readonly #ids: ProducerIdSource | undefined
   readonly #window: SendWindow
+  /** Records of an asynchronous codec pass it before the window. */
+  readonly #serializing: SerializeQueue
   readonly #accumulator: RecordAccumulator
   readonly #registry: ProducerRegistry
   readonly #unobserved: UnobservedFailures
@@ -124,6 +135,7 @@ export class Producer {
     this.#window = new SendWindow(maxInflightBytes, maxBlockMs, connection.clock, () =>
       this.#accumulator.releaseIfStalled(),
     )
+    this.#serializing = new SerializeQueue(connection.clock, this.#settings.deliveryTimeoutMs)
     // Without acks, neither the requests in flight nor the latency are known.
     const isAdaptive = options.lingerMs === undefined && acks !== 0
     this.#accumulator = new RecordAccumulator({
@@ -173,17 +185,20 @@ export class Producer {
     try {
       checkSendOptions(options)
       this.#throwIfClosing()
+      const name = nameOf(topic)
+      const input = serialize(topic, record, options)
       if (options.signal !== undefined)
-        return endWith(this.#beginWrite(), this.#sendUntil(topic, record, options, options.signal))
+        return endWith(this.#beginWrite(), this.#sendUntil(name, input, options, options.signal))
       const ticket = new PendingTicket(this.#beginWrite())
       const acked = ticket.toPromise()
-      if (this.#window.isBusy) {
-        const rejection = this.#window.wait(this.#toWaitingRecord(topic, record, options, ticket))
+      if (this.#window.isBusy && !this.#serializing.mustWait(name, input)) {
+        const waiting = this.#toWaitingRecord(name, input as SerializedRecord, options, ticket)
+        const rejection = this.#window.wait(waiting)
         if (rejection) {
           ticket.endWrite()
           return rejection
         }
-      } else this.#enqueue(topic, record, options, ticket, sentRecordBytes)
+      } else this.#add(name, input, options, ticket, sentRecordBytes)
       // Tracing attaches its own handler to the promise. Return a derived one so that an ignored failure is still an
       // unhandled rejection.
       return this.#tracing === undefined ? acked : acked.then()
@@ -206,45 +221,91 @@ export class Producer {
     })
   }
 
-  async #sendUntil<T>(
-    topic: string | Topic<unknown, T>,
-    record: OutgoingRecord<T>,
+  async #sendUntil(
+    topic: string,
+    input: MaybePromise<SerializedRecord>,
     options: SendOptions,
     signal: AbortSignal,
   ): Promise<Ack> {
     const ticket = new PendingTicket()
-    const waiting = this.#toWaitingRecord(topic, record, options, ticket)
-    await this.#window.admit(() => waiting.run(), signal)
+    const admit = (serialized: SerializedRecord): Promise<void> => {
+      const waiting = this.#toWaitingRecord(topic, serialized, options, ticket)
+      return this.#window.admit(() => waiting.run(), signal)
+    }
+    await this.#afterCodec(topic, input, admit, signal)
     return abortable(ticket.acked, signal)
   }
 
   /** Copies the record, because the caller may modify it while it waits for buffer space. */
-  #toWaitingRecord<T>(
-    topic: string | Topic<unknown, T>,
-    record: OutgoingRecord<T>,
+  #toWaitingRecord(
+    topic: string,
+    input: SerializedRecord,
     options: SendOptions,
     ticket: PendingTicket,
+    overhead = sentRecordBytes,
   ): WaitingRecord {
     const take = this.#tracing?.bind(this.#enqueueWaiting) ?? this.#enqueueWaiting
+    return new WaitingRecord(take, topic, copyOf(input), options, ticket, overhead)
+  }
+
+  readonly #enqueueWaiting = ({ topic, input, options, ticket, overhead }: WaitingRecord): void => {
+    this.#enqueue(topic, input, options, ticket, overhead)
+  }
+
+  /** Buffers a record for which there is space now, unless it or an earlier one of its topic waits for a codec. */
+  #add(
+    topic: string,
+    input: MaybePromise<SerializedRecord>,
+    options: SendOptions,
+    ticket: PendingTicket,
+    overhead: number,
+  ): void {
+    if (this.#serializing.mustWait(topic, input))
+      void this.#addLater(topic, input, { ...options }, ticket, overhead)
+    else this.#enqueue(topic, input as SerializedRecord, options, ticket, overhead)
+  }
+
+  /** Never rejects: the ticket gets the error. */
+  async #addLater(
+    topic: string,
+    input: MaybePromise<SerializedRecord>,
+    options: SendOptions,
+    ticket: PendingTicket,
+    overhead: number,
+  ): Promise<void> {
     try {
-      const copy = copyInput(
-        recordInput(topic, record, options.partition),
-      ) as OutgoingRecord<PlainValue>
-      return new WaitingRecord(take, topicName(topic), copy, options, ticket)
-    } catch {
-      // An invalid record is reported later, exactly as if it had not waited.
-      return new WaitingRecord(
-        take,
-        topic as string,
-        record as OutgoingRecord<PlainValue>,
-        options,
-        ticket,
+      await this.#afterCodec(topic, input, serialized =>
+        this.#window.isBusy && !(serialized instanceof LogloomError)
+          ? this.#window.wait(this.#toWaitingRecord(topic, serialized, options, ticket, overhead))
+          : this.#enqueue(topic, serialized, options, ticket, overhead),
       )
+    } catch (error) {
+      this.#enqueue(topic, asLogloomError(error), options, ticket, overhead)
     }
   }
 
-  readonly #enqueueWaiting = ({ topic, record, options, ticket }: WaitingRecord): void => {
-    this.#enqueue(topic, record, options, ticket, sentRecordBytes)
+  /** Calls `write` with the record or its error, after the earlier records of its topic. */
+  #afterCodec(
+    topic: string,
+    input: MaybePromise<SerializedRecord>,
+    write: (serialized: SerializedRecord) => Promise<void> | void,
+    signal?: AbortSignal,
+  ): Promise<void> | void {
+    // The serializer may have released this producer, as in #enqueue.
+    this.#register()
+    const held = input instanceof Promise ? input : copyOf(input)
+    const inTurn = (take: () => SerializedRecord): Promise<void> | void => {
+      let serialized: SerializedRecord
+      try {
+        serialized = take()
+      } catch (error) {
+        serialized = asLogloomError(error)
+      }
+      const written = write(serialized)
+      if (this.#serializing.size === 0) this.#touch()
+      return written
+    }
+    return this.#serializing.run(topic, held, inTurn, signal)
   }
 
   /**
@@ -260,10 +321,10 @@ export class Producer {
   ): Ticket {
     checkSendOptions(options)
     this.#throwIfClosing()
-    this.#window.assertCapacity()
+    this.#window.assertCapacity(this.#serializing.size * serializingRecordBytes)
     const counter = this.#options.onRejected ? undefined : this.#unobserved
     const ticket = new PendingTicket(this.#beginWrite(), counter)
-    this.#enqueue(topic, record, options, ticket, 0)
+    this.#add(nameOf(topic), serialize(topic, record, options), options, ticket, 0)
     return ticket
   }
 
@@ -296,6 +357,7 @@ export class Producer {
 
   get #isIdle(): boolean {
     if (this.#publishing.size > 0 || this.#window.isBusy || !this.#accumulator.isIdle) return false
+    if (this.#serializing.size > 0) return false
     return this.#commands?.isIdle !== false && this.#idempotentSender?.isIdle !== false
   }
 
@@ -326,19 +388,17 @@ export class Producer {
    * Buffers a record for which there is space. This also works during a close, for records that were already waiting.
    * `overhead` is counted in addition to the record's size.
    */
-  #enqueue<T>(
-    topic: string | Topic<unknown, T>,
-    record: OutgoingRecord<T>,
+  #enqueue(
+    name: string,
+    input: SerializedRecord,
     options: SendOptions,
     ticket: PendingTicket,
     overhead: number,
   ): void {
     try {
-      const name = topicName(topic)
-      const input = recordInput(topic, record, options.partition)
-      const { key, value } = record
+      if (input instanceof LogloomError) throw input
       const isIdempotent = hasIdempotencyKey(options, this.#options)
-      const span = this.#tracing?.send(name, { key, value, headers: input.headers })
+      const span = this.#tracing?.send(name, input)
       span?.end(ticket.result)
       const traced = span === undefined ? input : { ...input, headers: span.headers }
       // A serializer may have used other producers, and so have released this one.
@@ -349,8 +409,7 @@ export class Producer {
         this.#idempotentSender.add({ topic: name, record: traced, options, ticket, ownHeaderCount })
       } else this.#accumulator.add(name, traced, options, ticket, overhead)
     } catch (error) {
-      const name: unknown = typeof topic === 'string' ? topic : (topic as typeof topic | null)?.name
-      this.#accumulator.reject(String(name), ticket, asLogloomError(error), options.partition)
+      this.#accumulator.reject(name, ticket, asLogloomError(error), options.partition)
     }
   }
 
@@ -385,7 +444,12 @@ export class Producer {
   ready(options: { signal?: AbortSignal } = {}): Promise<void> {
     checkOptions(readyOptions, options)
     this.#register()
-    return this.#window.admit(() => {}, options.signal)
+    const admit = (): Promise<void> => this.#window.admit(() => {}, options.signal)
+    const { size } = this.#serializing
+    const hasSpace =
+      this.inflightBytes + size * serializingRecordBytes < this.#settings.maxInflightBytes
+    if (size === 0 || (size < serializingRecordsMax && hasSpace)) return admit()
+    return abortable(this.#serializing.drained(), options.signal).then(admit)
   }
 
   /**
@@ -412,7 +476,13 @@ export class Producer {
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
     const expect = options.expect?.map(each => ({ ...each, topic: topicName(each.topic) }))
     const records = list.map(entry => publishEntry(entry.topic, recordOf(entry), entry.partition))
-    return this.sendAtomic(records, expect ? { ...options, expect } : options)
+    const all = allValues(records)
+    const publish = (take: () => readonly PublishEntry[]): Promise<readonly Ack[]> =>
+      this.#publish(take(), expect ? { ...options, expect } : options)
+    const published = this.#serializing.run(atomicKey, all, publish, options.signal)
+    return this.#serializing.mustWait(atomicKey)
+      ? endWith(this.#beginWrite(), published)
+      : published
   }
 
   /** Calls {@link send} for each record, but usually without a promise per record. */
@@ -443,7 +513,13 @@ export class Producer {
         }
         const ticket = new PendingTicket(this.#beginWrite())
         ticket.listen(onSettled, onSettled)
-        this.#enqueue(topic, record, options, ticket, sentRecordBytes)
+        this.#add(
+          nameOf(topic),
+          serialize(topic, record, options),
+          options,
+          ticket,
+          sentRecordBytes,
+        )
       })
       if (--pending === 0) finish()
     })
@@ -459,6 +535,15 @@ export class Producer {
     wrap?: (own: Publisher) => Publisher,
   ): Promise<readonly Ack[]> {
     this.#throwIfClosing()
+    return this.#publish(entries, options, wrap)
+  }
+
+  /** This also works during a close, for a batch that was waiting for a codec. */
+  #publish(
+    entries: readonly PublishEntry[],
+    options: SendBatchOptions,
+    wrap?: (own: Publisher) => Publisher,
+  ): Promise<readonly Ack[]> {
     const connection = this.#connection
     const ids = this.#settings.idempotent ? this.#ids : undefined
     this.#commands ??= new CommandLane(connection, ids, 'publish', this.#metadata)
@@ -532,6 +617,7 @@ export class Producer {
   }
 
   async #flush(): Promise<void> {
+    if (this.#serializing.size > 0) await this.#serializing.drained()
     const published = [...this.#publishing]
     const finish = this.#accumulator.linger.suspend()
     try {
@@ -582,6 +668,7 @@ export class Producer {
     this.#closedBy = error
     for (const wait of this.#waits) wait.abort(error)
     this.#unregister()
+    this.#serializing.close(error)
     this.#accumulator.close(error)
     this.#commands?.close(error)
     this.#idempotentSender?.close(error)
@@ -596,6 +683,28 @@ export class Producer {
     }
   }
 }
+
+/** An invalid record becomes its error, which is reported in the record's turn. */
+function serialize<T>(
+  topic: string | Topic<unknown, T>,
+  record: OutgoingRecord<T>,
+  { partition }: SendOptions,
+): MaybePromise<SerializedRecord> {
+  try {
+    topicName(topic)
+    return recordInput(topic, record, partition)
+  } catch (error) {
+    return asLogloomError(error)
+  }
+}
+
+/** Like `topicName`, but it leaves an invalid topic for {@link serialize} to reject. */
+function nameOf(topic: TopicOrName): string {
+  return typeof topic === 'string' ? topic : String((topic as typeof topic | null)?.name)
+}
+
+const copyOf = (input: SerializedRecord): SerializedRecord =>
+  input instanceof LogloomError ? input : copyInput(input)
 
 /** A record with a value may have a `topic` field, so most entries need no copy. */
 function recordOf(entry: BatchEntry<unknown>): OutgoingRecord<unknown> {

@@ -5,6 +5,7 @@
 import { earlyTimestampHint, noTimestamp } from '../../wire/batches/early-timestamp.ts'
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import type { HeadersInput, RecordInput } from '../../wire/index.ts'
+import { awaitedLater, isPromise, type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import type { OutgoingRecord } from '../base/records.ts'
 import { type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
@@ -12,20 +13,33 @@ import { classTag, typeName } from '../base/values.ts'
 import type { PublishEntry } from './atomic-batches.ts'
 import { checkRecord } from './record-fields.ts'
 
-/** @throws INVALID_REQUEST naming the field, or whatever the topic's codec throws */
+/**
+ * Returns a promise only if the topic's codec does. The record is then a copy.
+ * @throws INVALID_REQUEST naming the field, or whatever the topic's codec throws
+ */
 export function recordInput<T>(
   topic: string | Topic<unknown, T>,
   record: OutgoingRecord<T>,
   partition?: number,
-): RecordInput {
+): MaybePromise<RecordInput> {
   checkRecord(record, partition)
-  const { headers, timestamp } = record
   const key = keyBytes(record.key ?? null)
+  const extras = checkedExtras(record)
   const value = valueBytes(topic, record.value ?? null)
-  if (headers === undefined && timestamp === undefined) return { key, value }
+  if (value instanceof Promise) return withValue(copyInput({ key, value: null, ...extras }), value)
+  return extras === undefined ? { key, value } : { key, value, ...extras }
+}
+
+function withValue(fields: RecordInput, pending: Promise<Serialized>): Promise<RecordInput> {
+  return awaitedLater(pending.then(value => ({ ...fields, value })))
+}
+
+function checkedExtras({
+  headers,
+  timestamp,
+}: OutgoingRecord<unknown>): Pick<RecordInput, 'headers' | 'timestamp'> | undefined {
+  if (headers === undefined && timestamp === undefined) return undefined
   return {
-    key,
-    value,
     ...(headers === undefined ? {} : { headers: checkedHeaders(headers) }),
     ...(timestamp === undefined || timestamp === noTimestamp
       ? {}
@@ -36,11 +50,14 @@ export function recordInput<T>(
 /** A record for an atomic write, which is encoded only when it is sent. @throws like {@link recordInput} */
 export function publishEntry<T>(
   topic: string | Topic<unknown, T>,
-  record: OutgoingRecord<T>,
+  given: OutgoingRecord<T>,
   partition?: number,
-): PublishEntry {
+): MaybePromise<PublishEntry> {
   const name = topicName(topic)
-  return { topic: name, partition, record: copyInput(recordInput(topic, record, partition)) }
+  const input = recordInput(topic, given, partition)
+  return awaitedLater(
+    mapValue(input, each => ({ topic: name, partition, record: copyInput(each) })),
+  )
 }
 
 /** Copies a record that must wait, because the caller may modify its bytes. Batches make their own copy. */
@@ -73,13 +90,27 @@ function keyBytes(key: unknown): string | Uint8Array | null {
   throw invalid('key', 'a string, bytes or null', key, remedy)
 }
 
+type Serialized = string | Uint8Array | null
+
 function valueBytes<T>(
   topic: string | Topic<unknown, T>,
   value: T | null,
-): string | Uint8Array | null {
+): MaybePromise<Serialized> {
   if (typeof topic === 'string') return serializePlain(value as PlainValue | null)
   if (value === null) return null
   const written: unknown = topic.serialize(value)
+  return isPromise(written) ? awaitSerialized(topic, written) : checkedValue(topic, written)
+}
+
+/** Copies the bytes, because the codec may reuse its buffer while the record waits for earlier ones. */
+async function awaitSerialized(
+  topic: Topic<unknown, never>,
+  written: unknown,
+): Promise<Serialized> {
+  return copyBytes(checkedValue(topic, await written))
+}
+
+function checkedValue(topic: Topic<unknown, never>, written: unknown): Serialized {
   const bytes = typeof written === 'string' ? written : bytesOf(written)
   if (bytes !== undefined) return bytes
   throw invalid(`serialized value of ${topic.name}`, 'a string or bytes', written)

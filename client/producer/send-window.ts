@@ -76,13 +76,14 @@ export class SendWindow {
     if (this.#waiters.size > 0) this.#onWait()
   }
 
-  /** @throws LIMIT_EXCEEDED if the buffer is full */
-  assertCapacity(): void {
-    if (!this.full) return
+  /** @throws LIMIT_EXCEEDED if the buffer is full, or would be with `expectedBytes` that are still to come */
+  assertCapacity(expectedBytes = 0): void {
+    const bytes = this.#bytes + expectedBytes
+    if (bytes < this.#bytesMax) return
     throw new LogloomError(
       'LIMIT_EXCEEDED',
-      `the producer's buffer is full: ${this.#bytes} of ${this.#bytesMax} bytes (maxInflightBytes)`,
-      { limit: this.#bytesMax, actual: this.#bytes },
+      `the producer's buffer is full: ${bytes} of ${this.#bytesMax} bytes (maxInflightBytes)`,
+      { limit: this.#bytesMax, actual: bytes },
       { retriable: true, hint: 'await producer.ready() before sending more records' },
     )
   }

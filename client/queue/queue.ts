@@ -9,6 +9,7 @@
 // records are delivered first.
 
 import { loadQueueMember } from '#queue-member'
+import { abortable } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { replayedTopicName } from '../../wire/topic-name.ts'
@@ -17,6 +18,7 @@ import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError } from '../base/failures.ts'
 import { yieldCheckFor, yieldInOrder } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
+import { isPromise, type MaybePromise } from '../base/maybe-promise.ts'
 import { WriteTracker } from '../base/pending-writes.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -26,6 +28,7 @@ import { LoopBody } from '../consumer/loop-body.ts'
 import { originalOf } from '../consumer/replayed-record.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
+import { awaitThroughOutage } from '../reader/codec-outage.ts'
 import { type Decoder, decoderOf, undecodable } from '../reader/decoder.ts'
 import { DeliveredRecord, type RecordOrigin, type RecordOwner } from './delivered-record.ts'
 import type { HeldRecord } from './held-record.ts'
@@ -54,6 +57,8 @@ export class Queue<V = string, K = string> {
   readonly #body: LoopBody
   readonly #writes: WriteTracker
   readonly #closeDeadline: CloseDeadline
+  /** Aborts when the queue starts to close. */
+  readonly #stop = new AbortController()
   /** Created when the queue is first used. */
   #member: QueueMember | undefined
   #closing: Promise<void> | undefined
@@ -238,12 +243,13 @@ export class Queue<V = string, K = string> {
   }
 
   /**
-   * Returns undefined if the record could not be decoded and was dead-lettered.
+   * Returns undefined if the record is not to be delivered, as when it could not be decoded and was dead-lettered.
    * @throws INVALID_REQUEST if it cannot be decoded and `deadLetter` is false
    */
   async #decodeOrDeadLetter(held: HeldRecord): Promise<QueueRecord<V, K> | undefined> {
     try {
-      return this.#decode(held)
+      const record = this.#decode(held)
+      return record instanceof Promise ? await record : record
     } catch (error) {
       if (this.#settings.deadLetter === false) throw error
       await this.#settler.fail(held, error, true)
@@ -252,26 +258,53 @@ export class Queue<V = string, K = string> {
   }
 
   /** @throws INVALID_REQUEST if the value cannot be decoded */
-  #decode(held: HeldRecord): QueueRecord<V, K> {
+  #decode(held: HeldRecord): MaybePromise<QueueRecord<V, K> | undefined> {
     const { raw } = held
     const topic = replayedTopicName(raw.topic)
     const decoder = this.#decoders.get(topic) ?? decoderOf(topic, this.#settings.decode)
-    let key: K | null
-    let value: V | null
     try {
-      key = raw.key && (decoder.key(raw.key) as K)
-      value = raw.value && (decoder.value(raw.value) as V)
+      const key = raw.key && (decoder.key(raw.key) as K)
+      const value = raw.value && (decoder.value(raw.value) as V)
+      if (isPromise(value)) return this.#decodeLater(held, decoder, key, value)
+      return new DeliveredRecord(this.#owner, held, key, value)
     } catch (cause) {
-      throw undecodable(
-        originalOf(raw),
-        cause,
-        "fix the topic's codec, or consume with as: 'bytes'",
-      )
+      throw undecodableRecord(held, cause)
     }
-    return new DeliveredRecord(this.#owner, held, key, value)
+  }
+
+  /**
+   * The wait is not part of the attempt, so that an outage of the codec uses up none.
+   * @returns undefined if the record was lost meanwhile, or the queue is closing
+   */
+  async #decodeLater(
+    held: HeldRecord,
+    decoder: Decoder,
+    key: K | null,
+    pending: Promise<unknown>,
+  ): Promise<QueueRecord<V, K> | undefined> {
+    const { dispatcher, records } = this.#member as QueueMember
+    const { topic, value: bytes } = held.raw
+    const { signal } = this.#stop
+    const decode = (): unknown => held.isSettled || decoder.value(bytes as Uint8Array)
+    held.deadlineMs = Number.POSITIVE_INFINITY
+    try {
+      const { clock } = this.#connection
+      const value = await abortable(
+        awaitThroughOutage(pending, decode, topic, { clock, signal }),
+        signal,
+      )
+      if (held.isSettled || !dispatcher.beginAttempt(held)) return undefined
+      return new DeliveredRecord(this.#owner, held, key, value as V)
+    } catch (cause) {
+      if (held.isSettled) return undefined
+      if (!signal.aborted) throw undecodableRecord(held, cause)
+      records.abandon(held)
+      return undefined
+    }
   }
 
   async #shutDown(hasTimeout: boolean): Promise<void> {
+    this.#stop.abort()
     const member = this.#member
     if (member !== undefined) {
       const { dispatcher } = member
@@ -286,6 +319,10 @@ export class Queue<V = string, K = string> {
     this.#body.end()
     this.#onClosed(this as unknown as Queue<never, never>)
   }
+}
+
+function undecodableRecord({ raw }: HeldRecord, cause: unknown): Error {
+  return undecodable(originalOf(raw), cause, "fix the topic's codec, or consume with as: 'bytes'")
 }
 
 /** The next record, or undefined once the queue is closing. @throws the error that stopped the queue */

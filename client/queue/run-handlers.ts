@@ -2,6 +2,7 @@
 
 import { callHandler, LogloomError } from '../../wire/index.ts'
 import { type YieldCheck, yieldInOrder } from '../base/handler-slice.ts'
+import type { MaybePromise } from '../base/maybe-promise.ts'
 import type { WriteTracker } from '../base/pending-writes.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueMember } from './queue-member.ts'
@@ -9,8 +10,8 @@ import type { QueueHandler, QueueRecord } from './queue-record.ts'
 
 export interface HandlerOptions<V, K> {
   readonly handler: QueueHandler<V, K>
-  /** @throws INVALID_REQUEST if the record cannot be decoded */
-  readonly decode: (held: HeldRecord) => QueueRecord<V, K>
+  /** Undefined if the member no longer holds the record. @throws INVALID_REQUEST if it cannot be decoded */
+  readonly decode: (held: HeldRecord) => MaybePromise<QueueRecord<V, K> | undefined>
   readonly yieldIfNeeded: YieldCheck
   readonly hasDeadLetter: boolean
   readonly writes: WriteTracker
@@ -47,10 +48,12 @@ async function work<V, K>(
   for (let held: HeldRecord | undefined = first; held !== undefined; held = dispatcher.poll()) {
     let isDecoded = false
     try {
-      const record = decode(held)
+      const decoded = decode(held)
+      const record = decoded instanceof Promise ? await decoded : decoded
       isDecoded = true
       held.writes = writes.openHandler()
-      await callHandler(handler, record, undefined, undefined, held.writes)
+      if (record !== undefined)
+        await callHandler(handler, record, undefined, undefined, held.writes)
       settler.deferIfRequested(held)
       if (!held.isSettled) settler.ackInBackground(held)
     } catch (error) {

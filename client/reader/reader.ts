@@ -5,6 +5,7 @@
 // skipped only as typed gaps, which are reported or thrown. Memory stays within `maxBytes` plus one batch per
 // partition. A reader is single-use: `break`, `return`, an abort or an error closes it.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import { onAbort } from '../../wire/index.ts'
@@ -635,7 +636,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     const snapshot = this.#snapshot(feed)
     const decoder = this.#decoders.get(topic) as Decoder
     const { clock } = this.#connection
-    const context = { clock, settings, decoder, source: { topic, partition, snapshot } }
+    const { signal } = this.#stop
+    const context = { clock, signal, settings, decoder, source: { topic, partition, snapshot } }
     const toBatch = ({ records, next, failure }: Decoded<V, K>): DeliveredBatch<V, K> => {
       if (failure !== undefined && records.length === 0) throw failure.error
       // Deliver the records before the failure first.
@@ -647,7 +649,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     }
     const limit = settings.untilEnd ? feed.firstEnd : undefined
     const decoded = decodeDelivery<V, K>(feed, delivery, context, limit)
-    return decoded instanceof Promise ? decoded.then(toBatch) : toBatch(decoded)
+    return decoded instanceof Promise ? abortable(decoded, signal).then(toBatch) : toBatch(decoded)
   }
 
   /** All feeds MUST have started. */

@@ -1,6 +1,7 @@
 // Encodes the values of a stream. What would not read back equal is an error.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { hasSchema, type Topic } from '../base/topic.ts'
@@ -22,18 +23,17 @@ export function contentTypeFor(as: Format): string {
 }
 
 /** Returns bytes that the caller does not share. @throws INVALID_REQUEST, or the error of the codec */
-export function encodeValue(as: Format, value: unknown): Uint8Array {
+export function encodeValue(as: Format, value: unknown): MaybePromise<Uint8Array> {
   // A Buffer has a `toJSON`, so it would be stored as an object.
   if (value instanceof Uint8Array && contentTypeFor(as) === 'application/json')
     throw invalidRequest('the value is bytes, but the stream takes values for JSON', {
       hint: "parse the bytes first, or use { as: 'bytes' }",
     })
-  const encoded =
-    typeof as !== 'string'
-      ? as.serialize(value as never)
-      : as === 'json'
-        ? stringifyStrict(value)
-        : value
+  if (typeof as === 'string') return ownBytes(as, as === 'json' ? stringifyStrict(value) : value)
+  return mapValue(as.serialize(value as never), encoded => ownBytes(as, encoded))
+}
+
+function ownBytes(as: Format, encoded: unknown): Uint8Array {
   if (typeof encoded === 'string' && as !== 'bytes') {
     if (!/\p{Surrogate}/u.test(encoded)) return utf8.encode(encoded)
     throw invalidRequest('the text has half of a surrogate pair, which UTF-8 cannot encode', {
@@ -66,7 +66,7 @@ export function chunkEncoder(as: Format): ChunkEncoder {
       return whole === '' ? undefined : encodeValue(as, whole)
     },
     end() {
-      encodeValue(as, held + decoder.decode())
+      ownBytes(as, held + decoder.decode())
     },
   }
 }

@@ -8,6 +8,7 @@ import { abortable, linkSignals } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
+import { isPromise, type MaybePromise } from '../base/maybe-promise.ts'
 import { Notifier } from '../base/notifier.ts'
 import { typeName } from '../base/values.ts'
 import { heldBytes, queuedBytesMax, type StreamWrites, type Write } from './stream-writes.ts'
@@ -21,7 +22,7 @@ export type StreamSource<T> = Chunks<T> | ((signal: AbortSignal) => Chunks<T> | 
 
 /** Turns chunks into values. `end` throws if some of the input is incomplete. */
 export interface ChunkEncoder {
-  encode(chunk: unknown): Uint8Array | undefined
+  encode(chunk: unknown): MaybePromise<Uint8Array> | undefined
   end(): void
 }
 
@@ -49,6 +50,8 @@ export class Pipe {
   ): Promise<void> {
     const { signal, release } = linkSignals(this.#stop.signal, this.#writes.closing, abort)
     let chunks: AsyncIterator<unknown> | Iterator<unknown> | undefined
+    const { serializing } = this.#writes
+    const topic = streamTopic(this.#target.name)
     let hasSourceEnded = false
     let stopHeartbeats: (() => void) | undefined
     try {
@@ -65,10 +68,15 @@ export class Pipe {
         signal.throwIfAborted()
         if (next.done === true) break
         const value = encoder.encode(next.value)
-        if (value !== undefined) this.#push({ value })
+        const pushed =
+          value && serializing.run(topic, value, take => this.#push({ value: take() }), signal)
+        if (pushed !== undefined) await pushed
         while (this.#isFull) await abortable(this.#progress.wait(), signal)
       }
       encoder.end()
+      // An empty source must not end the stream before the earlier appends.
+      if (serializing.mustWait(topic))
+        await serializing.run(topic, undefined, take => take(), signal)
       hasSourceEnded = true
       this.#push({ close: { close: 'ended' } })
       // An abort can no longer keep the stream from ending.
@@ -121,11 +129,6 @@ export class Pipe {
     this.#writes.push({ target: this.#target, ...write, after, succeed, fail })
     this.#pendingBytes += bytes
   }
-}
-
-/** In the edge runtime, `fetch` returns a promise of another realm, for which `instanceof` is false. */
-function isPromise(value: unknown): value is Promise<unknown> {
-  return typeof (value as Partial<Promise<unknown>> | undefined)?.then === 'function'
 }
 
 function iteratorOf<T>(chunks: Chunks<T>): AsyncIterator<T> | Iterator<T> {

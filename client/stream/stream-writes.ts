@@ -13,6 +13,7 @@ import type { PendingWrite } from '../base/pending-writes.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
+import type { SerializeQueue } from '../producer/serialize-queue.ts'
 import { Heartbeats } from './heartbeats.ts'
 import type { Target } from './target.ts'
 
@@ -45,6 +46,8 @@ export const heldBytes = ({ value }: Pick<Write, 'value'>): number =>
 export class StreamWrites {
   readonly connection: Connection
   readonly heartbeats: Heartbeats
+  /** Writes pass it before {@link push}, with the stream's topic as their key. */
+  readonly serializing: SerializeQueue
   queuedBytes = 0
   readonly #timeoutMs: number
   readonly #id = randomId()
@@ -55,7 +58,8 @@ export class StreamWrites {
   readonly #stop = new AbortController()
   readonly #pipes = new Set<Promise<unknown>>()
 
-  constructor(connection: Connection, deliveryTimeoutMs: number) {
+  constructor(connection: Connection, deliveryTimeoutMs: number, serializing: SerializeQueue) {
+    this.serializing = serializing
     this.connection = connection
     // A retry must arrive while the stream still remembers its writer.
     this.#timeoutMs = Math.min(deliveryTimeoutMs, streamLimits.streamWriterIdleMs / 2)

@@ -2,7 +2,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
-import { type StreamDescription, streamLimits } from '../../wire/streams.ts'
+import { type StreamDescription, streamLimits, streamTopic } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import {
   checkOptions,
@@ -12,6 +12,7 @@ import {
   trueOrFalse,
 } from '../base/check-options.ts'
 import { isMissingTopic } from '../base/failures.ts'
+import { type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import { randomId } from '../base/random-id.ts'
@@ -80,11 +81,15 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   #target: Target
   /** The error of an append that was rejected in this tick, which its caller cannot have seen yet. */
   #rejection: { readonly error: unknown } | undefined
+  /** The error of the latest write that has failed. It also fails those that are waiting for the codec. */
+  #failure: { readonly error: unknown } | undefined
+  readonly #topic: string
 
   /** Use {@link Client.stream} instead. */
   constructor(writes: StreamWrites, readers: Readers, name: string, options: StreamOptions) {
     this.#source = new StreamReads(writes.connection, readers, name, options)
     this.name = name
+    this.#topic = streamTopic(name)
     this.#writes = writes
     this.#as = options.as ?? 'text'
     this.#target = { name, topicId: undefined }
@@ -122,7 +127,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
       const { key } = options
       if (key !== undefined && typeof key !== 'string')
         throw invalidRequest(`key must be a string, not ${typeName(key)}`, { field: 'key' })
-      return { value: encodeValue(this.#as, value), key }
+      return mapValue(encodeValue(this.#as, value), bytes => ({ value: bytes, key }))
     }) as Promise<Offset>
   }
 
@@ -173,9 +178,10 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   async fail(reason: string, extra?: unknown): Promise<void> {
     rejectOptions('stream.fail', extra)
     const close = { close: 'failed', reason: truncateReason(reason) } as const
-    await new Promise((succeed, fail) =>
-      this.#writes.push({ target: this.#target, close, succeed, fail }),
-    )
+    const target = this.#target
+    const push = (): Promise<number> =>
+      new Promise((succeed, fail) => this.#writes.push({ target, close, succeed, fail }))
+    await this.#afterCodec(undefined, push)
   }
 
   /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
@@ -230,19 +236,54 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   }
 
   /** A write that is rejected before it is queued also rejects the later ones, so that they do not hide the gap. */
-  #writeInOrder(prepare: () => Pick<Write, 'value' | 'key' | 'close'>): Promise<number> {
-    return new Promise((succeed, fail) => {
-      if (this.#rejection !== undefined) throw this.#rejection.error
+  #writeInOrder(prepare: () => MaybePromise<WriteFields>): Promise<number> {
+    if (this.#rejection !== undefined) return Promise.reject(this.#rejection.error)
+    const [target, earlier] = [this.#target, this.#failure]
+    try {
+      return this.#afterCodec(prepare(), take => this.#push(target, take, earlier))
+    } catch (error) {
+      this.#rejectTick(error)
+      // The earlier writes that wait for the codec are not affected.
+      const fail = (): Promise<never> => {
+        this.#failure = { error }
+        return Promise.reject(error)
+      }
+      return new Promise(resolve => resolve(this.#afterCodec(undefined, fail)))
+    }
+  }
+
+  #push(target: Target, take: () => WriteFields, earlier: object | undefined): Promise<number> {
+    return new Promise((succeed, reject) => {
+      const fail = (error: unknown): void => {
+        this.#failure = { error }
+        reject(error)
+      }
       try {
-        this.#writes.push({ target: this.#target, ...prepare(), succeed, fail })
+        if (this.#failure !== earlier) throw this.#failure?.error
+        this.#writes.push({ target, ...take(), succeed, fail })
       } catch (error) {
-        this.#rejection = { error }
-        queueMicrotask(() => (this.#rejection = undefined))
-        throw error
+        this.#rejectTick(error)
+        fail(error)
       }
     })
   }
+
+  #rejectTick(error: unknown): void {
+    this.#rejection = { error }
+    queueMicrotask(() => (this.#rejection = undefined))
+  }
+
+  #afterCodec<F>(
+    fields: MaybePromise<F>,
+    push: (take: () => F) => Promise<number>,
+  ): Promise<number> {
+    const { connection, serializing } = this.#writes
+    const pushed = serializing.run(this.#topic, fields, push)
+    return serializing.mustWait(this.#topic) ? endWith(connection.writes?.begin(), pushed) : pushed
+  }
 }
+
+type WriteFields = Pick<Write, 'value' | 'key' | 'close'>
 
 /** It drops lone surrogates, which the cut may leave. */
 function truncateReason(reason: unknown): string {

@@ -8,6 +8,7 @@ import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
+import { awaitedLater, type MaybePromise } from '../base/maybe-promise.ts'
 import type { CommitRequest, Write } from '../commit/commit-request.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
 import type { Requirement, TableClient, TableContext } from './context.ts'
@@ -26,6 +27,8 @@ export class Attempt {
   /** The keys of the records for topics that have no view, at least so far. */
   readonly #sent = new Map<string, (string | Uint8Array)[]>()
   readonly #divergence: LogloomError | undefined
+  /** Set once a step has had to wait for a codec. It rejects if one of those has failed. */
+  #deferred: Promise<unknown> | undefined
   #pendingReads = 0
   #hasEnded = false
 
@@ -59,22 +62,58 @@ export class Attempt {
   }
 
   /**
+   * Runs a step that adds to the attempt, once its value and those of the earlier steps are serialized. If it has to
+   * wait, its error fails the attempt instead of being thrown.
+   */
+  step<V>(value: MaybePromise<V>, add: (value: V) => MaybePromise<void>): void {
+    void awaitedLater(value)
+    this.assertOpen()
+    const done = this.client.committer.serializing.run(
+      this,
+      value,
+      take => add(take()),
+      this.#signal,
+    )
+    if (done instanceof Promise) this.#deferred = awaitedLater(Promise.all([this.#deferred, done]))
+  }
+
+  /** Resolves once the steps so far have run. Undefined if none has had to wait. @throws the error of a step */
+  get deferred(): Promise<unknown> | undefined {
+    return this.#deferred
+  }
+
+  /** Transactions that have read nothing commit in the order in which their functions have returned. */
+  commitInOrder<R>(commit: () => Promise<R>): Promise<R> {
+    if (this.hasRead) return commit()
+    return this.client.committer.serializing.run(
+      Attempt,
+      this.#deferred,
+      take => (take(), commit()),
+      this.#signal,
+    )
+  }
+
+  /**
+   * A {@link step} that writes a row.
    * @param input the value before it was encoded
    * @throws CONFLICT; INVALID_REQUEST if a field of the row that was read would be rounded or transformed again
    */
   write<V, K>(
     { name, codec }: TableContext<V, K>,
-    write: Write,
+    pending: MaybePromise<Write>,
     input: unknown,
     condition?: Requirement,
   ): void {
-    const view = this.view(name)
-    const stored = view.seen(write.key)
-    if (stored && write.value) {
-      codec.checkWriteBack(stored, input, write.value)
-      codec.checkNumbers(stored, write.value)
-    }
-    view.write(write, condition)
+    this.step(pending, write => {
+      const view = this.view(name)
+      const stored = view.seen(write.key)
+      if (stored && write.value) codec.checkWriteBack(stored, input, write.value)
+      const checked = stored && write.value && awaitedLater(codec.checkNumbers(stored, write.value))
+      view.write(write, condition)
+      if (!(checked instanceof Promise)) return undefined
+      // The queue bounds the wait.
+      return this.client.committer.serializing.run(checked, checked, take => take(), this.#signal)
+    })
   }
 
   /** Reads a row through a handle, which notes the table that the revision belongs to. */
@@ -83,9 +122,26 @@ export class Attempt {
     key: Uint8Array,
   ): Promise<TransactionRow<V, K> | undefined> {
     const view = this.view(context.name)
-    const row = await view.get(key)
+    const row = await this.afterSteps(() => view.get(key))
     context.topicId = view.topicId ?? context.topicId
-    return row && context.codec.decode(row)
+    return row && this.decode(context, row)
+  }
+
+  /** Starts a read once it would see the earlier writes. */
+  afterSteps<R>(read: () => Promise<R>): Promise<R> {
+    const { serializing } = this.client.committer
+    if (!serializing.mustWait(this)) return read()
+    return this.#read(() => serializing.run(this, undefined, take => (take(), read())))
+  }
+
+  decode<V, K>(
+    { codec }: TableContext<V, K>,
+    row: TransactionRow<Uint8Array, Uint8Array>,
+  ): MaybePromise<TransactionRow<V, K>> {
+    const decoded = codec.decode(row, this.#signal, this.client.committer.closed)
+    if (!(decoded instanceof Promise)) return decoded
+    void awaitedLater(decoded)
+    return this.#read(() => decoded)
   }
 
   /** @throws INVALID_REQUEST if the attempt has ended */
@@ -102,6 +158,10 @@ export class Attempt {
   end(): CommitRequest | undefined {
     this.#hasEnded = true
     this.#throwIfOutdated()
+    if (this.client.committer.serializing.mustWait(this))
+      throw invalidRequest(
+        'the transaction was used after its function had returned: await everything inside it',
+      )
     if (this.#pendingReads === 0) return this.#request(true)
     throw invalidRequest('the transaction function returned while a table read was still pending', {
       hint: 'nothing was written; await every tx.get and tx.list inside the function',
@@ -210,6 +270,8 @@ export async function retryOnConflict<T, R>(
       write?.setInFunction(true)
       const result = await phases.work()
       write?.setInFunction(false)
+      // The error of a step counts as the function's own.
+      if (attempt.deferred && attempt.hasRead) await attempt.deferred
       hasReturned = true
       return await phases.commit(result)
     } catch (error) {

@@ -12,6 +12,7 @@ import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { sleep } from '../base/clock.ts'
 import { asLogloomError, closedError, isMissingTopic, isTransient } from '../base/failures.ts'
+import type { MaybePromise } from '../base/maybe-promise.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { quoteKey } from '../commit/commit-request.ts'
@@ -81,7 +82,8 @@ const putsByLease = new WeakMap<Lease, Set<Promise<LockRow>>>()
 export class LockRequest<V, K, R> {
   readonly #context: TableContext<V, K>
   readonly #key: Uint8Array
-  readonly #value: Uint8Array
+  /** It is bytes from the first attempt on. */
+  #value: MaybePromise<Uint8Array>
   readonly #work: (lock: Lock) => R | PromiseLike<R>
   readonly #options: LockOptions<unknown>
   #lastPut: Promise<LockRow> | undefined
@@ -172,6 +174,8 @@ export class LockRequest<V, K, R> {
   async #acquire(signal: AbortSignal): Promise<Acquisition | undefined> {
     const { committer, connection, leases } = this.#context
     const { clock, retries } = connection
+    if (this.#value instanceof Promise)
+      this.#value = await abortable(this.#value, signal, committer.closed)
     for (let attempt = 0; ; attempt++) {
       try {
         return await this.#attempt(signal)
@@ -227,7 +231,7 @@ export class LockRequest<V, K, R> {
     const key = this.#key
     committer.assertOpen()
     lease.signal.throwIfAborted()
-    const writes = [{ key, value: this.#value, lease: lease.id }]
+    const writes = [{ key, value: this.#value as Uint8Array, lease: lease.id }]
     const put = committer
       .commit({ tables: [{ table, checks: [{ key, revision: null }], writes }] })
       .then(({ tables }) => {
@@ -325,7 +329,7 @@ export class LockRequest<V, K, R> {
         !hasLease ||
         topicId !== row.topicId ||
         found === undefined ||
-        compareKeys(found.value, this.#value) !== 0
+        compareKeys(found.value, this.#value as Uint8Array) !== 0
       )
         return
       // The row may instead belong to a later call with the same lease.

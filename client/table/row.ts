@@ -3,15 +3,18 @@
 // Values are decoded as for `client.read`, and encoded so that the same table handle reads back what it wrote. Unlike
 // in a record, `null` is not a tombstone. Bytes are copied in both directions.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { encodeUtf8 } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { parseJson } from '../../wire/text/parse-json.ts'
+import { awaitedLater, isPromise, type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { hasSchema, type Topic, topicName, writeBackChecks } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { checkLimit, quoteKey } from '../commit/commit-request.ts'
+import { isCodecOutage } from '../reader/codec-outage.ts'
 import { type DecodeOptions, type Decoder, decodingError, rowDecoderOf } from '../reader/decoder.ts'
 import { findDifferences } from '../schema/differences.ts'
 import { withHiddenFields } from '../schema/hidden-fields.ts'
@@ -93,8 +96,13 @@ export class RowCodec<V, K> {
   }
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, or whatever the table's codec throws */
-  encodeValue(value: unknown): Uint8Array {
+  encodeValue(value: unknown): MaybePromise<Uint8Array> {
     const serialized = value === undefined ? undefined : this.#serialize(value as V)
+    if (!isPromise(serialized)) return this.#checkedValue(value, serialized)
+    return awaitedLater(mapValue(serialized, result => this.#checkedValue(value, result)))
+  }
+
+  #checkedValue(value: unknown, serialized: unknown): Uint8Array {
     if (serialized === undefined || serialized === null)
       throw invalidRequest(`a row of ${this.#table} needs a value, but got ${typeName(value)}`, {
         field: 'value',
@@ -106,9 +114,9 @@ export class RowCodec<V, K> {
   }
 
   /** Like {@link encodeValue} for the new value of `stored`. It keeps the fields that the schema does not know. */
-  encodeUpdate(value: unknown, stored: RawRow | undefined): Uint8Array {
+  encodeUpdate(value: unknown, stored: RawRow | undefined): MaybePromise<Uint8Array> {
     const bytes = this.encodeValue(value)
-    if (!this.#hasSchema || stored === undefined) return bytes
+    if (!this.#hasSchema || stored === undefined || bytes instanceof Promise) return bytes
     const decode = this.#decoder.value
     const written = parseJson(decoder.decode(bytes), bytes)
     const merged = withHiddenFields(
@@ -125,14 +133,22 @@ export class RowCodec<V, K> {
   }
 
   /** Call it for a row that was read before `written` was encoded. @throws INVALID_REQUEST if a number was rounded */
-  checkNumbers({ key, value }: RawRow, written: Uint8Array): void {
-    const reencode = (): Uint8Array => this.encodeValue(this.#decoder.value(new Uint8Array(value)))
-    const number = roundedNumber(value, written, reencode)
+  checkNumbers({ key, value }: RawRow, written: Uint8Array): MaybePromise<void> {
+    const number = roundedNumber(value, written)
     if (number === undefined) return
+    // A round trip shows whether the codec keeps such numbers.
+    const read = this.#decoder.value(new Uint8Array(value))
+    const encoded = mapValue(read, each => this.encodeValue(each)) as MaybePromise<Uint8Array>
+    return mapValue(encoded, bytes => {
+      if (!decoder.decode(bytes).includes(number)) throw this.#roundingError(key, number)
+    })
+  }
+
+  #roundingError(key: Uint8Array, number: string): Error {
     const message =
       `row ${quoteKey(key)} of ${this.#table} has the number ${number.slice(0, 100)}, ` +
       `which JavaScript rounds to ${Number(number)}`
-    throw invalidRequest(message, {
+    return invalidRequest(message, {
       field: 'value',
       hint: "nothing was written; store such numbers as strings, or change the row with as: 'text' or in SQL",
     })
@@ -162,21 +178,36 @@ export class RowCodec<V, K> {
     return this.#decoder.key(this.#parsesKey ? key : new Uint8Array(key)) as K
   }
 
-  /** Replaces the row's key and value, and keeps its other fields. @throws INVALID_REQUEST naming the key */
+  /**
+   * Replaces the row's key and value, and keeps its other fields. The signals end the wait for an asynchronous codec.
+   * @throws INVALID_REQUEST naming the key; the codec's own error if it has an outage; a signal's reason
+   */
   decode<R extends Pick<RawRow, 'key' | 'value'>>(
     row: R,
-  ): Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V } {
+    signal?: AbortSignal,
+    closed?: AbortSignal,
+  ): MaybePromise<Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V }> {
     const key = this.decodeKey(row.key)
     try {
       const value = this.#decoder.value(
         this.#parsesValue ? row.value : new Uint8Array(row.value),
       ) as V
-      return { ...row, key, value }
+      if (!isPromise(value)) return { ...row, key, value }
+      const decoded = Promise.resolve(value).then(
+        result => ({ ...row, key, value: result as V }),
+        (cause: unknown) => {
+          throw isCodecOutage(cause) ? cause : this.#undecodable(row.key, cause)
+        },
+      )
+      return abortable(decoded, signal, closed)
     } catch (cause) {
-      const shown = quoteKey(row.key)
-      const hint = "overwrite or delete the row, or read it with as: 'bytes'"
-      throw decodingError(`key ${shown} in table ${this.#table}`, {}, cause, hint)
+      throw this.#undecodable(row.key, cause)
     }
+  }
+
+  #undecodable(key: Uint8Array, cause: unknown): Error {
+    const hint = "overwrite or delete the row, or read it with as: 'bytes'"
+    return decodingError(`key ${quoteKey(key)} in table ${this.#table}`, {}, cause, hint)
   }
 }
 

@@ -3,6 +3,7 @@
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkOptions, type DryRunOption } from '../base/check-options.ts'
+import { awaitedLater, type MaybePromise, mapValue } from '../base/maybe-promise.ts'
 import { endWith } from '../base/pending-writes.ts'
 import type { Offset } from '../base/positions.ts'
 import type { Ack } from '../base/records.ts'
@@ -73,7 +74,7 @@ export class Table<V = string, K = string, in Input = V> {
   async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
     checkOptions(getOptions, options)
     const row = await this.#readRow(encodeKey(key), options.signal)
-    return row && this.#context.codec.decode(row)
+    return row && this.#context.codec.decode(row, options.signal, this.#context.committer.closed)
   }
 
   /**
@@ -98,7 +99,7 @@ export class Table<V = string, K = string, in Input = V> {
       readAhead?.catch(() => {})
       for (const row of rows) {
         signal?.throwIfAborted()
-        yield this.#context.codec.decode(row)
+        yield this.#context.codec.decode(row, signal, this.#context.committer.closed)
       }
       page = await (readAhead ?? pages.next())
     }
@@ -125,8 +126,13 @@ export class Table<V = string, K = string, in Input = V> {
     options: PutOptions = {},
   ): Promise<{ readonly revision: number }> {
     checkOptions(putOptions, options)
-    const write = putOf(encodeKey(key), this.#context.codec.encodeValue(value), options)
-    return this.#write(key, write, options)
+    const bytes = encodeKey(key)
+    const encoded = this.#context.codec.encodeValue(value)
+    return this.#write(
+      key,
+      mapValue(encoded, each => putOf(bytes, each, options)),
+      options,
+    )
   }
 
   /**
@@ -194,9 +200,16 @@ export class Table<V = string, K = string, in Input = V> {
         // `change` may have modified the value in place, so decode it again.
         if (value === undefined)
           return { row: await attempt.get(this.#context, key), written: undefined }
-        const bytes = codec.encodeUpdate(value, attempt.view(this.name).seen(key) ?? undefined)
-        attempt.write(this.#context, putOf(key, bytes, options), value)
-        return { row, written: { value: codec.writtenValue(value, bytes) } }
+        const encoded = codec.encodeUpdate(value, attempt.view(this.name).seen(key) ?? undefined)
+        attempt.write(
+          this.#context,
+          mapValue(encoded, bytes => putOf(key, bytes, options)),
+          value,
+        )
+        // Only a schema transforms the value, and it is synchronous.
+        const written =
+          encoded instanceof Promise ? (value as V) : codec.writtenValue(value, encoded)
+        return { row, written: { value: written } }
       },
       commit: async ({ row, written }) => {
         const request = attempt.end() as CommitRequest
@@ -249,9 +262,24 @@ export class Table<V = string, K = string, in Input = V> {
     return page
   }
 
-  #write(key: K, write: Write, options: DeleteOptions): Promise<{ readonly revision: number }> {
-    const { committer, connection } = this.#context
+  #write(
+    key: K,
+    write: MaybePromise<Write>,
+    options: DeleteOptions,
+  ): Promise<{ readonly revision: number }> {
+    const { committer } = this.#context
+    void awaitedLater(write)
     committer.assertOpen()
+    return committer.afterCodec(
+      this.name,
+      write,
+      each => this.#commit(key, each, options),
+      options.signal,
+    )
+  }
+
+  #commit(key: K, write: Write, options: DeleteOptions): Promise<{ readonly revision: number }> {
+    const { committer, connection } = this.#context
     const required = requirementOf(this.#context, write.key, options)
     if (required?.outdatedError) throw required.outdatedError
     const table: TableCommit =

@@ -3,11 +3,14 @@
 // Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
 // a transaction. A snapshot after the first one is yielded as its difference from the replica.
 
+import { linkSignals } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
 import { checkOptions, checkSelector, type KnownOptions } from '../base/check-options.ts'
+import type { MaybePromise } from '../base/maybe-promise.ts'
 import { numberOption } from '../base/validate-number.ts'
+import { awaitThroughOutage } from '../reader/codec-outage.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'
 import { encodeBound, encodeKey, type RawRow, type Row } from './row.ts'
@@ -80,48 +83,67 @@ export function watchRows<V, K>(
 ): AsyncGenerator<TableState<V, K>, void, void> {
   const { connection, name } = context
   if (connection.closedBy) throw connection.closedBy
-  return statesOf(
-    new Replica(context, maxRows),
-    streamChanges(connection, { table: name, ...request }, signal, context.draining),
-  )
+  return statesOf(context, { table: name, ...request }, signal, maxRows)
 }
 
 async function* statesOf<V, K>(
-  replica: Replica<V, K>,
-  stream: ReturnType<typeof streamChanges>,
+  context: TableContext<V, K>,
+  request: Frame,
+  signal: AbortSignal | undefined,
+  maxRows: number,
 ): AsyncGenerator<TableState<V, K>, void, void> {
-  for await (const pushes of stream) {
-    if (pushes === undefined) replica.discardStaged()
-    const state = pushes && replica.apply(pushes)
-    if (state !== undefined) yield state
+  const { committer, connection, draining } = context
+  const stop = linkSignals(signal, draining, committer.closed)
+  const replica = new Replica(context, maxRows, stop.signal)
+  try {
+    for await (const pushes of streamChanges(connection, request, signal, draining)) {
+      if (pushes === undefined) replica.discardStaged()
+      const state = pushes && (await replica.apply(pushes))
+      if (state !== undefined) yield state
+    }
+  } catch (error) {
+    // A close ends the wait for a codec like that for changes.
+    if (signal?.aborted || !stop.signal.aborted || error !== stop.signal.reason) throw error
+  } finally {
+    stop.release()
   }
 }
 
 class Replica<V, K> {
   readonly #context: TableContext<V, K>
   readonly #maxRows: number
+  readonly #signal: AbortSignal
   readonly #rows = new RowMap<K, Row<V, K>>()
   #isOtherHistory = false
   #staged: RawChange[] = []
   /** The rows of a snapshot that is being received, by key ID. */
   #snapshot: Map<string, RawRow> | undefined
 
-  constructor(context: TableContext<V, K>, maxRows: number) {
+  constructor(context: TableContext<V, K>, maxRows: number, signal: AbortSignal) {
+    this.#signal = signal
     this.#context = context
     this.#maxRows = maxRows
   }
 
   /** @returns the new state, if there is one @throws INVALID_REQUEST if a value cannot be decoded; LIMIT_EXCEEDED */
-  apply(pushes: readonly Push[]): TableState<V, K> | undefined {
+  async apply(pushes: readonly Push[]): Promise<TableState<V, K> | undefined> {
     const changes: RowChange<V, K>[] = []
     let isSnapshot = false
     for (const push of pushes) {
       this.#stage(push)
       this.#checkSize(this.#snapshot?.size ?? 0)
       if (push.position === undefined) continue
-      if (this.#snapshot !== undefined) this.#commitSnapshot(this.#snapshot, changes)
-      isSnapshot ||= this.#snapshot !== undefined
-      for (const change of this.#staged) this.#commit(change, changes)
+      const snapshot = this.#snapshot
+      const raw = snapshot === undefined ? this.#staged : this.#changedRows(snapshot)
+      // The application may be holding the rows, so they change only once all values are decoded.
+      const rows: (Row<V, K> | undefined)[] = []
+      for (const change of raw) {
+        const row = change.value === null ? undefined : this.#decode(change as RawRow)
+        rows.push(row instanceof Promise ? await row : row)
+      }
+      if (snapshot !== undefined) this.#deleteMissing(snapshot, changes)
+      isSnapshot ||= snapshot !== undefined
+      for (const [i, change] of raw.entries()) this.#commit(change, rows[i], changes)
       this.discardStaged()
       this.#checkSize(this.#rows.size)
     }
@@ -155,20 +177,34 @@ class Replica<V, K> {
     }
   }
 
-  #commitSnapshot(snapshot: ReadonlyMap<string, RawRow>, changes: RowChange<V, K>[]): void {
+  #decode(row: RawRow): MaybePromise<Row<V, K>> {
+    const { codec, connection, name } = this.#context
+    const signal = this.#signal
+    const decoded = codec.decode(row, signal)
+    if (!(decoded instanceof Promise)) return decoded
+    return awaitThroughOutage(decoded, () => codec.decode(row, signal), name, {
+      clock: connection.clock,
+      signal,
+    })
+  }
+
+  #changedRows(snapshot: ReadonlyMap<string, RawRow>): readonly RawRow[] {
+    const changed: RawRow[] = []
+    for (const [id, row] of snapshot)
+      if (this.#isOtherHistory || this.#rows.byId(id)?.revision !== row.revision) changed.push(row)
+    this.#isOtherHistory = false
+    return changed
+  }
+
+  #deleteMissing(snapshot: ReadonlyMap<string, RawRow>, changes: RowChange<V, K>[]): void {
     const deleted = [...this.#rows.entriesById()].filter(([id]) => !snapshot.has(id))
     for (const [id, { key }] of deleted) {
       this.#rows.replace(id, undefined)
       changes.push({ type: 'delete', key })
     }
-    for (const [id, row] of snapshot)
-      if (this.#isOtherHistory || this.#rows.byId(id)?.revision !== row.revision)
-        this.#commit(row, changes)
-    this.#isOtherHistory = false
   }
 
-  #commit(change: RawChange, changes: RowChange<V, K>[]): void {
-    const row = change.value === null ? undefined : this.#context.codec.decode(change as RawRow)
+  #commit(change: RawChange, row: Row<V, K> | undefined, changes: RowChange<V, K>[]): void {
     this.#context.revisions.add(this.#context.name, change.revision)
     const previous = this.#rows.replace(keyText(change.key), row)
     if (row !== undefined) changes.push({ type: 'put', ...row })

@@ -138,6 +138,11 @@ export const mayBeInLockFunction = (): boolean => true
 /** Does nothing: only Node warns about listener counts. */
 export function shareSignal(_signal: AbortSignal): void {}
 
+/** Browsers have no Buffer. */
+export function bufferView(bytes: Uint8Array): Uint8Array {
+  return bytes
+}
+
 /** Heap usage and limit in bytes. If the browser does not report them, the heap counts as full at a safe `max`. */
 export function heapBytes(): { readonly used: number; readonly max: number } {
   const { memory } = performance as unknown as {

@@ -201,6 +201,20 @@ export function shareSignal(signal: AbortSignal): void {
   }
 }
 
+/** Code for a Uint8Array copies with `slice`, as in `new Float64Array(bytes.slice().buffer)`, so that must stay. */
+class CodecBuffer extends Uint8Array<ArrayBufferLike> {}
+const typedArrayMethods = Object.getOwnPropertyDescriptors(
+  Object.getPrototypeOf(Uint8Array.prototype),
+)
+Object.setPrototypeOf(CodecBuffer.prototype, Buffer.prototype)
+for (const name of ['slice', 'subarray'])
+  Object.defineProperty(CodecBuffer.prototype, name, typedArrayMethods[name] as PropertyDescriptor)
+
+/** A Buffer over the same memory, whose `slice` copies. */
+export function bufferView({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
+  return new CodecBuffer(buffer, byteOffset, length)
+}
+
 /** Heap usage, including garbage, and the heap size limit, in bytes. */
 export function heapBytes(): { readonly used: number; readonly max: number } {
   const { heap_size_limit: max, used_heap_size: used } = getHeapStatistics()

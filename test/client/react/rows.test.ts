@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { type RowsOptions, type RowsResult, useRows } from '../../../client/react/index.ts'
+import { topic } from '../../../client/index.ts'
+import {
+  type RowsOptions,
+  type RowsResult,
+  useRecords,
+  useRows,
+  useStream,
+} from '../../../client/react/index.ts'
 import { mount, newName, probe, World } from './setup.ts'
 
 const world = new World()
@@ -14,6 +21,24 @@ async function tableWith(...rowKeys: readonly string[]) {
   await Promise.all(rowKeys.map(key => table.put(key, 0)))
   return table
 }
+
+it('the hooks wait for an asynchronous codec', async () => {
+  const { name } = await tableWith('a')
+  const typed = topic(name, {
+    serialize: async (value: { n: number }) => String(value.n),
+    deserialize: async bytes => ({ n: Number(bytes.toString()) }),
+  })
+  const stream = world.client.stream(name, { as: typed })
+  await stream.create()
+  await stream.append({ n: 0 })
+  const hook = probe(() => [
+    useRows(typed).rows[0]?.value.n,
+    useRecords(typed).records[0]?.value?.n,
+    useStream(name, { as: typed }).values[0]?.n,
+  ])
+  mount(provide(hook.element()))
+  expect(await hook.until(values => !values.includes(undefined))).toEqual([0, 0, 0])
+})
 
 describe('useRows', () => {
   it('follows the rows of a prefix in key order, with one watch for all components', async () => {

@@ -5,6 +5,7 @@ import { expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import {
   type Client,
+  type JsonTopic,
   type Table,
   type Topic,
   type TopicCodec,
@@ -75,10 +76,10 @@ it('types with one argument still accept a topic with a schema', () => {
     const annotated: Topic<Order> = topic('orders', schema)
     const codec: TopicCodec<Order> = orders
     const table: Table<Order> = client.table(orders)
-    const decode = <T>(typed: Topic<T>): T => typed.deserialize(new Uint8Array())
+    const decode = <T>(typed: JsonTopic<T>): T => typed.deserialize(new Uint8Array())
     const define = <T>(given: z.ZodType<T>): Topic<T> => topic('t', given)
     expectTypeOf(decode(orders)).toEqualTypeOf<Order>()
-    expectTypeOf(topic<Order>('orders', schema)).toEqualTypeOf<Topic<Order>>()
+    expectTypeOf(topic<Order>('orders', schema)).toEqualTypeOf<JsonTopic<Order>>()
     return [annotated, codec, table, define]
   }).toBeFunction()
 })
