@@ -202,7 +202,7 @@ export function shareSignal(signal: AbortSignal): void {
 }
 
 /** Code for a Uint8Array copies with `slice`, as in `new Float64Array(bytes.slice().buffer)`, so that must stay. */
-class CodecBuffer extends Uint8Array<ArrayBufferLike> {}
+class CodecBuffer extends Uint8Array {}
 const typedArrayMethods = Object.getOwnPropertyDescriptors(
   Object.getPrototypeOf(Uint8Array.prototype),
 )
@@ -212,7 +212,7 @@ for (const name of ['slice', 'subarray'])
 
 /** A Buffer over the same memory, whose `slice` copies. */
 export function bufferView({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
-  return new CodecBuffer(buffer, byteOffset, length)
+  return new CodecBuffer(buffer as ArrayBuffer, byteOffset, length)
 }
 
 /** Heap usage, including garbage, and the heap size limit, in bytes. */
