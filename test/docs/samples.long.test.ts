@@ -27,5 +27,6 @@ it('all samples type-check', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [compiler, '-p', project]).catch(
     (error: { readonly stdout: string }) => error,
   )
-  expect(stdout).toBe('')
+  // The declarations of this dependency of the registry's client are invalid.
+  expect(stdout.replaceAll(/^\S*node_modules\/mappersmith\/.*\n/gm, '')).toBe('')
 })

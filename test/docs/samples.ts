@@ -64,10 +64,12 @@ export function testSamples(manual: readonly Page[]): string {
   const project = suiteDirectory()
 
   beforeAll(() => {
-    mkdirSync(join(project, 'node_modules', '@opentelemetry'), { recursive: true })
-    mkdirSync(join(project, 'node_modules', '@types'))
+    for (const scope of ['@duckdb', '@kafkajs', '@opentelemetry', '@types'])
+      mkdirSync(join(project, 'node_modules', scope), { recursive: true })
     symlinkSync(root, join(project, 'node_modules', 'logloom'))
     for (const path of [
+      'node_modules/@duckdb/node-api',
+      'node_modules/@kafkajs/confluent-schema-registry',
       'node_modules/@opentelemetry/api',
       'node_modules/@types/react',
       'node_modules/kafkajs',

@@ -22,6 +22,10 @@ export class Shell {
     writeFileSync(join(folder, '.bin', 'npx'), '#!/bin/sh\nexec "$@"\n', { mode: 0o755 })
     mkdirSync(join(folder, 'node_modules'))
     symlinkSync(rootDirectory, join(folder, 'node_modules', 'logloom'))
+    symlinkSync(
+      join(rootDirectory, 'node_modules/@duckdb'),
+      join(folder, 'node_modules', '@duckdb'),
+    )
     // Suppress curl's progress meter, which it prints when its output is redirected.
     writeFileSync(join(folder, '.curlrc'), 'silent\n')
     this.#bash = spawn('bash', [], {
