@@ -28,13 +28,13 @@ const killer = `
   import { setTimeout as sleep } from 'node:timers/promises'
   let left = Number(process.env.KILL_AT)
   const step = () => left-- === 0 && process.kill(process.pid, 'SIGKILL')
-  for (const name of ['readdir', 'open', 'link', 'rm']) {
+  for (const name of ['readdir', 'open', 'link', 'rename', 'rm']) {
     const call = fs[name]
     fs[name] = async (path, ...rest) => {
       if (!String(path).startsWith('lake')) return call(path, ...rest)
       step()
-      // This lets another process choose the same name.
-      if (name === 'link') await sleep(40)
+      // The second group is slow, so the first one takes the name meanwhile, for a file with other bounds.
+      if (/link|rename/.test(name) && process.env.GROUP === 'other') await sleep(300)
       return call(path, ...rest).finally(step)
     }
   }
