@@ -59,6 +59,9 @@ describe('the core', () => {
   it('reads no setting of an application', () => {
     const declared = Object.keys(settingsTable).filter(name => !(name in coreSettings))
     expect(declared).toContain('jobsBytesMax')
-    expect(naming(new RegExp(`(?<!/)\\b(${declared.join('|')})\\b`))).toEqual([])
+    expect(naming(new RegExp(`(?<!/)\\b(${declared.join('|')})\\b`))).toEqual([
+      // One of Confluent's Protobuf messages has a field named `sql`.
+      'broker/core/schemas/worker/proto-builtins.ts',
+    ])
   })
 })
