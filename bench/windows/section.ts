@@ -99,14 +99,14 @@ export function sectionOf(result: WindowsResult, p: WindowsParams): Section {
     ),
     comparisons: [
       {
-        label: 'windowed count, versus Kafka Streams',
+        label: 'Windowed count, versus Kafka Streams',
         cases: throughput.map(({ keys, rounds }) => ({
           name: `${count(keys)} keys`,
           value: ratio(ratesOf(rounds)).median,
         })),
       },
       {
-        label: "time to a new worker's first output",
+        label: "Time to a new worker's first output",
         cases: hasReplacement ? [{ name: stored, value: ratio(replacementMs).median }] : [],
         isLowerBetter: true,
       },
