@@ -403,7 +403,7 @@ export class Jobs<V = unknown, Input = V, Result = unknown> {
     const { closed } = this.#client.options.committer
     try {
       const value = this.#topic.deserialize(bytes)
-      return isPromise(value) ? ((await abortable(value, closed)) as V) : value
+      return (isPromise(value) ? await abortable(value, closed) : value) as V
     } catch (error) {
       if (error === closed.reason || isCodecOutage(error)) throw error
       // The caller gets the bytes.

@@ -63,16 +63,18 @@ export class Catalog {
     return head && `${table.id}/${head.revision}`
   }
 
-  get<T>(key: string): T | undefined {
+  get(key: string): unknown {
     const { table } = this
     const row = table && this.tables.get(table.id, Buffer.from(key))
-    return row && (JSON.parse(decoder.decode(row.value)) as T)
+    return row && JSON.parse(decoder.decode(row.value))
   }
 
   /** Yields what follows `prefix` in each key that starts with it. The caller may wait between them. */
   *suffixes(prefix: string, reverse = false): Generator<string> {
     let range = rangeOfPrefix(Buffer.from(prefix))
-    for (let { table } = this; table !== undefined; ) {
+    const { table } = this
+    if (table === undefined) return
+    for (;;) {
       const heads = this.tables.heads(table.id, range, keysPerPage, reverse)
       const last = heads.at(-1)?.key.slice()
       yield* heads.map(({ key }) => decoder.decode(key).slice(prefix.length))
@@ -82,17 +84,22 @@ export class Catalog {
   }
 
   subject(name: string): Subject {
-    return this.get(keys.subject(name)) ?? { versions: [] }
+    return (this.get(keys.subject(name)) as Subject | undefined) ?? { versions: [] }
   }
 
   schema(id: number): Schema | undefined {
-    return this.get(keys.schema(id))
+    return this.get(keys.schema(id)) as Schema | undefined
+  }
+
+  /** What has been set for a subject, or for all. */
+  ownSettings(name?: string): Settings {
+    return name === undefined ? (this.get(keys.settings) ?? {}) : this.subject(name)
   }
 
   /** The settings that apply to a subject, or to all. */
   settings(name?: string): { readonly [K in keyof Settings]-?: NonNullable<Settings[K]> } {
-    const all = this.get<Settings>(keys.settings) ?? {}
-    const own = name === undefined ? all : this.subject(name)
+    const all = this.ownSettings()
+    const own = this.ownSettings(name)
     return {
       compatibility: own.compatibility ?? all.compatibility ?? 'BACKWARD',
       normalize: own.normalize ?? all.normalize ?? false,

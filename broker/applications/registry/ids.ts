@@ -24,7 +24,7 @@ export function reserveId(
   catalog: Catalog,
   imported?: number,
 ): { id: number; write: Write } {
-  const stored = catalog.get<LastId>(keys.lastId)
+  const stored = catalog.get(keys.lastId) as LastId | undefined
   const recovery = broker.history.timelines.findLast(({ cause }) => cause !== undefined)
   const lineage = `${catalog.table?.id}/${recovery?.id ?? broker.history.logId}`
   const mayHaveLost = stored

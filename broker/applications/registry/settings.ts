@@ -115,7 +115,7 @@ export function requireWritable(catalog: Catalog, subject: string | undefined): 
 }
 
 function ownSettings({ catalog, call: { subject } }: RegistryRequest): Settings {
-  return subject === undefined ? (catalog.get(keys.settings) ?? {}) : catalog.subject(subject)
+  return catalog.ownSettings(subject)
 }
 
 /** A setting that is undefined in `changes` is removed. */

@@ -39,9 +39,11 @@ export function list(subject: string | undefined, o: GlobalOptions): Promise<voi
         subject,
         parameters: { deleted: 'true', limit: '0' },
       })
-    const versions = (await listVersions(connection, subject)).map(
-      ({ schema: _, schemaType = 'AVRO', ...rest }) => ({ ...rest, schemaType }),
-    )
+    const versions = (await listVersions(connection, subject)).map(each => ({
+      ...each,
+      schema: undefined,
+      schemaType: each.schemaType ?? 'AVRO',
+    }))
     const rows = versions.map(each => [
       each.subject,
       `${each.version}${each.deleted ? ' (deleted)' : ''}`,

@@ -132,7 +132,7 @@ export function testRoundTrips(from: number, to = 1000): void {
         const typed = topic('t', schema, mode === 'input' ? { store: mode } : {})
         let text: string
         try {
-          text = typed.serialize(sample.value) as string
+          text = typed.serialize(sample.value)
         } catch (error) {
           if (sample.storable.includes(mode) || !(error instanceof LogloomError)) throw error
           expect(error.details['field']).toMatch(/^value\.[abc]/)

@@ -16,7 +16,7 @@ async function roundTrip(schema: Schema, value: unknown, options: SchemaOptions<
     return results.at(-1)
   }
   const typed = topic('t', { '~standard': { version: 1, vendor: 'test', validate } }, options)
-  const text = typed.serialize(value) as string
+  const text = typed.serialize(value)
   const writtenMs = Date.now()
   await expect.poll(() => Date.now(), { interval: 1 }).toBeGreaterThan(writtenMs)
   const validated = (results[0] as { readonly value: unknown }).value

@@ -80,6 +80,11 @@ it('types with one argument still accept a topic with a schema', () => {
     const define = <T>(given: z.ZodType<T>): Topic<T> => topic('t', given)
     expectTypeOf(decode(orders)).toEqualTypeOf<Order>()
     expectTypeOf(topic<Order>('orders', schema)).toEqualTypeOf<JsonTopic<Order>>()
-    return [annotated, codec, table, define]
+    const byHand = <T>(deserialize: (bytes: Uint8Array) => T): Topic<T> => ({
+      name: 't',
+      serialize: String,
+      deserialize,
+    })
+    return [annotated, codec, table, define, byHand]
   }).toBeFunction()
 })

@@ -40,6 +40,15 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
+    reason:
+      'A codec may be asynchronous. Only code that calls its functions itself must await them.',
+    checks: [
+      ['exports: logloom/client Topic', 'deserialize rejects old values'],
+      ['exports: logloom/client TopicCodec', 'deserialize is not assignable'],
+      ['exports: logloom/client TopicCodec', 'serialize is not assignable'],
+    ],
+  },
+  {
     reason: 'The manual does not show it: only transactions call it.',
     checks: [['exports: logloom/client Producer', 'sendAtomic is not assignable']],
   },
