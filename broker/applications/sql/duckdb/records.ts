@@ -41,7 +41,7 @@ export function* recordsOfChunk(
   }
 }
 
-/** Replaces the keys that name a schema, if the broker has a registry. */
+/** Replaces the keys that name a schema of the registry. */
 function decodeKeys(relation: Relation, records: readonly ScannedRecord[]): void {
   const encoded = records.filter(record => schemaIdOf(record, 'key') !== undefined)
   const { texts } = decodeField(relation, encoded, 'key', 'json')

@@ -289,7 +289,7 @@ export type OpenedFile =
 export interface ParentCalls {
   /** Opens a scan, or continues the one with this id. */
   readScan(request: { scan: ScanRequest | number }): Promise<ScanPart>
-  /** @returns undefined if the broker has no schema registry */
+  /** @returns undefined if the broker's registry has no subject for the relation */
   decode(request: DecodeRequest): Promise<DecodeResult | undefined>
   /** @returns the other spellings of these keys (read/key-spellings.ts) that the table has, or had at the position */
   findSpellings(request: SpellingRequest): Promise<string[]>

@@ -4,7 +4,6 @@ import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
 import {
-  type DecodedFields,
   type Resolution,
   recordsPerDecodeMax,
   schemaIdHeaders,
@@ -37,9 +36,6 @@ export async function decode(
     const hint = 'check the schema registry (schemaRegistryUrl); then try again'
     throw sqlError('systemError', `cannot decode the ${field}s of ${topic}: ${reason}`, hint)
   }
-  /** Brokers up to 0.7.0 ignore `output`, and report an outage like a bad record. */
-  const textOf = ({ [field]: decoded }: DecodedFields): string | null =>
-    output === 'types' ? null : (decoded?.json ?? fail(decoded?.error ?? 'no schema'))
   try {
     await forEachConcurrent(parts, requestsInFlightMax, async (texts, i) => {
       const part = records.slice(i * recordsPerDecodeMax, (i + 1) * recordsPerDecodeMax)
@@ -47,7 +43,7 @@ export async function decode(
         const fields = { topic, records: part.slice(texts.length), output, readers }
         const response = (await request('decodeRecords', fields, signal)) as Response
         if (response.unavailable !== undefined) fail(response.unavailable)
-        texts.push(...(response.texts ?? response.results?.map(textOf) ?? fail('no results')))
+        texts.push(...(response.texts ?? fail('no results')))
         resolved[i]?.push(...(response.resolutions ?? []))
       }
     })
@@ -61,5 +57,4 @@ export async function decode(
 
 interface Response extends Partial<DecodeResult> {
   readonly unavailable?: string
-  readonly results?: readonly DecodedFields[]
 }
