@@ -5,7 +5,7 @@
 // partition cannot commit: the group rejects its offsets, and a transaction without offsets conflicts on the header.
 
 import { onFirstAbort } from '../../wire/async/abortable.ts'
-import { hasCode } from '../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../wire/errors.ts'
 import { callHandler } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { sleep } from '../base/clock.ts'
@@ -15,6 +15,7 @@ import type { Client } from '../client.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import { isCodecOutage } from '../reader/codec-outage.ts'
 import { WorkLimit } from './budget.ts'
 import { IdlePartitions } from './idle-partitions.ts'
 import { Step, type StepContext, sourceName, type Task } from './step.ts'
@@ -34,6 +35,7 @@ const idleCheckMsMax = 1000
 const idleWarningMs = 10_000
 /** The wait for the news of a lost partition, after the broker has rejected its offset. */
 const fencedRetryMs = 50
+const outageRetryMs = 1000
 
 export class WindowWorker {
   readonly #context: WorkerContext
@@ -152,6 +154,7 @@ export class WindowWorker {
       discardAttempt()
       const isTooLarge = hasCode(error, ['LIMIT_EXCEEDED', 'MESSAGE_TOO_LARGE'])
       if (isTooLarge && attempt !== undefined && this.#limit.shrink(attempt.budget)) return
+      if (!(error instanceof LogloomError) && isCodecOutage(error)) return this.#awaitService(error)
       if (!hasCode(error, ['STALE_GENERATION', 'UNKNOWN_MEMBER'])) throw error
       return sleep(this.#context.clock, fencedRetryMs, this.#stop.signal)
     }
@@ -165,6 +168,15 @@ export class WindowWorker {
       this.#ready.delete(task)
       if (batches.length > 0 || (store && store.due <= store.watermark)) this.#ready.add(task)
     }
+  }
+
+  /** Nothing was committed, so the step can start over. */
+  #awaitService(error: unknown): Promise<void> {
+    const { clock, settings } = this.#context
+    const message = (): string =>
+      `group ${settings.groupId} retries until a service is available: ${String(error)}`
+    warnOnce('aggregate outage', settings.groupId, message)
+    return sleep(clock, outageRetryMs, this.#stop.signal)
   }
 
   /** Removes the batches that are committed, or that the partition's next owner will read again. */

@@ -31,6 +31,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
     'Admin.describeCluster.addNode.removeNode.drainNode.describeDrain.cancelDrain',
     'Admin.closeConnection.abortTransaction.cancelRestore',
   ],
+  'consists of a consumer, a table and transactions, which have clients': ['aggregate'],
   'is called by the share consumer in kafka/': ['Admin.describeShareGroup'],
   'needs authentication or a schema registry, which these brokers lack': [
     'Client.refreshToken',
