@@ -12,9 +12,10 @@ import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
 import { type TableMachine, tableState } from '../tables/state/table-machine.ts'
 import { isTable } from '../tables/state/topic-rules.ts'
-import { registryError, subjectNotFound, versionNotFound } from './errors.ts'
+import { registryError, schemaNotFound, subjectNotFound, versionNotFound } from './errors.ts'
 import {
   fingerprintOf,
+  hashOf,
   isLive,
   keys,
   type Schema,
@@ -132,7 +133,11 @@ export class Catalog {
     const fingerprint = fingerprintOf(content)
     return this.idsOf(fingerprint).filter(id => {
       const schema = this.schema(id)
-      return schema !== undefined && fingerprintOf(schema) === fingerprint
+      return (
+        schema !== undefined &&
+        fingerprintOf(schema) === fingerprint &&
+        schema.referencesHash === this.hashReferences(content)
+      )
     })
   }
 
@@ -166,6 +171,26 @@ export class Catalog {
     }
     references.forEach(add)
     return { type, files: [...files, { name: '', text }] }
+  }
+
+  /**
+   * An undo can put a schema back after its reference was removed, and the version's number may have another schema by
+   * then. This hash shows that. Undefined without references. @throws INVALID_SCHEMA
+   */
+  hashReferences(content: SchemaContent): string | undefined {
+    return content.references.length === 0
+      ? undefined
+      : hashOf(this.sourceOf(content).files.slice(0, -1))
+  }
+
+  /** A schema whose references are still those of its registration. @throws UNKNOWN_SCHEMA, INVALID_SCHEMA */
+  intactSchema(id: number): Schema {
+    const schema = this.schema(id)
+    if (schema === undefined) throw schemaNotFound(id)
+    if (schema.referencesHash === this.hashReferences(schema)) return schema
+    return invalid(
+      `a version that schema ${id} references has been replaced: put it back, or delete this schema`,
+    )
   }
 
   private get tables(): TableMachine {

@@ -118,7 +118,6 @@ export const endpoints: Readonly<Record<string, Endpoint>> = {
     'Register a schema',
     register,
     'normalize',
-    'format',
     'force',
   ),
   [`GET ${ofVersion}`]: endpoint(

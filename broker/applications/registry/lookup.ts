@@ -9,7 +9,7 @@ import type { SchemaSource, SchemaVersions } from '../../core/schemas/registry-c
 import { newSchemaCache, sizeOf } from '../../core/schemas/schema-cache.ts'
 import type { Lookup, SchemaLookup } from '../../core/schemas/schema-lookup.ts'
 import type { Catalog } from './catalog.ts'
-import { keys, type Schema, type Version } from './rows.ts'
+import { keys, type Version } from './rows.ts'
 
 export class RegistryLookup implements SchemaLookup {
   private readonly catalog: Catalog
@@ -40,7 +40,7 @@ export class RegistryLookup implements SchemaLookup {
     const cached = this.sources.get(revision)
     if (cached !== undefined) return cached
     try {
-      const source = catalog.sourceOf(catalog.schema(version[1]) as Schema)
+      const source = catalog.sourceOf(catalog.intactSchema(version[1]))
       this.sources.set(revision, source, sizeOf(source))
       return source
     } catch (error) {

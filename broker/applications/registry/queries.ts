@@ -104,7 +104,9 @@ async function describeSchema(
   id: number,
 ): Promise<SchemaBody & Pick<Schema, 'guid'>> {
   const { catalog } = request
-  const stored = catalog.schema(id)
+  // One broken schema must not fail a listing.
+  const stored =
+    request.call.route === 'GET /schemas' ? catalog.schema(id) : catalog.intactSchema(id)
   if (stored === undefined) throw schemaNotFound(id)
   const { guid, references, type } = stored
   const schema =

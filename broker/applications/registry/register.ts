@@ -3,6 +3,7 @@
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { SubjectVersion } from '../../../wire/registry.ts'
 import { Candidate } from './candidate.ts'
+import type { Catalog } from './catalog.ts'
 import { registryError, schemaNotFound, versionNotFound } from './errors.ts'
 import { idMax, reserveId } from './ids.ts'
 import { describeVersion } from './queries.ts'
@@ -22,13 +23,17 @@ import type { Change } from './writer.ts'
 /** A subject is one row. */
 export const versionsMax = 10_000
 
-export async function register(request: RegistryRequest): Promise<SubjectVersion> {
+/** The response has no text, because Confluent's Python client would use that in place of its own descriptor. */
+export async function register(
+  request: RegistryRequest,
+): Promise<Pick<SubjectVersion, 'id' | 'guid' | 'version'>> {
   const candidate = new Candidate(request)
   const plan = async (): Promise<Change<Version>> => {
     const content = await candidate.canonical()
     return planImport(request, candidate, content) ?? planRegistration(request, candidate, content)
   }
-  return describeVersion(request, request.subject, await request.writer.change(plan))
+  const [version, id] = await request.writer.change(plan)
+  return { id, guid: request.catalog.intactSchema(id).guid, version }
 }
 
 export async function lookUp(request: RegistryRequest): Promise<SubjectVersion> {
@@ -105,7 +110,7 @@ async function planRegistration(
   const [known] = ids
   if (known !== undefined) return withVersion(request, [number, known, 0], [])
   const { id, write } = reserveId(request.context.broker, catalog)
-  return withVersion(request, [number, id, 0], [write, ...schemaWrites(id, content)])
+  return withVersion(request, [number, id, 0], [write, ...schemaWrites(catalog, id, content)])
 }
 
 /** Keeps the id, version and GUID of another registry, and tests no compatibility. Undefined if it is no import. */
@@ -153,17 +158,18 @@ function planImport(
     ? []
     : [
         reserveId(request.context.broker, catalog, id).write,
-        ...schemaWrites(id, content, guid?.toLowerCase()),
+        ...schemaWrites(catalog, id, content, guid?.toLowerCase()),
       ]
   return withVersion(request, [number, id, isDeleted], writes)
 }
 
 function schemaWrites(
+  catalog: Catalog,
   id: number,
   content: SchemaContent,
   guid = fingerprintOf(content),
 ): readonly Write[] {
-  const schema = { ...content, guid }
+  const schema = { ...content, guid, referencesHash: catalog.hashReferences(content) }
   return [[keys.schema(id), schema], ...indexKeysOf(id, schema).map((key): Write => [key, {}])]
 }
 

@@ -44,6 +44,8 @@ export interface SchemaContent {
 export interface Schema extends SchemaContent {
   /** Its {@link fingerprintOf}, unless it was imported with another registry's GUID. */
   readonly guid: string
+  /** See `Catalog.hashReferences`. */
+  readonly referencesHash?: string | undefined
 }
 
 export interface LastId {
@@ -79,7 +81,11 @@ export function fingerprintOf({ type, text, references }: SchemaContent): string
     text,
     references.map(({ name, subject, version }) => [name, subject, version]),
   ]
-  return uuidText(createHash('sha256').update(JSON.stringify(parts)).digest().subarray(0, 16))
+  return hashOf(parts)
+}
+
+export function hashOf(value: unknown): string {
+  return uuidText(createHash('sha256').update(JSON.stringify(value)).digest().subarray(0, 16))
 }
 
 /** The keys of a schema's entries in the indexes, apart from its uses. */

@@ -93,7 +93,7 @@ function fieldRule(catalog: Catalog, topic: string, field: RecordField): RecordR
       }
     const { ids } = live
     if (!catalog.idsOf(id).some(each => ids.has(each)))
-      return `its ${field} names schema ${id}, which is not a version of ${subject} (${setting}): register it there`
+      return `its ${field} names schema ${id}, which is no live version of ${subject} (${setting}): register it there`
     accepted.add(id)
     return undefined
   }

@@ -175,7 +175,7 @@ export function remove(
     await writeResult(
       o.format,
       { subject, versions, permanent },
-      `deleted ${pluralize(versions.length, 'version')} of ${printableLine(subject)}\n`,
+      `${permanent ? 'removed' : 'soft-deleted'} ${pluralize(versions.length, 'version')} of ${printableLine(subject)}\n`,
     )
   })
 }

@@ -275,7 +275,7 @@ function isSchemaResponse(body: unknown): body is SchemaResponse {
 function describeStatus(status: number): string {
   if (status === 404) return 'not found in the registry'
   const problem = `the registry responded with HTTP ${status}`
-  if (status === 401 || status === 403) return `${problem}: check the credentials in its URL`
+  if (status === 401 || status === 403) return `${problem}: check the credentials for it`
   if (status >= 300 && status < 400)
     return `${problem}: redirects are not followed, so use its final URL`
   return problem

@@ -25,7 +25,10 @@ def order_class(job):
 def write(job, context):
     if job["type"] == "PROTOBUF":
         Order = order_class(job)
-        return ProtobufSerializer(Order, registry)(json_format.ParseDict(job["value"], Order()), context)
+        data = ProtobufSerializer(Order, registry)(json_format.ParseDict(job["value"], Order()), context)
+        # The deserializer finds the schema in the cache that the registration has filled.
+        ProtobufDeserializer(Order, {}, registry)(data, context)
+        return data
     name = job["reference"]["name"]
     referenced = Schema(job["reference"]["schema"], job["type"])
     registry.register_schema(name, referenced)

@@ -18,11 +18,13 @@ const confluent: Dialect = {
   formatError({ code, details, hint, message }, usualStatus) {
     const { registryCode } = details
     const isOwn = typeof registryCode === 'number'
+    const remedy =
+      usualStatus === 401 ? 'send a token as the password of Basic authentication' : hint
     return {
       status: isOwn ? Number(String(registryCode).slice(0, 3)) : usualStatus,
       body: JSON.stringify({
         error_code: isOwn ? registryCode : usualStatus,
-        message: isOwn ? message : `${code}: ${message}${hint && `; ${hint}`}`,
+        message: isOwn ? message : `${code}: ${message}${remedy && `; ${remedy}`}`,
       }),
     }
   },

@@ -129,6 +129,28 @@ it('undoes a permanent deletion, and the deletion of its table', async () => {
   expect(new Set(ids).size).toBe(4)
 })
 
+it('does not decode with another reference after an undo', async () => {
+  const { api, broker, cli } = await setUp()
+  const outer = [
+    '["null","R"]',
+    { references: [{ name: 'R', subject: 'inner', version: 1 }] },
+  ] as const
+  await api.register('inner', avro('cents'))
+  const id = await api.register('t-value', ...outer)
+  for (const subject of ['t-value', 'inner'])
+    for (const query of ['', '?permanent=true'])
+      await api.call(`DELETE /subjects/${subject}${query}`)
+  await api.register('inner', avro('euros'))
+  await cli('restore --table __schema_registry --before 2')
+  await using client = await connect(broker.url)
+  const [decoded] = await client
+    .admin()
+    .decodeRecords('t', [{ key: null, value: framed(id, [2, 2]) }])
+  expect(decoded?.value?.error).toContain('has been replaced')
+  expect(await api.outcome(`GET /schemas/ids/${id}`)).toEqual({ error: 42201 })
+  expect(await api.register('t-value', ...outer)).not.toBe(id)
+})
+
 it.each([true, false])(
   'reuses no id after a snapshot restore; the snapshot has schemas: %s',
   async hasSchemas => {

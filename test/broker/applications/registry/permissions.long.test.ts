@@ -113,10 +113,10 @@ it("requires a schema of the topic's subject on each write path, and protects it
     if (isSql) continue
     expect
       .soft(await send(topic, '\0\0\0\0\x02\x02'), name)
-      .toMatch(/schema 2, which is not a version/)
+      .toMatch(/schema 2, which is no live version/)
     expect
       .soft(await send(topic, '\0\0\0\0\x03\x02'), name)
-      .toMatch(/schema 3, which is not a version/)
+      .toMatch(/schema 3, which is no live version/)
     expect.soft(await send(topic, '\0\0\0\0\x01\x02'), name).toBeUndefined()
   }
   const { guid } = await api.outcome('GET /schemas/ids/1')
