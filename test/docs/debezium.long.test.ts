@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client as PgClient } from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
@@ -20,6 +20,7 @@ import { readPages } from '../support/docs/pages.ts'
 import { testSeed } from '../support/seed.ts'
 import { temporaryDirectory } from '../support/test-directory.ts'
 import { toolsDirectory } from '../support/tools-directory.ts'
+import { until } from '../support/until.ts'
 
 const isSkipped = toolsDirectory === '' && process.env['CI'] !== 'true'
 const page = readPages().find(({ name }) => name === 'docs/develop/pipelines.md')
@@ -130,6 +131,11 @@ it.skipIf(isSkipped)(
     await changeRows(db, rng, 200)
     await expectEqual()
 
+    // Until Connect has stored the offset of a streamed change, a restart repeats the first copy and misses deletions.
+    const offsets = join(folder, 'connect.offsets')
+    const isStreaming = (): boolean =>
+      existsSync(offsets) && readFileSync(offsets, 'latin1').includes('lsn_proc')
+    await until(isStreaming)
     await changeRows(db, rng, 100 + rng.int(200))
     await worker.kill()
     await changeRows(db, rng, 100)

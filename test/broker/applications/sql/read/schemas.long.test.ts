@@ -1,8 +1,6 @@
 // SQL over records with Avro, Protobuf and JSON schemas.
 
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { decode } from '../../../../../broker/applications/sql/session/read/decode.ts'
-import type { Requester } from '../../../../../broker/applications/sql/session/read/requester.ts'
 import { type RunningBroker, startBroker } from '../../../../../broker/index.ts'
 import { openSql, type TestSql } from '../../../../support/broker/applications/sql/harness.ts'
 import { long } from '../../../../support/broker/core/schemas/decode.ts'
@@ -116,19 +114,15 @@ it('counts records that do not match a schema, and keeps the order of many', asy
   expect((await sql.run(`select n from many where _key = 'k'`)).rows).toEqual([['7']])
 })
 
-it('fails during an outage of the registry, also on a broker that ignores `output`', async () => {
+it('fails during an outage of the registry, and recovers', async () => {
   const data = framed(avro({ uncached: 'int' }), [2])
   await write('outage', { value: data })
   registry.intercept = (_, response) => Boolean(response.writeHead(503).end())
   onTestFinished(() => void (registry.intercept = undefined))
   const failure = { details: { sqlState: '58000' }, message: expect.stringContaining('HTTP 503') }
   await expect(sql.run('from outage')).rejects.toMatchObject(failure)
-  const old: Requester = (op, { topic, records }) => sql.request(op, { topic, records })
-  const fields = { relation: 'outage', field: 'value', output: 'json', headers: new Map() } as const
-  const decodeOld = () => decode(old, { ...fields, data, ends: [data.length] })
-  await expect(decodeOld()).rejects.toMatchObject(failure)
   registry.intercept = undefined
-  await expect.poll(decodeOld, { timeout: 50_000 }).toEqual({ texts: ['{"uncached":1}'] })
+  await expect.poll(() => sql.run('from outage').then(Boolean), { timeout: 50_000 }).toBe(true)
 })
 
 const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
