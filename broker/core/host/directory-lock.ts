@@ -224,8 +224,9 @@ async function rewrite(file: string, text: string): Promise<boolean> {
   try {
     const handle = await open(file, 'r+')
     try {
-      // Unlike `readFile`, this needs the thread pool only once.
-      const { buffer, bytesRead } = await handle.read(Buffer.alloc(Buffer.byteLength(text) + 1))
+      const buffer = Buffer.alloc(Buffer.byteLength(text) + 1)
+      // Unlike `readFile`, this needs the thread pool only once. Without a length, Yarn's Plug'n'Play reads nothing.
+      const { bytesRead } = await handle.read(buffer, 0, buffer.length, 0)
       if (buffer.toString('utf8', 0, bytesRead) !== text) return true
       await handle.write(text, 0)
     } finally {
