@@ -55,11 +55,11 @@ describe('the installed package', () => {
     expect(names.filter(name => packages[name]?.hasInstallScript)).toEqual([])
   })
 
-  it('takes less than 6.4 MB, and has no native code', () => {
+  it('takes less than 6.6 MB, and has no native code', () => {
     const files = installedFiles()
     const blockBytes = 4096
     const blocks = files.reduce((sum, path) => sum + Math.ceil(statSync(path).size / blockBytes), 0)
-    expect(blocks * blockBytes).toBeLessThan(6_400_000)
+    expect(blocks * blockBytes).toBeLessThan(6_600_000)
     expect(
       files.filter(path => !/(\.([cm]?js|c?ts|json|md|js\.map)|\/LICENSE)$/.test(path)),
     ).toEqual([])

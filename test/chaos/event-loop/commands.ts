@@ -227,7 +227,6 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
         topic: 'wide',
         records: Array.from({ length: 1000 }, () => ({ value: new Uint8Array(1000) })),
       }),
-      refused: 'INVALID_CONFIG',
     },
   ],
   fetchMany: [

@@ -59,6 +59,8 @@ export async function runProtocols(brokers: Brokers): Promise<Scenario<Truth>> {
   let switched: Range = [0, 0]
   const load = await timed(async () => {
     for (const step of steps) times[step.name] = await timed(() => step(clients))
+    // The window before the switch is the last whole second, which must have writes.
+    for (const end = Date.now() + 2500; Date.now() < end; ) await clients.fill('switched', 33)
     switched = await timed(() => admin.switchLog(specs[1], { measureSeconds: 1 }))
     await clients.fill('switched', 33)
   })
