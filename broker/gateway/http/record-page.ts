@@ -38,8 +38,8 @@ export class RecordPage {
   private readonly writer = new JsonWriter()
   private readonly start: Buffer
   private readonly end: Buffer
-  /** Copies of the records that have a schema. */
   private lazyIsCovered: boolean | undefined
+  /** Copies of the records that have a schema. */
   private readonly encoded = new Map<Frame, DecodedRecord>()
 
   constructor(context: ReadContext, options: PageOptions) {
