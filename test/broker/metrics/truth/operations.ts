@@ -105,9 +105,14 @@ export async function runOperations(directory: string, count: number): Promise<S
     code: 'AUTHORIZATION_FAILED',
   })
 
-  const config = { 'cleanup.policy': 'compact', 'segment.ms': '100ms', 'logloom.key.index': 'true' }
-  await admin.createTopic('keyed', { config })
+  await admin.createTopic('keyed', { config: { 'logloom.key.index': 'true' } })
   for (let n = 0; n < 60; n++) await send(client, 'keyed', `k${n % 4}`, 10)
+  // A small index is stored only when compaction changes it. A read by key builds it first, on each node.
+  for (const node of nodes.keys())
+    await Array.fromAsync(
+      (await open(node, token)).read('keyed', { key: 'k0', until: 'end', as: 'bytes' }),
+    )
+  await admin.alterTopic('keyed', { 'cleanup.policy': 'compact', 'segment.ms': '100ms' })
   const countKept = async (): Promise<number> =>
     (await Array.fromAsync(client.read('keyed', { until: 'end', as: 'bytes' }))).length
   await until(async () => (await countKept()) < 60)
