@@ -172,10 +172,11 @@ export function remove(
     }
     if (!(await guard(connection, o, { question: `Delete from ${subject}?`, preview }))) return
     const versions = await run(false)
+    const verb = permanent ? 'removed' : 'soft-deleted'
     await writeResult(
       o.format,
       { subject, versions, permanent },
-      `${permanent ? 'removed' : 'soft-deleted'} ${pluralize(versions.length, 'version')} of ${printableLine(subject)}\n`,
+      `${verb} ${pluralize(versions.length, 'version')} of ${printableLine(subject)}\n`,
     )
   })
 }
