@@ -11,11 +11,11 @@ import {
 import { tableLimits } from '../../../wire/tables.ts'
 import { schemaReferencesMax } from '../../core/schemas/registry-client.ts'
 import type { SchemaCheck } from '../../core/schemas/worker/messages.ts'
-import { registryError, shown } from './errors.ts'
+import { registryError, rejectSchema, shown } from './errors.ts'
 import { checkSubject, isInRange, type RegistryRequest, topicOf } from './request.ts'
 import { isLive, keys, type SchemaContent, type Version } from './rows.ts'
 
-/** A schema is one row, which also has its GUID. */
+/** A schema is one row, which also has its GUID and the hash of its references. */
 export const registeredBytesMax = tableLimits.rowValueBytesMax - 144
 /** Clients post back what they have read, with these fields. */
 const schemaFields = [
@@ -134,7 +134,7 @@ export async function runCheck<T>(
   if (caller.isClosing) throw new LogloomError('CONNECTION_CLOSED', 'the connection is closing')
   const result = await context.schemas.process.check(caller.principal.name, check)
   if (typeof result === 'string') return JSON.parse(result) as T
-  return invalid((result as { readonly error: string }).error)
+  return rejectSchema((result as { readonly error: string }).error)
 }
 
 function parseContent({
@@ -143,11 +143,14 @@ function parseContent({
   references = [],
 }: Frame): SchemaContent {
   const type = schemaTypes.find(each => each === schemaType)
-  if (type === undefined) invalid(`schemaType ${shown(schemaType)}: use ${schemaTypes.join(', ')}`)
+  if (type === undefined)
+    rejectSchema(`schemaType ${shown(schemaType)}: use ${schemaTypes.join(', ')}`)
   if (typeof text !== 'string' || text.trim() === '')
-    invalid('the field schema must have its text as a string')
+    rejectSchema('the field schema must have its text as a string')
   if (!Array.isArray(references) || references.length > schemaReferencesMax)
-    invalid(`references must be a list of at most ${schemaReferencesMax} (schemaReferencesMax)`)
+    rejectSchema(
+      `references must be a list of at most ${schemaReferencesMax} (schemaReferencesMax)`,
+    )
   // Editors on Windows save a byte order mark.
   return { type, text: text.replace(/^\uFEFF/, ''), references: references.map(parseReference) }
 }
@@ -160,7 +163,7 @@ function parseReference(item: unknown): SchemaReference {
     typeof subject !== 'string' ||
     (!isInRange(version) && version !== -1)
   )
-    invalid(
+    rejectSchema(
       'each reference needs a name, a subject, and the number of a version, or -1 for the latest',
     )
   checkSubject(subject)
@@ -172,8 +175,4 @@ function checkSize(content: SchemaContent): SchemaContent {
   if (bytes <= registeredBytesMax) return content
   const problem = `The schema has ${bytes} bytes, the limit is ${registeredBytesMax} (registeredBytesMax)`
   throw registryError('schemaTooLarge', `${problem}: register some of its types as references`)
-}
-
-function invalid(reason: string): never {
-  throw registryError('invalidSchema', `Invalid schema: ${reason}`)
 }

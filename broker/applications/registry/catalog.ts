@@ -12,7 +12,7 @@ import type { TopicState } from '../../core/state/topics/topics.ts'
 import type { ApplicationBroker } from '../../service/application-context.ts'
 import { type TableMachine, tableState } from '../tables/state/table-machine.ts'
 import { isTable } from '../tables/state/topic-rules.ts'
-import { registryError, schemaNotFound, subjectNotFound, versionNotFound } from './errors.ts'
+import { rejectSchema, schemaNotFound, subjectNotFound, versionNotFound } from './errors.ts'
 import {
   fingerprintOf,
   hashOf,
@@ -158,14 +158,16 @@ export class Catalog {
       const id = this.subject(subject).versions.find(([each]) => each === version)?.[1]
       const schema = id === undefined ? undefined : this.schema(id)
       if (schema?.type !== type)
-        invalid(
+        rejectSchema(
           `subject ${subject} has no ${type} schema as version ${version}: register the referenced schema first`,
         )
       if (seen.add(name).size > schemaReferencesMax)
-        invalid(`it has more than ${schemaReferencesMax} references (schemaReferencesMax)`)
+        rejectSchema(`it has more than ${schemaReferencesMax} references (schemaReferencesMax)`)
       bytes += schema.text.length
       if (bytes > schemaBytesMax)
-        invalid(`with its references, it has more than ${schemaBytesMax} bytes (schemaBytesMax)`)
+        rejectSchema(
+          `with its references, it has more than ${schemaBytesMax} bytes (schemaBytesMax)`,
+        )
       schema.references.forEach(add)
       files.push({ name, text: schema.text })
     }
@@ -188,7 +190,7 @@ export class Catalog {
     const schema = this.schema(id)
     if (schema === undefined) throw schemaNotFound(id)
     if (schema.referencesHash === this.hashReferences(schema)) return schema
-    return invalid(
+    return rejectSchema(
       `a version that schema ${id} references has been replaced: put it back, or delete this schema`,
     )
   }
@@ -196,8 +198,4 @@ export class Catalog {
   private get tables(): TableMachine {
     return this.broker.machineOf(tableState)
   }
-}
-
-function invalid(reason: string): never {
-  throw registryError('invalidSchema', `Invalid schema: ${reason}`)
 }

@@ -41,6 +41,11 @@ export function registryError(cause: Cause, message: string): LogloomError {
   return new LogloomError(code ?? 'INVALID_REQUEST', message, details, code ? {} : { hint: '' })
 }
 
+/** @throws INVALID_SCHEMA */
+export function rejectSchema(reason: string): never {
+  throw registryError('invalidSchema', `Invalid schema: ${reason}`)
+}
+
 /** Shortens a text from a request. */
 export const shown = (text: unknown): string => String(text).slice(0, 100)
 

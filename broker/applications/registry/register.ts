@@ -4,7 +4,7 @@ import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { SubjectVersion } from '../../../wire/registry.ts'
 import { Candidate } from './candidate.ts'
 import type { Catalog } from './catalog.ts'
-import { registryError, schemaNotFound, versionNotFound } from './errors.ts'
+import { registryError, rejectSchema, schemaNotFound, versionNotFound } from './errors.ts'
 import { idMax, reserveId } from './ids.ts'
 import { describeVersion } from './queries.ts'
 import { isGuid, isInRange, type RegistryRequest, topicOf } from './request.ts'
@@ -91,16 +91,10 @@ async function planRegistration(
     )
   const number = (versions.at(-1)?.[0] ?? 0) + 1
   if (isInRange(candidate.body['version']) && candidate.body['version'] !== number)
-    throw registryError(
-      'invalidSchema',
-      `Invalid schema: the next version of subject ${subject} is ${number}`,
-    )
+    rejectSchema(`the next version of subject ${subject} is ${number}`)
   for (const reference of content.references)
     if (!isLive(catalog.version(reference.subject, reference.version, true)))
-      throw registryError(
-        'invalidSchema',
-        `Invalid schema: version ${reference.version} of its reference ${reference.subject} is deleted`,
-      )
+      rejectSchema(`version ${reference.version} of its reference ${reference.subject} is deleted`)
   const reasons = await candidate.incompatibilities(content, compatibility, live)
   if (reasons.length > 0)
     throw registryError(
@@ -127,10 +121,7 @@ function planImport(
     (guid !== undefined && !isGuid(guid)) ||
     !(isInRange(given) || given === 0 || given === -1)
   )
-    throw registryError(
-      'invalidSchema',
-      `Invalid schema: an id and a version must be 1 to ${idMax}, and a guid a UUID`,
-    )
+    rejectSchema(`an id and a version must be 1 to ${idMax}, and a guid a UUID`)
   const { versions } = catalog.subject(subject)
   const isStored = catalog.schema(id) !== undefined
   if (isStored && !catalog.idsOfContent(content).includes(id))
