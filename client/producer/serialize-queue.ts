@@ -74,7 +74,8 @@ export class SerializeQueue {
       })
       return { written }
     })
-    const tail: Promise<unknown> = started.catch(() => {})
+    // The caller gets this write's error, and the next write must start either way.
+    const tail: Promise<unknown> = Promise.allSettled([started])
     this.#tails.set(key, tail)
     return abortable(started.then(({ written }) => written) as Promise<Awaited<R>>, signal)
   }

@@ -53,7 +53,7 @@ export function addImportCommand(program: Command): void {
         'logloom import kafka://kafka1:9092 --dry-run',
         'logloom import kafka://kafka1:9092 --topic orders --follow',
         'logloom import kafka://kafka1:9092 --topic orders --cutover',
-        'logloom import http://registry:8081',
+        'logloom import http://localhost:8081',
       ),
     )
     .action(async (source: string, own: object, command: Command) => {
