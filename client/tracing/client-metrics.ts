@@ -5,7 +5,7 @@ import type { Attributes, TracingMeter } from './api.ts'
 
 /** The span attributes that are also used for metrics. */
 const metricAttributeNames = [
-  'messaging.system',
+  'messaging.system.name',
   'messaging.operation.name',
   'messaging.operation.type',
   'messaging.destination.name',

@@ -1,6 +1,6 @@
 // Creates spans through the application's OpenTelemetry API, and propagates trace context from producers to consumers
 // in W3C `traceparent` headers (docs/operate/monitor.md, "Tracing"). Names follow OpenTelemetry's messaging
-// conventions. None of this runs unless tracing is enabled.
+// conventions 1.46. None of this runs unless tracing is enabled.
 
 import type { HeadersInput } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
@@ -124,7 +124,7 @@ export class Tracing {
         outcome.then(
           ({ partition, offset, sealedAndRetried }) => {
             operation.span.setAttribute('messaging.destination.partition.id', String(partition))
-            operation.span.setAttribute('messaging.kafka.offset', offset)
+            operation.span.setAttribute('kafka.offset', offset)
             operation.sealed(sealedAndRetried)
             operation.end()
           },
@@ -228,7 +228,7 @@ export class Tracing {
   /** Runs `work` in a span that becomes the parent of all spans started within it. */
   transaction<R>(work: () => Promise<R>): Promise<R> {
     const attributes = {
-      'messaging.system': 'logloom',
+      'messaging.system.name': 'logloom',
       'messaging.client.id': this.#clientId,
     }
     const options = { kind: spanKinds.internal, attributes }
@@ -248,7 +248,7 @@ export class Tracing {
       ...this.#attributes('process', 'process', topic),
       ...recordAttributes(key, value),
       'messaging.destination.partition.id': String(partition),
-      'messaging.kafka.offset': offset,
+      'kafka.offset': offset,
       'messaging.consumer.group.name': group,
     }
     // A child of the producer's span also links to the ambient span.
@@ -364,7 +364,7 @@ export class Tracing {
     return {
       ...this.#attributes(operation, operation, topic),
       'messaging.destination.partition.id': String(partition),
-      'messaging.kafka.offset': offset,
+      'kafka.offset': offset,
       ...(group !== undefined && { 'messaging.consumer.group.name': group }),
       ...(isSingle === true
         ? recordAttributes(key, value)
@@ -374,7 +374,7 @@ export class Tracing {
 
   #attributes(operation: string, type: string, topic: string | undefined): Attributes {
     return {
-      'messaging.system': 'logloom',
+      'messaging.system.name': 'logloom',
       'messaging.operation.name': operation,
       'messaging.operation.type': type,
       'messaging.client.id': this.#clientId,
@@ -394,8 +394,8 @@ const spanName = (operation: string, topic: string | undefined): string =>
 
 function recordAttributes(key: unknown, value: unknown): Attributes {
   return {
-    ...(typeof key === 'string' ? { 'messaging.kafka.message.key': key } : {}),
-    ...(value === null ? { 'messaging.kafka.message.tombstone': true } : {}),
+    ...(typeof key === 'string' ? { 'kafka.message.key': key } : {}),
+    ...(value === null ? { 'kafka.message.tombstone': true } : {}),
   }
 }
 

@@ -1,5 +1,7 @@
 // Registers the real OpenTelemetry SDK as an application would, and exposes its spans and metrics to tests.
 
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import * as opentelemetry from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { W3CTraceContextPropagator } from '@opentelemetry/core'
@@ -15,9 +17,21 @@ import {
   SimpleSpanProcessor,
   TracerProvider,
 } from '@opentelemetry/sdk-trace'
-import { afterAll, beforeEach, expect } from 'vitest'
+import { afterAll, afterEach, beforeEach, expect } from 'vitest'
+import { rootDirectory } from '../../repo/sources.ts'
 
-/** Call this once per test file. */
+/** The attributes of the semantic conventions that are not deprecated, which only their declarations say. */
+const conventions = new Set(
+  ['stable', 'experimental'].flatMap(status => {
+    const path = `node_modules/@opentelemetry/semantic-conventions/dist/${status}_attributes.d.mts`
+    const declarations = readFileSync(join(rootDirectory, path), 'utf8').split('/**')
+    return declarations
+      .filter(text => !text.includes('@deprecated'))
+      .flatMap(text => /declare const ATTR_\w+: "(.+)"/.exec(text)?.[1] ?? [])
+  }),
+)
+
+/** Call this once per test file. Each test then also checks that its spans follow the conventions. */
 export function useOpenTelemetry() {
   const exporter = new InMemorySpanExporter()
   const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
@@ -27,6 +41,10 @@ export function useOpenTelemetry() {
   beforeEach(() => exporter.reset())
   afterAll(() => opentelemetry.trace.disable())
   const spans = (): readonly ReadableSpan[] => exporter.getFinishedSpans()
+  afterEach(() => {
+    const names = spans().flatMap(({ attributes }) => Object.keys(attributes))
+    expect(new Set(names).difference(conventions)).toEqual(new Set())
+  })
   return {
     tracer: opentelemetry.trace.getTracer('test'),
     spans,

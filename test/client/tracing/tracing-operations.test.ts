@@ -105,7 +105,7 @@ describe('multi-record spans', () => {
       expect(found[0]?.attributes).toMatchObject({
         'messaging.consumer.group.name': 'b',
         'messaging.destination.partition.id': '0',
-        'messaging.kafka.offset': 0,
+        'kafka.offset': 0,
       })
     }
     const commit = await spanOf('commit batches')
@@ -143,7 +143,7 @@ describe('multi-record spans', () => {
         'messaging.operation.type': operation,
         'messaging.destination.name': topic,
         'messaging.destination.partition.id': '0',
-        'messaging.kafka.offset': 0,
+        'kafka.offset': 0,
       })
       expect(found[0]?.attributes).not.toHaveProperty('messaging.consumer.group.name')
     }
@@ -248,7 +248,7 @@ describe("OpenTelemetry's metrics", () => {
     for (const [name, points] of found)
       for (const { attributes } of points)
         expect(attributes, name).toMatchObject({
-          'messaging.system': 'logloom',
+          'messaging.system.name': 'logloom',
           'messaging.operation.name': expect.any(String) as string,
           'server.address': hostname,
           'server.port': Number(port),

@@ -43,8 +43,8 @@ describe('tracing', () => {
     const stock = one.table('stock')
     await stock.put('tea', '1')
     expect((await spanOf('send stock')).attributes).toMatchObject({
-      'messaging.kafka.message.key': 'tea',
-      'messaging.kafka.offset': 0,
+      'kafka.message.key': 'tea',
+      'kafka.offset': 0,
     })
     await stock.update('tea', async value => {
       if (value === '1') await stock.put('tea', '2')
@@ -74,18 +74,18 @@ describe('tracing', () => {
       opentelemetry.SpanKind.CONSUMER,
     ])
     expect(send.attributes).toMatchObject({
-      'messaging.system': 'logloom',
+      'messaging.system.name': 'logloom',
       'messaging.operation.name': 'send',
       'messaging.destination.name': 'orders',
       'messaging.destination.partition.id': '0',
       'messaging.client.id': 'shop',
-      'messaging.kafka.offset': 0,
-      'messaging.kafka.message.key': 'k',
+      'kafka.offset': 0,
+      'kafka.message.key': 'k',
     })
     expect(work.attributes).toMatchObject({
       'messaging.operation.name': 'process',
       'messaging.consumer.group.name': 'g',
-      'messaging.kafka.offset': 0,
+      'kafka.offset': 0,
     })
     await one.close()
   })
