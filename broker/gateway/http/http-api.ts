@@ -28,6 +28,10 @@ const allowedHeaders = [
   'if-match',
   'if-none-match',
   'last-event-id',
+  // A traced page adds W3C's context to its requests.
+  'traceparent',
+  'tracestate',
+  'baggage',
 ]
 const exposedHeaders = [
   'etag',

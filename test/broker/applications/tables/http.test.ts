@@ -263,12 +263,12 @@ describe('browsers', () => {
     })
   })
 
-  it('may send preconditions and read the ETag, from allowed origins only', async () => {
+  it('may send preconditions and a trace context, and read the ETag, from allowed origins only', async () => {
     const { rows } = await newTable()
     const origin = 'http://localhost:3000'
     expect((await send('OPTIONS', `${rows}/a/b`, { origin })).headers).toMatchObject({
       'access-control-allow-methods': 'GET, PUT, DELETE, HEAD, OPTIONS',
-      'access-control-allow-headers': expect.stringContaining('if-match, if-none-match'),
+      'access-control-allow-headers': expect.stringMatching(/if-match, if-none-match.*traceparent/),
       'access-control-expose-headers': expect.stringContaining('etag'),
     })
     const foreign = { origin: 'https://other.example' }
