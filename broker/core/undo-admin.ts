@@ -6,6 +6,8 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { HistoryDescription } from '../../wire/responses/history.ts'
 import { formatDuration } from '../../wire/text/units.ts'
 import type { AsOf } from './config/as-of.ts'
+import { asUnavailable } from './engine/unavailable.ts'
+import { positionAtTime } from './engine/undo/position-at-time.ts'
 import type { PastTarget } from './engine/undo/rebuild-past.ts'
 import { windowMsMax } from './engine/undo/window-length.ts'
 import type { Engine } from './engine.ts'
@@ -119,6 +121,21 @@ export class UndoAdmin {
   async cut(before: number): Promise<void> {
     await this.engine.window.cut(before)
     await this.engine.window.ensurePoint(before)
+  }
+
+  /** The position at which a read sees that moment, after the caller has caught up. @throws HISTORY_UNAVAILABLE, … */
+  async findPosition(asOf: AsOf): Promise<number> {
+    const target = this.checks.resolve(asOf)
+    if ('position' in target) return target.position
+    const { machine, mirroring, options } = this.engine
+    const correctTime = (time: number, position: number): number =>
+      machine.time.corrections.correct(time, position)
+    try {
+      const source = { log: options.log, tail: mirroring.snapshotPosition, correctTime }
+      return await positionAtTime(source, target.time)
+    } catch (error) {
+      throw asUnavailable(error) ?? error
+    }
   }
 
   /** Starts to rebuild the past, after the caller has caught up. @throws LIMIT_EXCEEDED, INVALID_REQUEST, … */

@@ -39,6 +39,7 @@ import {
   type Rule,
   topic,
 } from './permissions.ts'
+import { findPosition } from './read/as-of.ts'
 import { decodeRecords } from './read/decode-records.ts'
 import { fetchMany } from './read/fetch-many.ts'
 import { fetchMatching } from './read/filter/fetch-filtered.ts'
@@ -187,8 +188,9 @@ export const operations: Operations = {
     admin(mayDeleteOffsets, deleteOffsets),
   ),
   describeLog: clusterAdmin('describe', logAdmin.describeLog),
-  // Returns only a position. Reading at that position requires permissions on the topic.
+  // These return only a position. Reading at that position requires permissions on the topic.
   snapshot: { api: 'fetch', rule: anyPrincipal, handle: logAdmin.snapshot },
+  findPosition: { api: 'fetch', rule: anyPrincipal, handle: findPosition },
   // A snapshot contains everything, including the hashes of API keys.
   openSnapshot: clusterAdmin('alter', snapshots.openSnapshot),
   openPastSnapshot: clusterAdmin('alter', openPastSnapshot),

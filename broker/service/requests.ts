@@ -318,6 +318,7 @@ export interface Requests {
   }
   readonly describeLog: NoParams
   readonly snapshot: NoParams
+  readonly findPosition: { readonly asOf: AsOf }
   readonly openSnapshot: {
     readonly holdMs?: number | undefined
     readonly security?: boolean | undefined

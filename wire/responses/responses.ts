@@ -85,6 +85,7 @@ export interface Responses {
   listDeadLetters: DeadLetterPage
   replayDeadLetters: ReplayPage
   snapshot: { position: Lsn }
+  findPosition: { position: Lsn }
 
   createTopic: CreatedTopic
   deleteTopic: { topic: string; topicId: number }

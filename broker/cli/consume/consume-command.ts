@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
 import { examples, header, integer } from '../base/options.ts'
 import { parseStartOffset } from '../base/start-offset.ts'
+import { asOfOption } from '../undo/as-of.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
 export function addConsumeCommand(program: Command): void {
@@ -30,7 +31,7 @@ export function addConsumeCommand(program: Command): void {
       'stop position: end (same as -e), an offset N, or @TIME, which may be in the future',
       parseStartOffset,
     )
-    .option('--as-of <position>', 'read the topic as it was at this log position', integer(0))
+    .addOption(asOfOption())
     .option('-f, --output <format>', String.raw`output template (default: %v\n)`)
     .option('--json-values', 'with --format json, embed JSON values instead of quoting them')
     .option('--decode', "print Avro, Protobuf and JSON Schema as JSON, using the broker's registry")
@@ -57,7 +58,7 @@ ${examples(
   "logloom consume --pattern 'orders-.*' -e --format json --json-values | jq .value.total",
   'logloom consume orders --key user-7 -o -10',
   'logloom consume orders --decode -e | jq .total',
-  'logloom consume orders --as-of 48210',
+  'logloom consume orders --as-of -10m',
 )}`,
     )
     .action(async (topics: readonly string[], _, command: Command) => {

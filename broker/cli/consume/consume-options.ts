@@ -1,5 +1,6 @@
 // The options of `logloom consume`, shared by its reader, group and queue modes.
 
+import type { AsOf } from '../../core/config/as-of.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import type { StartOffset } from '../base/start-offset.ts'
 
@@ -16,7 +17,7 @@ export interface ConsumeOptions extends GlobalOptions {
   readonly partition?: number
   readonly group?: string
   readonly queue?: string
-  readonly asOf?: number
+  readonly asOf?: AsOf
   readonly key?: string
   readonly keyPrefix?: string
   readonly header?: readonly (readonly [string, string])[]

@@ -79,7 +79,8 @@ export async function resolveStopOffsets(
   ends: StopOffsets,
   client: Client,
   topics: readonly string[],
-  { until, asOf, partition }: ConsumeOptions,
+  { until, partition }: ConsumeOptions,
+  asOf: number | undefined,
   signal: AbortSignal,
 ): Promise<void> {
   if (until === undefined) return

@@ -11,6 +11,7 @@ import { UsageError } from '../base/exit-codes.ts'
 import { writeBytes } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { resolveTopics } from '../base/topic-names.ts'
+import { positionOf } from '../undo/as-of.ts'
 import { ByteSink } from './byte-sink.ts'
 import { type Decode, openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
@@ -58,7 +59,8 @@ async function read(
   o: ConsumeOptions,
   write: RecordWriter,
 ): Promise<void> {
-  await withBroker(o.url, async client => {
+  await withBroker(o.url, async (client, connection) => {
+    const asOf = await positionOf(connection, o.asOf)
     const stop = new AbortController()
     const finished = new AbortController()
     const warnings = new RetryWarnings(o)
@@ -79,13 +81,13 @@ async function read(
       onRetry: retry => warnings.onRetry(retry),
       ...(o.exit || isPast ? { until: 'end' } : {}),
       ...(o.partition === undefined ? {} : { partition: o.partition }),
-      ...(o.asOf === undefined ? {} : { asOf: o.asOf }),
+      ...(asOf === undefined ? {} : { asOf }),
     }
     try {
       const topics = await resolveTopics(client, named, o.pattern)
       const decode = openDecoder(client, o)
       const ends = new StopOffsets()
-      const finding = resolveStopOffsets(ends, client, topics, o, finished.signal)
+      const finding = resolveStopOffsets(ends, client, topics, o, asOf, finished.signal)
       // Resolve the stop offsets first, so that the reader's own end offsets cannot precede them.
       if (isPast) await finding
       const reader = client.read(topics, options)
@@ -93,7 +95,7 @@ async function read(
       ends.begin(await reader.opened())
       // A filter's reader does not report the offsets that it skips, so it cannot tell that it has reached the stop.
       const mayMissEnds =
-        filter !== undefined && o.until !== undefined && (options.until ?? o.asOf) === undefined
+        filter !== undefined && o.until !== undefined && (options.until ?? asOf) === undefined
       // Once the stop time has passed, stop waiting for more records.
       const found = finding.then(async () => {
         if (mayMissEnds) await waitForOffset(client, topics, o, finished.signal)

@@ -30,20 +30,23 @@ const commitGraceMs = 1000
 export const canceled = (outcome = ''): LogloomError =>
   sqlError('queryCanceled', `the statement was canceled${outcome && `; ${outcome}`}`, '')
 
+/** All statements read at the same position. */
+type RunOptions = Omit<SqlOptions, 'asOf'> & { readonly asOf: number | undefined }
+
 export class Runner {
   readonly session: SqlSession
   /** Stays outside the user's transaction. Its engine starts with the first use. */
   readonly completionSession: SqlSession
   private readonly engines: readonly EngineProcess[]
   private readonly files: FileEngine
-  private readonly o: SqlOptions
+  private readonly o: RunOptions
   /** Whether to continue without output once stdout is closed, so that `| head` cannot skip a write. */
   private readonly mustFinish: boolean
   private writes: Writes = { acknowledged: 0, abandon: AbortSignal.abort() }
   private isPrinting = false
 
   /** Takes ownership of `engine`. */
-  constructor(connection: Connection, engine: EngineProcess, o: SqlOptions, mustFinish: boolean) {
+  constructor(connection: Connection, engine: EngineProcess, o: RunOptions, mustFinish: boolean) {
     this.o = o
     this.mustFinish = mustFinish
     const request = requesterOf(connection, () => this.writes)

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import { collect, examples, integer } from '../base/options.ts'
+import { asOfOption } from '../undo/as-of.ts'
 import { addFileOptions } from './file-options.ts'
 import type { SqlOptions } from './sql-options.ts'
 
@@ -16,7 +17,7 @@ export function addSqlCommand(program: Command): void {
       'value of $1, then $2 and so on, cast like a string literal; repeatable',
       collect,
     )
-    .option('--as-of <position>', 'read the data as it was at this log position', integer(0))
+    .addOption(asOfOption())
     .option('--bulk', 'let a large write commit in several transactions')
     .option('--json', 'same as --format json: one object per row')
     .option('--csv', 'print rows as CSV')
@@ -43,6 +44,7 @@ export function addSqlCommand(program: Command): void {
         "logloom sql 'from orders where total > $1' --param 100 --json",
         'logloom sql "from orders" --output orders.parquet',
         `logloom sql "INSERT INTO stock SELECT * FROM 'stock.csv'" --bulk`,
+        'logloom sql "from stock" --as-of -10m',
         'logloom sql --file schema.sql',
       ),
     )

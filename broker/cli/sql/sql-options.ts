@@ -1,12 +1,13 @@
 // The options of `logloom sql`.
 
+import type { AsOf } from '../../core/config/as-of.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import type { LineRange } from './files/skipped-lines.ts'
 
 export interface SqlOptions extends GlobalOptions {
   readonly file?: string
   readonly param?: readonly string[]
-  readonly asOf?: number
+  readonly asOf?: AsOf
   readonly bulk?: boolean
   readonly yes?: boolean
   readonly json?: boolean

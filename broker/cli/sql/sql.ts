@@ -16,6 +16,7 @@ import { formatFailure } from '../base/failure.ts'
 import { printStderr } from '../base/output.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
 import { readWhole } from '../produce/read-whole.ts'
+import { positionOf } from '../undo/as-of.ts'
 import { exportFormatOf } from './export.ts'
 import { expand, prompt } from './prompt.ts'
 import { brokerTimeoutMs } from './requester.ts'
@@ -39,7 +40,8 @@ export async function sql(
   let stoppedBy: NodeJS.Signals | undefined
   let release = (): void => {}
   const run = async (connection: Connection): Promise<void> => {
-    const runner = new Runner(connection, engine, o, isInteractive || mayWrite(text))
+    const options = { ...o, asOf: await positionOf(connection, o.asOf) }
+    const runner = new Runner(connection, engine, options, isInteractive || mayWrite(text))
     release = onInterrupt(signal => {
       stoppedBy = signal
       stop.abort(canceled())

@@ -1,4 +1,4 @@
-// Parses the requests of the history window, of snapshots of the past and of restores (protocol.md 13.5 to 13.7).
+// Parses the requests of the history window, past positions, snapshots and restores (protocol.md 6.5, 13.5 to 13.7).
 
 import { map, optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
@@ -16,6 +16,7 @@ export const historyParsers = {
     windowMs: optUint(frame, 'windowMs'),
     mirrorWindowMs: optUint(frame, 'mirrorWindowMs'),
   }),
+  findPosition: frame => ({ asOf: parseAsOf(frame) }),
   openPastSnapshot: frame => ({
     asOf: parseAsOf(frame),
     snapshot: optStr(frame, 'snapshot'),

@@ -1,7 +1,15 @@
-// Validates the log position of a point-in-time read (protocol.md 6.5).
+// Finds and validates the log position of a point-in-time read (protocol.md 6.5).
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { HandlerContext } from '../context.ts'
+import type { HandlerContext, OpHandler, ServiceContext } from '../context.ts'
+
+export const findPosition: OpHandler<'findPosition', ServiceContext> = async (
+  { broker },
+  { asOf },
+) => {
+  await broker.fresh()
+  return { position: await broker.undo.findPosition(asOf) }
+}
 
 /** Returns the position, if any, once it is applied here. @throws OFFSET_OUT_OF_RANGE beyond the end of the log */
 export async function asOfPosition(

@@ -383,6 +383,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   snapshot: plain,
   openSnapshot: [{ fields: () => ({ security: true }), after: close }],
   // Loading the past state is one step, whose pause docs/operate/undo.md gives as a limit.
+  findPosition: [{ fields: () => ({ asOf: { time: Date.now() } }) }],
   openPastSnapshot: [{ fields: () => ({ asOf: { event: 1e9 } }), refused: 'HISTORY_UNAVAILABLE' }],
   readPastBatches: [
     {

@@ -166,15 +166,19 @@ describe('logloom topic', () => {
     expect(config.stderr).toContain('use retention.bytes, retention.ms')
   })
 
-  it('can be read as of a log position', async () => {
+  it('can be read as of a log position or a time', async () => {
     const broker = await startBroker()
     await broker.run(['produce', 'past'], { input: 'a\nb\n' })
     const described = await broker.run(['log', 'describe', '--format', 'json'])
     const { tail } = JSON.parse(described.stdout) as { tail: number }
+    const time = new Date().toISOString()
     await broker.run(['produce', 'past'], { input: 'c\n' })
     const consume = (...args: string[]) => broker.run(['consume', 'past', ...args])
     expect((await consume('--as-of', String(tail))).stdout).toBe('a\nb\n')
     expect((await consume('--as-of', String(tail), '-o', '-1')).stdout).toBe('b\n')
+    expect((await consume('--as-of', time)).stdout).toBe('a\nb\n')
+    expect((await consume('--as-of', time, '--until', '@-0s')).stdout).toBe('a\nb\n')
+    expect((await consume('--as-of', '2999-01-01')).stderr).toContain('is in the future')
     expect((await consume('-e')).stdout).toBe('a\nb\nc\n')
     const beyond = await consume('--as-of', '1000000', '--format', 'json')
     expect([beyond.code, codeOf(beyond.stderr)]).toEqual([1, 'OFFSET_OUT_OF_RANGE'])

@@ -42,15 +42,17 @@ const argsOf = (args: readonly string[]) => ['sql', '--threads', '1', '--url', b
 const sql = (args: readonly string[], o?: CommandOptions) => run(argsOf(args), o)
 const endless = 'select sum(hash(range)) from range(1e18::bigint)'
 
-it('prints rows to stdout and the summary to stderr, with parameters and at a position', async () => {
+it('prints rows to stdout and the summary to stderr, with parameters and as of a moment', async () => {
   const text = 'select total, total from orders where total > $1'
   const first = await sql([text, '--param', '100', '--json'])
   expect(first).toMatchObject({ code: 0, stdout: '{"total":150,"total_1":150}\n' })
   const summary = JSON.parse(first.stderr) as { position: number }
   expect(summary).toMatchObject({ command: 'SELECT', rowCount: 1, recordsRead: 3 })
+  const time = new Date().toISOString()
+  await expect.poll(() => Date.now()).toBeGreaterThan(Date.parse(time) + 5)
   await produce({ total: 1 })
-  const count = ['select count(*) n from orders', '--as-of', String(summary.position)]
-  expect((await sql(count)).stdout).toBe('n\n3\n')
+  for (const moment of [String(summary.position), time])
+    expect((await sql(['select count(*) n from orders', '--as-of', moment])).stdout).toBe('n\n3\n')
 })
 
 it.each([

@@ -100,6 +100,7 @@ function ownValues({ topic, table, jobs }: Names, lsn: number): Readonly<Record<
     resetOffsets: { to: 'end', offsets: undefined },
     shareAcknowledge: { records: [{ ...location, type: 'release' }] },
     leaveShareGroup: { except: [location] },
+    findPosition: { asOf: { time: 0 } },
     openPastSnapshot: { asOf: { position: lsn } },
     readPastBatches: { partitions: ranges },
     startRestore: { asOf: { position: lsn }, rename: { [topic]: 'restored' }, dryRun: true },

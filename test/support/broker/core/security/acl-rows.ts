@@ -366,6 +366,7 @@ export const rows: readonly Row[] = [
   },
   { op: 'describeLog', needs: cluster('describe'), fields: nothing },
   { op: 'snapshot', needs: none, fields: nothing },
+  { op: 'findPosition', needs: none, fields: () => ({ asOf: { time: 0 } }) },
   { op: 'openSnapshot', needs: cluster('alter'), fields: nothing, may: ['LIMIT_EXCEEDED'] },
   {
     op: 'openPastSnapshot',
