@@ -84,7 +84,7 @@ async function writeTick(
   await side.prepare(produce, { transactionalId: null, ...request }, 9)
 }
 
-/** Half of the share in docs/develop/kafka.md, which counts stored bytes. A tiny batch has up to twice as many. */
+/** Half of the share in docs/reference/kafka.md, which counts stored bytes. A tiny batch has up to twice as many. */
 function guaranteedShare({ topic }: Position, backlogs: readonly Position[]): number {
   const topics = new Set(backlogs.map(each => each.topic)).size
   const siblings = backlogs.filter(each => each.topic === topic).length
