@@ -1,4 +1,4 @@
-// The JSON forms of Avro in docs/develop/schemas.md, and malformed data.
+// The JSON forms of Avro in docs/reference/schemas.md, and malformed data.
 
 import avro from 'avsc'
 import * as fc from 'fast-check'

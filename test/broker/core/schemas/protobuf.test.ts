@@ -1,4 +1,4 @@
-// The JSON forms of Protobuf in docs/develop/schemas.md, from `.proto` text. test/compatibility/kafka/schemas.ts
+// The JSON forms of Protobuf in docs/reference/schemas.md, from `.proto` text. test/compatibility/kafka/schemas.ts
 // covers descriptors.
 
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
