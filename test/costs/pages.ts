@@ -1,5 +1,5 @@
-// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/develop/browsers.md and
-// docs/develop/react.md state the sizes.
+// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/develop/browsers.md states
+// the sizes.
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
