@@ -58,7 +58,9 @@ const handbook = [
   ...`deploy switch cluster disks erase backup recover recover-cluster clocks capacity security repairs`
     .split(' ')
     .map(name => `docs/operate/${name}.md`),
-  'docs/reference/cli.md',
+  ...'cli recovery replication faults disk-space restores log-time'
+    .split(' ')
+    .map(name => `docs/reference/${name}.md`),
   'docs/internals/protocol.md',
 ]
 

@@ -126,7 +126,7 @@ it('has an event for each setting that accepts a loss or takes over a log', () =
   expect(flags.filter(flag => !folderCode('events').includes(`'${flag}'`))).toEqual([])
 })
 
-it('has a row in recover.md for each event, which says what it loses', () => {
+it('has a row in recovery.md for each event, which says what it loses', () => {
   expect(rows.map(({ event }) => event)).toEqual(Object.keys(eventsByRow))
   expect(Object.values(eventsByRow).flat().sort()).toEqual(eventNames.toSorted())
   for (const event of events) {

@@ -1,4 +1,4 @@
-// The table of docs/operate/recover.md, against which each cell's observations are checked.
+// The table of docs/reference/recovery.md, against which each cell's observations are checked.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -35,10 +35,10 @@ export const levels = ['exact', 'notified', 'unsafe']
 /** Wrong results of which the application is not told. */
 const silentFaults = /^(skips|stale|two histories)/
 
-const page = readFileSync(join(rootDirectory, 'docs/operate/recover.md'), 'utf8')
+const page = readFileSync(join(rootDirectory, 'docs/reference/recovery.md'), 'utf8')
 const sectionOf = (title: string): string =>
   page.split('\n## ').find(section => section.startsWith(`${title}\n`)) ??
-  assert.fail(`recover.md has no section "${title}"`)
+  assert.fail(`recovery.md has no section "${title}"`)
 const losses = sectionOf('What each recovery loses')
 /** The text that must name each error and warning of a client. */
 const effects = losses + sectionOf('What clients see')
@@ -54,7 +54,7 @@ export const rows: readonly Row[] = cells.map(row =>
 
 export function findRow({ name }: RecoveryEvent): Row {
   const row = rows.find(({ event = '' }) => eventsByRow[event]?.includes(name))
-  return row ?? assert.fail(`recover.md has no row for ${name}`)
+  return row ?? assert.fail(`recovery.md has no row for ${name}`)
 }
 
 /** @throws if the manual promises more than the client got, or lacks an error that it saw */
@@ -67,11 +67,11 @@ export function checkDocumented(
     const level = silentFaults.test(seen) ? 'unsafe' : 'notified'
     assert(
       levels.indexOf(level) <= levels.indexOf(promised),
-      `recover.md says "${promised}", but it saw: ${seen}`,
+      `recovery.md says "${promised}", but it saw: ${seen}`,
     )
     assert(
       !/^[A-Z]/.test(seen) || effects.includes(`\`${seen}\``),
-      `recover.md does not mention ${seen}`,
+      `recovery.md does not mention ${seen}`,
     )
   }
 }

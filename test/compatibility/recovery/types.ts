@@ -32,7 +32,7 @@ export interface RecoveryEvent {
   readonly prepare: (deployment: Deployment) => Promise<() => Promise<unknown>>
 }
 
-/** The columns of the table in docs/operate/recover.md. ZooKeeper's clients share that of Kafka's. */
+/** The columns of the table in docs/reference/recovery.md. ZooKeeper's clients share that of Kafka's. */
 export type ClientKind = 'SDK' | 'HTTP' | 'older SDK' | 'Kafka' | 'ZooKeeper'
 
 export interface RecoveryClient {

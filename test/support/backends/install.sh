@@ -2,7 +2,7 @@
 # install.sh DIR: installs the storage backends for the tests into DIR, outside the repository:
 # zookeeper/*.jar and kafka*/*.jar from Maven Central, bin/etcd built from its Go module, and bin/minio from conda-forge.
 # The last line of output is the export that points the tests to DIR. versions.long.test.ts compares the versions with
-# docs/operate/backends.md.
+# docs/reference/storage-backends.md.
 set -euo pipefail
 from=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "${1:?usage: install.sh DIR}/bin"

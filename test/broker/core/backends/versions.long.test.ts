@@ -51,6 +51,7 @@ const servers: readonly Server[] = [
 
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 const manual = read('docs/operate/backends.md')
+const reference = read('docs/reference/storage-backends.md')
 
 /** MinIO's versions are dates, with dots or dashes. */
 function versionIn(text: string, pattern: RegExp): string {
@@ -64,7 +65,7 @@ describe.each(servers)('$name', ({ program, name, pin: [file, pattern], installe
   const found = backendProgram(program)
 
   it('has the pinned version in the manual', () => {
-    expect(versionIn(manual, new RegExp(`^\\| ${name} \\| (\\d\\S*) \\|`, 'm'))).toBe(pinned)
+    expect(versionIn(reference, new RegExp(`^\\| ${name} \\| (\\d\\S*) \\|`, 'm'))).toBe(pinned)
   })
 
   it.skipIf('skip' in found)(

@@ -1,4 +1,4 @@
-// Counts the requests of the mirror's background check, for the table in docs/operate/mirror.md.
+// Counts the requests of the mirror's background check, for the table in docs/reference/mirroring.md.
 //
 // Areas: loglets/mirror, broker/start
 
