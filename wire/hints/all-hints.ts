@@ -80,7 +80,7 @@ export const hints = {
     'run the same restore again: it resumes where it stopped; discard an import with --drop',
   PORT_IN_USE: 'choose another --port, or stop the process that holds it',
   DATA_DIR_LOCKED: 'another broker uses this data directory; stop it or choose another --data',
-  DATA_DIR_UNWRITABLE: 'make the directory writable or choose another --data',
+  DATA_DIR_UNWRITABLE: "make the directory writable for the broker's user, or choose another one",
   DATA_DIR_NEWER: 'this directory was written by a newer version; upgrade logloom',
   INSECURE_PUBLIC_BIND:
     'bind to 127.0.0.1, or use --authentication required and a certificate, or pass --insecure-public',

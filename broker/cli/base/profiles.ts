@@ -6,7 +6,15 @@
 // Guarantees: the file is replaced atomically and is readable only by its owner. It holds token file paths, never
 // tokens.
 
-import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
 import { findRepeatedKey } from '../../../wire/text/repeated-key.ts'
@@ -31,13 +39,15 @@ export function profilesFile(): string {
   return join(isGiven ? XDG_CONFIG_HOME : fallback, 'logloom', 'profiles.json')
 }
 
-/** Returns no profiles if the file is missing. @throws UsageError if it is unreadable */
+/** Returns no profiles if the file is missing, or a service's sandbox hides the home. @throws UsageError if it is unreadable */
 export function readProfiles(file = profilesFile()): Profiles {
   let text: string
   try {
     text = decodeText(readFileSync(file), file)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { profiles: {} }
+    const { code } = error as NodeJS.ErrnoException
+    const isHidden = code === 'EACCES' && !existsSync(dirname(dirname(file)))
+    if (code === 'ENOENT' || isHidden) return { profiles: {} }
     throw unreadable(file, (error as Error).message)
   }
   let parsed: unknown
