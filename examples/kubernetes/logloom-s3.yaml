@@ -121,11 +121,15 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: cache, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
             - { name: cluster, mountPath: /secrets/cluster, readOnly: true }
             - { name: tls, mountPath: /secrets/tls, readOnly: true }
       volumes:
         - name: cache
           emptyDir: { sizeLimit: 20Gi }
+        # For the temporary files of a dry run, and of commands that `kubectl exec` runs.
+        - name: tmp
+          emptyDir: {}
         - name: cluster
           secret: { secretName: logloom-cluster, defaultMode: 0400 }
         - name: tls

@@ -6,10 +6,10 @@ import { expect, it } from 'vitest'
 import { resolveSettings, settingsTable } from '../../broker/applications/settings.ts'
 import { environmentName } from '../../broker/core/config/settings.ts'
 import { rootDirectory } from '../repo/sources.ts'
-import { manifestArguments } from './manifest.ts'
+import { podSpecOf } from './manifest.ts'
 
 it('examples/kubernetes starts cluster nodes with valid settings', () => {
-  const [command, ...flags] = manifestArguments('logloom.yaml')
+  const [command, ...flags] = podSpecOf('logloom.yaml').containers[0].args
   expect(command).toBe('start')
   const given = flags.map(flag => {
     const [, name = '', value = ''] = /^--([a-z-]+)=(.+)$/.exec(flag) ?? []

@@ -1,49 +1,49 @@
-// Extracts the arguments, variables and probes from examples/kubernetes. This is not a general YAML parser.
+// Reads the pod of a manifest in examples/kubernetes, with the fields that the tests use.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseAllDocuments } from 'yaml'
 import { rootDirectory } from '../repo/sources.ts'
 
 export type Manifest = 'logloom.yaml' | 'logloom-s3.yaml'
 
-const read = (manifest: Manifest): string =>
-  readFileSync(join(rootDirectory, 'examples/kubernetes', manifest), 'utf8')
+export const probeNames = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const
 
-/** The arguments of the container, `start` first. */
-export function manifestArguments(manifest: Manifest): readonly string[] {
-  const [, block = ''] = /^ +args:\n((?: +(?:- |--|logloom-|#).*\n)+)/m.exec(read(manifest)) ?? []
-  // `>-` joins the lines that follow with spaces.
-  return block
-    .replace(/^ +#.*\n/gm, '')
-    .split(/^ +- /m)
-    .slice(1)
-    .map(each =>
-      each
-        .replace(/^>-\n/, '')
-        .replace(/\s*\n\s*/g, ' ')
-        .trim(),
+type Probes = Record<(typeof probeNames)[number], { readonly httpGet: { readonly path: string } }>
+
+interface Container extends Probes {
+  readonly args: readonly string[]
+  readonly env: readonly {
+    readonly name: string
+    readonly value?: string
+    readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } }
+  }[]
+  readonly securityContext: { readonly readOnlyRootFilesystem: boolean }
+  readonly volumeMounts: readonly {
+    readonly name: string
+    readonly mountPath: string
+    readonly readOnly?: boolean
+  }[]
+}
+
+export interface PodSpec {
+  readonly securityContext: Readonly<Record<'runAsUser' | 'runAsGroup' | 'fsGroup', number>>
+  readonly containers: readonly [Container]
+  readonly volumes: readonly {
+    readonly name: string
+    readonly secret?: { readonly secretName: string; readonly defaultMode: number }
+  }[]
+}
+
+export function podSpecOf(manifest: Manifest): PodSpec {
+  const text = readFileSync(join(rootDirectory, 'examples/kubernetes', manifest), 'utf8')
+  // Kubernetes reads YAML 1.1, in which 0400 is octal.
+  const [spec] = parseAllDocuments(text, { version: '1.1' }).flatMap(document => {
+    if (document.errors.length > 0) throw new AggregateError(document.errors, manifest)
+    return (
+      (document.toJS() as { spec?: { template?: { spec: PodSpec } } }).spec?.template?.spec ?? []
     )
-}
-
-/** The container's variables. `fields` are the pod's values for the downward API, by path. */
-export function manifestEnv(
-  manifest: Manifest,
-  fields: Readonly<Record<string, string>>,
-): Readonly<Record<string, string>> {
-  const pattern = /- name: (\w+)\n +(?:value: '?([^'\n]+)|valueFrom: .*fieldPath: (\S+))/g
-  return Object.fromEntries(
-    [...read(manifest).matchAll(pattern)].map(([, name = '', value, path = '']) => {
-      const found = value ?? fields[path]
-      if (found === undefined) throw new Error(`the pod has no field ${path}`)
-      return [name, found]
-    }),
-  )
-}
-
-/** The HTTP path of each probe. */
-export function manifestProbes(manifest: Manifest): ReadonlyMap<string, string> {
-  const probes = read(manifest).matchAll(
-    /^ +(\w+Probe):\n +httpGet: \{ path: ([^,]+), port: client/gm,
-  )
-  return new Map([...probes].map(([, probe = '', path = '']) => [probe, path]))
+  })
+  if (spec === undefined) throw new Error(`${manifest} has no pod template`)
+  return spec
 }

@@ -44,10 +44,18 @@ export interface RunningCommand {
 
 /** Starts `logloom` and leaves it running. */
 export function start(args: readonly string[], o: CommandOptions = {}): RunningCommand {
+  return startCommand([process.execPath, o.cli ?? cliPath, ...args], o)
+}
+
+/** Like {@link start}, for any program. */
+export function startCommand(
+  [program = '', ...args]: readonly string[],
+  o: Omit<CommandOptions, 'cli'>,
+): RunningCommand {
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !name.startsWith('LOGLOOM_')),
   )
-  const child = spawn(process.execPath, [o.cli ?? cliPath, ...args], {
+  const child = spawn(program, args, {
     cwd: o.cwd ?? tmpdir(),
     env: { ...env, ...o.env },
   })

@@ -1,0 +1,41 @@
+// Runs a command in a container of bubblewrap, in which this build is installed as `logloom`.
+//
+// The container has its own root and processes. It sees this machine's /usr and this checkout, both read-only, and
+// nothing else unless `args` mounts it.
+
+import { existsSync, readlinkSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { findSandboxProblem } from '../harness/lab/sandbox.ts'
+import { rootDirectory } from '../repo/sources.ts'
+
+/** Where `npm install --global` puts the package. */
+export const packageDirectory = '/usr/local/lib/node_modules/logloom'
+
+/** CI must have what containers need, so there the tests fail instead. */
+export const lacksContainers =
+  process.env.CI !== 'true' && findSandboxProblem({ bwrap: 'bubblewrap' }) !== undefined
+
+/** @returns the whole command line */
+export function inContainer(args: readonly string[], command: readonly string[]): string[] {
+  const links = ['/bin', '/sbin', '/lib', '/lib64'].filter(path => existsSync(path))
+  return [
+    ...[
+      'bwrap',
+      '--die-with-parent',
+      '--unshare-pid',
+      '--as-pid-1',
+      '--unshare-ipc',
+      '--unshare-uts',
+    ],
+    ...['--proc', '/proc', '--dev', '/dev', '--ro-bind', '/usr', '/usr'],
+    ...links.flatMap(path => ['--symlink', readlinkSync(path), path]),
+    ...['--tmpfs', '/usr/local', '--dir', '/usr/local/bin', '--dir', dirname(packageDirectory)],
+    ...['--ro-bind', process.execPath, '/usr/local/bin/node'],
+    ...['--ro-bind', rootDirectory, packageDirectory],
+    ...['--symlink', `${packageDirectory}/broker/cli/logloom.cjs`, '/usr/local/bin/logloom'],
+    ...['--remount-ro', '/usr/local', '--chdir', '/'],
+    ...['--clearenv', '--setenv', 'PATH', '/usr/local/bin:/usr/sbin:/usr/bin'],
+    ...args,
+    ...command,
+  ]
+}
