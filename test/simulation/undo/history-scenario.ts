@@ -85,6 +85,7 @@ class History implements Workload {
   onStart(node: ServiceNode): void {
     kafkaWorkload(this.cluster).onStart?.(node)
     this.window.observeTrims(node)
+    this.window.observePoints(node)
     this.states.observe(machineOf(node.broker))
   }
 
@@ -181,9 +182,10 @@ class History implements Workload {
         count('erased during a restore')
       return erased
     }
-    // A late erasure cuts the window. It is late after the faults, and on a slow cluster.
+    // A late erasure cuts the window. It is late after the faults, on a slow cluster, and with slow checkpoints: it
+    // starts two windows before the deadline, and may wait for its trim's checkpoint and for two restore points.
     await clock.sleep(finalWindowMs + 2000)
-    reader.mayBeCut = !variant.isStandalone
+    reader.mayBeCut = !variant.isStandalone || 3 * this.window.pointMs > 2 * finalWindowMs
     while (!isErased()) {
       await mistakes.createTopic(client, 1, 10)
       await clock.latency(1500)

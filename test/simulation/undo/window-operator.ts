@@ -12,6 +12,8 @@ import type { ObservedMoment } from './past-states.ts'
 export class WindowOperator {
   /** Whether a log has been short of space at any time. */
   hasLackedSpace = false
+  /** How long the latest restore point took to write. */
+  pointMs = 0
   private readonly cluster: ServiceCluster
   private readonly client: ServiceClient
   /** During a change, the shorter of the two. */
@@ -40,6 +42,17 @@ export class WindowOperator {
     log.prefixTrim = before => {
       this.requestedTrim = Math.max(this.requestedTrim, before)
       return prefixTrim(before)
+    }
+  }
+
+  observePoints({ broker }: ServiceNode): void {
+    const { clock } = this.cluster
+    const { window } = broker['engine']
+    const write = window['write'].bind(window)
+    window['write'] = () => {
+      const [start, writing] = [clock.now(), write()]
+      void Promise.allSettled([writing]).then(() => (this.pointMs = clock.now() - start))
+      return writing
     }
   }
 
