@@ -3,7 +3,9 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, realpathSync, statfsSync } from 'node:fs'
 import { cpus, release, totalmem } from 'node:os'
-import { basename } from 'node:path'
+import { basename, join } from 'node:path'
+import { packageVersion } from '../broker/core/host/package-version.ts'
+import { thisCheckout } from '../test/harness/processes.ts'
 import { benchRoot } from './context.ts'
 
 export interface Machine {
@@ -50,6 +52,12 @@ export function commit(): string {
   } catch {
     return 'unknown'
   }
+}
+
+/** The package's version, with `+` if the changelog has unreleased changes. */
+export function version(): string {
+  const changelog = readFileSync(join(thisCheckout, 'CHANGELOG.md'), 'utf8')
+  return packageVersion() + (changelog.includes('\n## [Unreleased]') ? '+' : '')
 }
 
 function describeExt4(path: string): string {

@@ -6,7 +6,7 @@
 
 import { ArgumentError, argumentsOf, type BenchArguments, usage } from './arguments.ts'
 import { compareWith } from './compare/compare.ts'
-import { commit, machine } from './machine.ts'
+import { commit, machine, version } from './machine.ts'
 import { writePage } from './report/write-page.ts'
 import { type Run, readResults, type StoredResult } from './results.ts'
 import { runScenarios } from './run.ts'
@@ -55,6 +55,7 @@ async function measure(options: BenchArguments): Promise<number> {
     begun: new Date().toISOString(),
     command: commandOf(process.argv.slice(2)),
     commit: commit(),
+    version: version(),
     machine: machine(),
   }
   const stored = readResults(results)

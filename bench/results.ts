@@ -10,6 +10,8 @@ export interface Run {
   readonly begun: string
   readonly command: string
   readonly commit: string
+  /** Logloom's, with `+` if the build has unreleased changes. */
+  readonly version: string
   readonly machine: Machine
 }
 

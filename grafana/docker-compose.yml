@@ -10,11 +10,11 @@ services:
     command: demo --for 40s --linger 24h --port 5640 --host 0.0.0.0 --insecure-public --allowed-hosts logloom
     ports: ['127.0.0.1:5640:5640']
   prometheus:
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.17.1
     volumes: ['./prometheus:/etc/prometheus:ro']
     ports: ['127.0.0.1:9090:9090']
   grafana:
-    image: grafana/grafana:12.1.1
+    image: grafana/grafana:13.3.2
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer

@@ -66,17 +66,15 @@ export function replicatedSection(result: ReplicatedResult, p: ReplicatedParams)
         ),
       ),
     ),
-    comparisons: [
-      {
-        label: 'Three nodes vs three of Kafka',
-        cases: result.workloads
-          .filter(({ name }) => isUnpaced(name))
-          .map(({ name }) => ({
-            name: `\`${name}\``,
-            value: ratio(result, name, 'recordsPerSecond', 'synced', 'kafka') as number,
-          })),
-      },
-    ],
+    comparisons: (['kafka', 'kafka-synced'] as const).map(base => ({
+      label: `Three nodes vs three of ${sides[base]}`,
+      cases: result.workloads
+        .filter(({ name }) => isUnpaced(name))
+        .map(({ name }) => ({
+          name: `\`${name}\``,
+          value: ratio(result, name, 'recordsPerSecond', 'synced', base) as number,
+        })),
+    })),
     headlines: [
       {
         label: 'Three nodes vs three Kafka nodes, default: keyed peak, bulk peak, one at a time',

@@ -52,9 +52,7 @@ const method = [
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. *Machine* CPU is that of all processes and the
   kernel, in steps of 10 ms: it adds the client, the JVM's compiler, and the writeback of what a round left unsynced. At
   a fixed rate, latency counts from when a record was due.`,
-  `- Figures are measured just before a release, so a page may show the previous version number. Its commit
-  identifies the build.
-- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates these pages. With
+  `- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates these pages. With
   \`--set baseline=REV\`, some also measure another commit. To measure your own cluster, use [\`logloom bench\`](../reference/cli.md).`,
 ].join('\n')
 
@@ -86,7 +84,8 @@ export function benchmarksReport(
     rows.length === 0
       ? 'Nothing has been measured yet: run `npm run bench`.'
       : `Ratios are Logloom's figure divided by the other side's: throughput, unless noted. All have default settings,
-        with which only Logloom syncs to disk before the ack. *Synced* means that both do, and *unsynced* neither.`,
+        with which only Logloom syncs to disk before the ack. *Synced* means that both do, and *unsynced* neither.
+        ${versionsText(results)}`,
     summaryTable(rows),
     '## Method',
     method,
@@ -95,6 +94,14 @@ export function benchmarksReport(
     links.map(link => `- ${link}`).join('\n'),
   )
   return { markdown: wrapLines(`${markdown}\n`), files }
+}
+
+/** Each release measures all scenarios again, so there are several versions only between two releases. */
+function versionsText(results: ReadonlyMap<string, StoredResult>): string {
+  const all = new Set([...results.values()].flatMap(({ measured }) => measured?.run.version ?? []))
+  const versions = new Intl.ListFormat('en').format([...all].toSorted())
+  const remark = versions.includes('+') ? ', where + means a later build that was not released' : ''
+  return `The figures are those of Logloom ${versions}${remark}.`
 }
 
 /** Adds the section's plots to `files`. */
@@ -183,7 +190,12 @@ function factsText(
 
 function buildFacts({ run, mode }: Measured): readonly string[] {
   const sizes = mode === 'short' ? 'default sizes' : `\`--${mode}\``
-  return [`commit ${run.commit.replace('+', ' with local changes')}`, dateOf(run), sizes]
+  return [
+    `Logloom ${run.version}`,
+    `commit ${run.commit.replace('+', ' with local changes')}`,
+    dateOf(run),
+    sizes,
+  ]
 }
 
 function machineFacts({ run }: Measured): readonly string[] {

@@ -2,8 +2,8 @@
 
 import { ratioOf, type Spread } from '../stats.ts'
 
-/** `plt` is @platformatic/kafka, before the broker that it connects to. */
-export const defaultSides = ['sdk', 'plt/logloom', 'plt/kafka', 'nats'] as const
+/** `plt` is @platformatic/kafka, before the broker that it connects to. `plt/synced` is a Kafka that syncs. */
+export const defaultSides = ['sdk', 'plt/logloom', 'plt/kafka', 'plt/synced', 'nats'] as const
 /** `baseline` is the SDK and the broker of another build, and `nats/newer` is NEWER_NATS_SERVER. */
 export type SideName = (typeof defaultSides)[number] | 'baseline' | 'nats/newer'
 

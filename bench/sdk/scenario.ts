@@ -68,8 +68,10 @@ export const sdk = scenario<SdkParams, SdkResult>({
   printout: result => blocks(figuresText(result), goalsTable(result)),
 })
 
+const isKafka = (side: SideName): boolean => side === 'plt/kafka' || side === 'plt/synced'
+
 function estimateSeconds(p: SdkParams): number {
-  const kafka = p.sides.includes('plt/kafka') ? 15 + kafkaWarmUpRounds * p.seconds : 0
+  const kafka = p.sides.filter(isKafka).length * (15 + kafkaWarmUpRounds * p.seconds)
   return selectWorkloads(p).reduce((sum, workload) => {
     const share = workload.parts.reduce((total, { timeShare }) => total + timeShare, 0)
     const perSide = workload.setupSeconds + share * (p.rounds + warmUpRounds) * p.seconds
@@ -98,7 +100,7 @@ async function run(p: SdkParams, context: BenchContext): Promise<SdkResult> {
     try {
       const side = await startSide(name, baseline, owner)
       for (const version of side.versions) versions.add(version)
-      if (name === 'plt/kafka') await warmUpKafka(side, p, context)
+      if (isKafka(name)) await warmUpKafka(side, p, context)
       return [side]
     } catch (error) {
       if (!(error instanceof NotRunError)) throw error

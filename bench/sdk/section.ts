@@ -27,6 +27,7 @@ export const sideTitles: Readonly<Record<SideName, string>> = {
   baseline: 'baseline SDK',
   'plt/logloom': 'Kafka client on Logloom',
   'plt/kafka': 'Kafka client on Kafka',
+  'plt/synced': 'Kafka client on synced Kafka',
   nats: 'NATS',
   'nats/newer': 'newer NATS',
 }
@@ -38,7 +39,8 @@ export function sdkSection(result: SdkResult, p: SdkParams): Section {
     body: blocks(
       `${result.versions.join(', ')}. The *Kafka client* is @platformatic/kafka. **All sides have default settings,
       which differ in durability:** Logloom syncs before each ack and the SDK's producer is idempotent; Kafka does not
-      sync and the Kafka client is not idempotent; NATS stores nothing. Records have a key and about 200 B of JSON,
+      sync and the Kafka client is not idempotent; NATS stores nothing. The exception is *synced* Kafka,
+      which has \`log.flush.interval.messages=1\`. Records have a key and about 200 B of JSON,
       which the clients serialize and parse.`,
       descriptions(p),
       plots.length === 0 ? '' : '{plot:ratios}',
@@ -52,6 +54,10 @@ export function sdkSection(result: SdkResult, p: SdkParams): Section {
     plots,
     comparisons: [
       { label: 'The SDK vs a Node client on Kafka', cases: casesVersus(result, 'plt/kafka') },
+      {
+        label: 'The SDK vs a Node client on Kafka, synced',
+        cases: casesVersus(result, 'plt/synced'),
+      },
       { label: 'The SDK vs that client on Logloom', cases: casesVersus(result, 'plt/logloom') },
       { label: 'Fan-out vs the faster NATS', cases: casesVersus(result, 'nats') },
     ],

@@ -24,7 +24,7 @@ export interface Side {
 }
 
 /**
- * Starts a side's server with default settings. It runs until `context` ends.
+ * Starts a side's server with default settings, except for the sync of `plt/synced`. It runs until `context` ends.
  * @param baseline the built checkout of the side `baseline`
  * @throws NotRunError if the server is not installed
  */
@@ -39,9 +39,10 @@ export async function startSide(
     const { url, pid, version } = await startNatsWebSocket(context, program)
     return { ...common, target: { driver: 'nats-websocket', url }, pid, versions: [version] }
   }
-  if (name === 'plt/kafka') {
+  if (name === 'plt/kafka' || name === 'plt/synced') {
     const home = requireKafkaHome()
-    const server = await startKafka(jarsOf(home), context.directory('kafka'))
+    const settings = name === 'plt/synced' ? { 'log.flush.interval.messages': '1' } : {}
+    const server = await startKafka(jarsOf(home), context.directory('kafka'), settings)
     context.defer(() => server.stop())
     const versions = [kafkaClientVersion(), `Kafka ${kafkaVersionOf(home)}`]
     const target = { driver: 'kafka', url: server.bootstrap } as const

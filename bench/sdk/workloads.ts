@@ -47,7 +47,8 @@ export interface Part {
 type TopicLoad = Omit<Load, 'topic'>
 type Definition = Omit<Workload, 'name'>
 
-const streamSides = ['sdk', 'baseline', 'plt/logloom', 'plt/kafka'] as const
+const readingSides = ['sdk', 'baseline', 'plt/logloom', 'plt/kafka'] as const
+const writingSides = [...readingSides, 'plt/synced'] as const
 const events = { value: 'event' } as const
 const oneCaller = { kind: 'closed', callers: 1 } as const
 const keyedSteps: TopicLoad = { records: events, batchRecords: stepRecords, shape: oneCaller }
@@ -109,7 +110,7 @@ function timedPart(loadFor: (side: Side) => TopicLoad, timeShare = 1): Part {
 
 function writing(partitions: number, loadFor: (side: Side) => TopicLoad): Definition {
   return {
-    sides: streamSides,
+    sides: writingSides,
     topic: { name: `write-${partitions}`, partitions },
     setupSeconds: 1,
     parts: [timedPart(loadFor)],
@@ -128,7 +129,7 @@ function bulkLoad({ target }: Side): TopicLoad {
 function live(partitions: number): Definition {
   const load = { ...keyedSteps, awaitsDelivery: true }
   return {
-    sides: streamSides,
+    sides: writingSides,
     topic: { name: `live-${partitions}`, partitions },
     setupSeconds: 2,
     prepare: async ({ generator, topic }) => {
@@ -143,7 +144,7 @@ function live(partitions: number): Definition {
 function consume(partitions: number, { backlog, rounds }: SdkParams): Definition {
   const records = Math.ceil(backlog / stepRecords) * stepRecords
   return {
-    sides: streamSides,
+    sides: readingSides,
     topic: { name: `backlog-${partitions}`, partitions },
     setupSeconds: 2 + records / 20_000 + ((rounds + 1) * records) / 40_000,
     prepare: async ({ side, generator, topic }) => {

@@ -82,7 +82,7 @@ export function workloadsSection(result: WorkloadsResult, p: WorkloadsParams): S
       synced === undefined ? '' : syncedText(synced),
     ),
     plots: workloads.length === 0 ? [] : [cpuPlot(workloads)],
-    comparisons: cpuComparisons(workloads),
+    comparisons: [...cpuComparisons(workloads), ...rateComparisons(synced?.loads ?? [])],
     headlines: synced?.loads.flatMap(syncedHeadlines) ?? [],
   }
 }
@@ -159,6 +159,20 @@ function cpuPlot(workloads: readonly WorkloadResult[]): Plot {
     groups: workloads.map(workload => ({ name: workload.name, values: cpuRatiosOf(workload) })),
   })
   return { name: 'cpu', alt: title, svg }
+}
+
+function rateComparisons(loads: readonly SyncedLoad[]): readonly Comparison[] {
+  const labels = [
+    ['kafka', 'Java producer vs Kafka'],
+    ['flush', 'Java producer vs Kafka, synced'],
+  ] as const
+  return labels.map(([side, label]) => ({
+    label,
+    cases: loads.flatMap(({ name, rounds }) => {
+      const ratio = figureRatioOf(rounds.default, rounds[side], 'recordsPerSecond')
+      return ratio === undefined ? [] : [{ name, value: ratio.median }]
+    }),
+  }))
 }
 
 function cpuComparisons(workloads: readonly WorkloadResult[]): readonly Comparison[] {

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { argumentsOf } from '../../bench/arguments.ts'
+import { version } from '../../bench/machine.ts'
 import { benchmarksReport } from '../../bench/report/page.ts'
 import { type Run, readResults, type StoredResult } from '../../bench/results.ts'
 import { scenario } from '../../bench/scenario.ts'
@@ -37,6 +38,7 @@ const runAt = (begun: string, commit = 'abc'): Run => ({
   begun,
   command: 'npm run bench',
   commit,
+  version: '1.0.0',
   machine: { cpu: '2 × x', memoryGb: 4, system: 'linux', node: 'v20', fileSystem: 'ext4' },
 })
 const early = runAt('2026-01-01T10:00:00.000Z', 'early')
@@ -102,7 +104,7 @@ describe('the page', () => {
       'Machine: 2 × x, 4 GB of memory, linux, ext4, Node v20. For `b`: Node v22.',
     )
     expect(markdown.replaceAll('\n', ' ')).toContain(
-      'Build: commit early, 2026-01-01, default sizes. For `b`: commit late, 2026-02-01.',
+      'Build: Logloom 1.0.0, commit early, 2026-01-01, default sizes. For `b`: commit late, 2026-02-01.',
     )
   })
 
@@ -177,6 +179,12 @@ describe('scenarios', () => {
       ({ measured }) => measured !== undefined && measured.mode !== 'tiny',
     )
     expect(published.map(each => each.scenario).sort()).toEqual(scenarios.map(s => s.name).sort())
+  })
+
+  it('were all measured with this version, once it is a release', () => {
+    const stored = [...readResults(join(rootDirectory, 'bench/results')).values()]
+    const others = stored.filter(({ measured }) => measured?.run.version !== version())
+    expect(version().endsWith('+') ? [] : others.map(each => each.scenario)).toEqual([])
   })
 
   it('measure every figure at least five times, and take less than an hour by default', () => {

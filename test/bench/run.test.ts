@@ -15,6 +15,7 @@ const run: Run = {
   begun: '2026-01-01T10:00:00.000Z',
   command: 'npm run bench',
   commit: 'abc',
+  version: '1.0.0',
   machine: { cpu: 'x', memoryGb: 1, system: 'linux', node: 'v20', fileSystem: 'ext4' },
 }
 

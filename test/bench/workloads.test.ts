@@ -50,7 +50,13 @@ const result: WorkloadsResult = {
 
 function pageOf(measuredResult: unknown, { name, params } = workloads): string {
   const machine = { cpu: 'x', memoryGb: 1, system: 'linux', node: 'v20', fileSystem: 'ext4' }
-  const run = { begun: '2026-01-01T10:00:00.000Z', command: '', commit: 'abc', machine }
+  const run = {
+    begun: '2026-01-01T10:00:00.000Z',
+    command: '',
+    commit: 'abc',
+    version: '1.0.0',
+    machine,
+  }
   const stored: StoredResult = {
     scenario: name,
     outcome: { kind: 'ok' },
