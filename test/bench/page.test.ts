@@ -156,6 +156,22 @@ describe('docs/internals/benchmarks.md', () => {
     expect(readFileSync(join(docs, 'benchmarks.md'), 'utf8')).toBe(markdown)
   })
 
+  it('has each figure that the README quotes, on the page that it links to, and its version', () => {
+    const readme = readFileSync(join(rootDirectory, 'README.md'), 'utf8')
+    const [intro = '', ...items] = (/^## Figures$([^]*?)^## /m.exec(readme)?.[1] ?? '').split(
+      '\n- ',
+    )
+    const [, quoted] = /Logloom (\d[\d.]*\d\+?)/.exec(intro) ?? []
+    expect(items.length).toBeGreaterThan(0)
+    for (const item of items) {
+      const page = files.get(/benchmarks\/([\w-]+\.md)/.exec(item)?.[1] ?? '') ?? ''
+      const figures = item.match(/\d[\d.]*(?=×|\sm?s\b)/g) ?? []
+      expect(figures.length).toBeGreaterThan(0)
+      expect(figures.filter(each => !page.split(/[\s×]/).includes(each))).toEqual([])
+      expect(page.replaceAll('\n', ' ')).toContain(`Logloom ${quoted},`)
+    }
+  })
+
   it('has no line of more than 120 characters', () => {
     const pages = [...files].flatMap(([name, text]) => (name.endsWith('.md') ? text : []))
     expect([markdown, ...pages].flatMap(tooLong)).toEqual([])
