@@ -1,5 +1,5 @@
 // Confluent's wire format for keys and values that have a schema, and the results of decoding them
-// (docs/develop/schemas.md).
+// (docs/reference/schemas.md).
 //
 //   prefix:  0x00 · schema id (u32) · payload
 //   header:  `__key_schema_id` or `__value_schema_id` = 0x01 · schema GUID (16 bytes); the data is the payload

@@ -49,7 +49,7 @@ export function cellKindOf(type: string): CellKind {
   return type === 'BOOLEAN' ? 'boolean' : type === 'BLOB' ? 'bytes' : 'text'
 }
 
-/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/develop/schemas.md. */
+/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/reference/schemas.md. */
 export function cellJson(kind: CellKind, cell: SqlCell): string {
   if (cell === null) return 'null'
   const isLiteral =

@@ -1,4 +1,4 @@
-// Logloom's batch format stores no times before 1970. Only Kafka's has them (docs/develop/write-rules.md).
+// Logloom's batch format stores no times before 1970. Only Kafka's has them (docs/reference/records.md).
 
 /** Kafka's value for a record without a timestamp. A copy of such a record gets the time of its write. */
 export const noTimestamp = -1

@@ -1,4 +1,4 @@
-// A stored Kafka batch: the producer's original bytes after a short Logloom header (see docs/develop/kafka.md).
+// A stored Kafka batch: the producer's original bytes after a short Logloom header (see docs/reference/kafka.md).
 //
 //   0 u8 0xB1   1 u8 2   2 u16 zero   4 u32 CRC-32 of the rest   8 the Kafka batch:
 //   0 i64 base offset   8 i32 length of the rest   12 i32 leader epoch   16 i8 2   17 u32 CRC-32C of the rest

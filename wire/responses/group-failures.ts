@@ -15,7 +15,7 @@ export const failureKinds = [
   'topic-deleted',
 ] as const
 
-/** What happened to a record. docs/develop/failures.md explains each kind. */
+/** What happened to a record. docs/reference/failures.md explains each kind. */
 export type FailureKind = (typeof failureKinds)[number]
 
 /** A number of failures of one kind, and the record of the latest. */

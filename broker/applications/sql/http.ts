@@ -1,4 +1,4 @@
-// POST /sql (docs/develop/http.md): streams the result of a query as JSON, NDJSON or CSV.
+// POST /sql (docs/reference/http.md): streams the result of a query as JSON, NDJSON or CSV.
 //
 // The status is withheld until the first 256 KiB are ready, so most errors get their own. A later error aborts the
 // response, because a client that does not look for it must not take a part of the result for the whole.

@@ -1,4 +1,4 @@
-// The HTTP API of c2sp.org/tlog-tiles, with the prefix /topics/T/partitions/P (docs/develop/http.md).
+// The HTTP API of c2sp.org/tlog-tiles, with the prefix /topics/T/partitions/P (docs/reference/http.md).
 
 import { hash } from 'node:crypto'
 import type { ApplicationRequest, ApplicationRoute } from '../../gateway/application.ts'

@@ -1,5 +1,5 @@
 // Decodes keys and values in Confluent's wire format to JSON, with the schemas of a registry
-// (docs/develop/schemas.md).
+// (docs/reference/schemas.md).
 //
 // Guarantees: a bad record, a bad schema or an outage is an error in that record's result, never an exception. Memory
 // is bounded however much the records expand, because they are decoded as the caller iterates.

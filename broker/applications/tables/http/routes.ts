@@ -1,4 +1,4 @@
-// The HTTP routes of tables (docs/develop/http.md).
+// The HTTP routes of tables (docs/reference/http.md).
 
 import { tableLimits } from '../../../../wire/tables.ts'
 import { checkCreated, createHeaders } from '../../../gateway/http/preconditions.ts'

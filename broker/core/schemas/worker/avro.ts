@@ -1,4 +1,4 @@
-// Decodes Avro's binary encoding to JSON text (Avro 1.12 specification; docs/develop/schemas.md lists the JSON
+// Decodes Avro's binary encoding to JSON text (Avro 1.12 specification; docs/reference/schemas.md lists the JSON
 // forms).
 //
 // A schema becomes a tree of closures that write JSON as they read, so no code is generated and no values are built.

@@ -1,5 +1,5 @@
 // Builds JSON text of a bounded length, and defines the JSON forms that Avro and Protobuf share
-// (docs/develop/schemas.md).
+// (docs/reference/schemas.md).
 
 import type { FieldTypes } from '../../../../wire/schemas.ts'
 

@@ -1,4 +1,4 @@
-// An ack or a commit waits for the writes that its handler began (docs/develop/queues.md). Each worker begins a
+// An ack or a commit waits for the writes that its handler began (docs/reference/groups.md). Each worker begins a
 // write behind a slow upload, and does not await it.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
