@@ -62,7 +62,7 @@ export interface TracingOptions {
   /** Whether a handler's span is a child of the producer's span (`parent`, the default) or only links to it. */
   readonly process?: 'parent' | 'link'
   /**
-   * A meter for the client metrics in docs/operate/monitor.md, such as `opentelemetry.metrics.getMeter('logloom')`.
+   * A meter for the client metrics in docs/reference/tracing.md, such as `opentelemetry.metrics.getMeter('logloom')`.
    * Default: no metrics.
    */
   readonly meter?: TracingMeter

@@ -1,5 +1,5 @@
 // Creates spans through the application's OpenTelemetry API, and propagates trace context from producers to consumers
-// in W3C `traceparent` headers (docs/operate/monitor.md, "Tracing"). Names follow OpenTelemetry's messaging
+// in W3C `traceparent` headers (docs/reference/tracing.md). Names follow OpenTelemetry's messaging
 // conventions 1.46. None of this runs unless tracing is enabled.
 
 import type { HeadersInput } from '../../wire/index.ts'
