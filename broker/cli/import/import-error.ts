@@ -1,4 +1,4 @@
-// The errors of `logloom import` that concern Kafka (docs/operate/import.md).
+// The errors of `logloom import` that concern Kafka (docs/reference/import.md, "Errors").
 
 import { KafkaError } from '../../../loglets/kafka/errors.ts'
 import { LogloomError } from '../../../wire/errors.ts'

@@ -1,5 +1,5 @@
-// PostgreSQL's wire protocol, version 3.0, on the broker's main port (docs/develop/sql.md). All but detection loads
-// with the first client.
+// PostgreSQL's wire protocol, version 3.0, on the broker's main port (docs/reference/postgresql.md). All but detection
+// loads with the first client.
 
 import type { SocketProtocol } from '../../../gateway/protocol-detection.ts'
 import type { AdminContext, ReadContext } from '../../../service/context.ts'

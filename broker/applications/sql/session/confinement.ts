@@ -1,4 +1,4 @@
-// What the operating system enforces for a confined engine (docs/develop/sql.md). DuckDB's own settings deny files
+// What the operating system enforces for a confined engine (docs/reference/sql.md). DuckDB's own settings deny files
 // and extensions, but its `memory_limit` does not cover all allocations: one long list can take gigabytes.
 
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'

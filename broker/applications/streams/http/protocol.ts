@@ -1,4 +1,4 @@
-// The offsets, headers and errors of the Durable Streams protocol (docs/develop/streams.md).
+// The offsets, headers and errors of the Durable Streams protocol (docs/reference/streams.md).
 //
 //   offset  TOPIC-ID_OFFSET, both zero-padded so that offsets sort as strings: 0000000017_0000000000000042
 

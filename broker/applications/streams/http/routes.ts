@@ -1,4 +1,4 @@
-// The routes of the Durable Streams protocol (docs/develop/streams.md), without forks and subscriptions. Each path
+// The routes of the Durable Streams protocol (docs/reference/streams.md), without forks and subscriptions. Each path
 // names a stream, so no other topic can be reached.
 
 import type { ApplicationRequest, ApplicationRoute } from '../../../gateway/application.ts'

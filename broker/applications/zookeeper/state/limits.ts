@@ -1,4 +1,4 @@
-// The limits of the ZooKeeper port (docs/develop/zookeeper.md).
+// The limits of the ZooKeeper port (docs/reference/limits.md, "ZooKeeper clients").
 
 import type { Failure } from './protocol.ts'
 

@@ -1,5 +1,4 @@
-// An engine whose statements read the user's CSV and JSON files through normalized copies (docs/develop/sql.md,
-// "Files").
+// An engine whose statements read the user's CSV and JSON files through normalized copies (docs/reference/files.md).
 //
 // The copies are made here rather than in the engine process, which is killed without a chance to delete them.
 

@@ -1,5 +1,5 @@
 // The roles that a topic can have, with the rules of each for erasure, backups and reporting
-// (docs/operate/erase.md, "Hidden and internal topics").
+// (docs/reference/internal-topics.md).
 //
 // Each topic has exactly one role, which follows from its name and state. Maintenance, snapshots, lookups and health
 // read the rules here instead of testing for a role, so a new role takes effect in all of them or does not compile.

@@ -1,4 +1,4 @@
-// The times of repeating jobs, as docs/develop/jobs.md states them.
+// The times of repeating jobs, as docs/reference/jobs.md states them.
 
 import { describe, expect, it } from 'vitest'
 import { nextRun, parseRepeat } from '../../../../broker/applications/jobs/repeat.ts'

@@ -1,5 +1,5 @@
 // Infers the types of a relation's fields. A sample proposes them, and each later record that does not fit widens them
-// (docs/develop/sql.md, "Inferred types").
+// (docs/reference/sql.md, "Inferred types").
 
 import type { Relation, ScanFilter } from '../../session/messages.ts'
 import { recordsOfFile } from '../file-records.ts'

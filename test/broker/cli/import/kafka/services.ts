@@ -1,5 +1,5 @@
 // How the Kafka-compatible services behave, as far as their source code, their documentation and reports of their users
-// show. docs/operate/import.md lists these sources. The version tables have only the APIs that an import requests.
+// show. docs/reference/import.md lists these sources. The version tables have only the APIs that an import requests.
 //
 // No source shows which settings MSK Serverless and Event Hubs report, nor all their versions of DescribeConfigs and
 // SaslAuthenticate. Those are assumptions, as are the closed connections and Confluent Cloud's throttled fetches.

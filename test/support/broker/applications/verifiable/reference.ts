@@ -1,4 +1,4 @@
-// The formats of docs/develop/verifiable.md, written without the broker's code.
+// The formats of docs/reference/proofs.md, written without the broker's code.
 
 import { createHash } from 'node:crypto'
 
