@@ -1,5 +1,5 @@
-// What limits the log's throughput, and the response to `adviseLog` (docs/operate/bottlenecks.md). The texts are
-// sentences without the final period.
+// What limits the log's throughput, and the response to `adviseLog` (docs/reference/switch-measurements.md). The texts
+// are sentences without the final period.
 
 export const bottleneckResources = [
   'disk-bandwidth',

@@ -1,4 +1,5 @@
-// A copy is a topic that was restored under another name, next to its original (docs/operate/backup.md, "Copies").
+// A copy is a topic that was restored under another name, next to its original
+// (docs/reference/restores.md, "Copies").
 
 import type { NamedConfig } from './topic-kind.ts'
 

@@ -1,4 +1,4 @@
-// Decides whether this broker should keep its clients and roles (docs/operate/cluster.md, "Client failover").
+// Decides whether this broker should keep its clients and roles (docs/reference/replication.md, "Client failover").
 //
 //   serving ── writes make no progress ──► stalled ── another broker may be serving ──► withdrawn
 //      └────── shutdown or removal ───────────────────────────────────────────────────────┘

@@ -1,5 +1,4 @@
-// A node's cluster findings for `health` (docs/operate/cluster.md, "Health"). Pure functions of the node's current
-// view.
+// A node's cluster findings for `health` (docs/reference/health.md). Pure functions of the node's current view.
 
 import type { Segment } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'

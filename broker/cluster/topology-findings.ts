@@ -1,4 +1,4 @@
-// The health findings about racks and labels (docs/operate/cluster.md, "Racks and labels"). Pure.
+// The health findings about racks and labels (docs/reference/replication.md, "Placement"). Pure.
 //
 // A replica set that is about to be spread over more racks is `degraded`, so that `health --wait` waits for it. One
 // that the racks cannot improve is only a note: a cluster in one or two racks must still be able to become `ok`.

@@ -1,4 +1,4 @@
-// The links between the nodes of a cluster, and their disks (docs/operate/network-faults.md).
+// The links between the nodes of a cluster, and their disks (docs/reference/faults.md).
 
 /**
  * A link as one of its two nodes sees it. Each node sends its requests on connections that it has dialed, so a firewall

@@ -1,4 +1,4 @@
-// Tells the operator which disk is at fault, and whether the log still depends on it (docs/operate/disks.md).
+// Tells the operator which disk is at fault, and whether the log still depends on it (docs/reference/faults.md).
 // A hung or offline directory has its finding from log-dir-status.ts.
 
 import type { Segment } from '../../../loglets/chain.ts'

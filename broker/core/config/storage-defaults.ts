@@ -1,5 +1,5 @@
 // The settings that follow from `storage`, which keeps the log and the metastore in a bucket
-// (docs/operate/buckets.md).
+// (docs/reference/start-plans.md, "Brokers on a bucket").
 
 import { networkInterfaces } from 'node:os'
 import { asOfForms, parseMoment } from './as-of.ts'

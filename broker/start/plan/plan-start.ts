@@ -1,6 +1,6 @@
-// Decides how a broker starts (docs/operate/startup.md). It is pure: inspect-directory.ts and inspect-bucket.ts read
-// the facts, and ../executors.ts runs the plan. Another process can change a bucket in between, so each write of an
-// executor is still conditional.
+// Decides how a broker starts (docs/reference/start-plans.md). It is pure: inspect-directory.ts and inspect-bucket.ts
+// read the facts, and ../executors.ts runs the plan. Another process can change a bucket in between, so each write of
+// an executor is still conditional.
 //
 // A start serves the log that its settings name, or it is rejected. The `require…` functions throw the rejections.
 

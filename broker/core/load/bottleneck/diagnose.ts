@@ -1,4 +1,4 @@
-// Names the resource that limits the log's throughput (docs/operate/bottlenecks.md). Pure.
+// Names the resource that limits the log's throughput (docs/reference/switch-measurements.md). Pure.
 //
 // The first rule that applies decides. A busy event loop makes syncs and pings look slow, so the CPU comes first. Full
 // disks and links come before latencies, which limit only producers that wait for their acks.

@@ -1,4 +1,5 @@
-// Estimates the throughput of another layout as a multiple of the current one (docs/operate/bottlenecks.md). Pure.
+// Estimates the throughput of another layout as a multiple of the current one
+// (docs/reference/switch-measurements.md). Pure.
 //
 // Each resource allows its capacity divided by the load that the layout would put on it, and the lowest of these limits
 // is the gain. Only a full resource shows its capacity, so the other disks or links are assumed to be as fast.

@@ -1,4 +1,4 @@
-// The verdict on a switch (docs/operate/switch.md). Pure.
+// The verdict on a switch (docs/reference/switch-measurements.md). Pure.
 //
 // Throughput also changes when the producers, their records or the machine change. So a gain or a loss needs all of:
 // the log limited the slower side, the load stayed the same, and the difference exceeds the noise.
