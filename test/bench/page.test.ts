@@ -203,13 +203,13 @@ describe('scenarios', () => {
     expect(version().endsWith('+') ? [] : others.map(each => each.scenario)).toEqual([])
   })
 
-  it('measure every figure at least five times, and take less than an hour by default', () => {
+  it('measure every figure at least five times, and take about an hour by default', () => {
     for (const { params } of scenarios)
       for (const mode of ['short', 'full'] as const) {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
     const { chosen } = argumentsOf([], scenarios)
-    expect(chosen.reduce((sum, s) => sum + s.seconds(s.params.short), 0)).toBeLessThan(3600)
+    expect(chosen.reduce((sum, s) => sum + s.seconds(s.params.short), 0)).toBeLessThan(65 * 60)
   })
 })

@@ -88,7 +88,8 @@ function createCgroup(): string {
   const [, mount] = /^\S+ (\S+) cgroup2 /m.exec(fs.readFileSync('/proc/mounts', 'utf8')) ?? []
   const [, own] = /^0::(.*)$/m.exec(fs.readFileSync('/proc/self/cgroup', 'utf8')) ?? []
   if (mount === undefined || own === undefined) throw new Error('systemd needs cgroup2')
-  const cgroup = fs.mkdtempSync(join(mount, own, 'logloom-test-'))
+  const cgroup = join(mount, own, `logloom-test-${randomBytes(6).toString('hex')}`)
+  fs.mkdirSync(cgroup)
   onTestFinished(async () => {
     const events = join(cgroup, 'cgroup.events')
     await until(() => fs.readFileSync(events, 'utf8').includes('populated 0'))

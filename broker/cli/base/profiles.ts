@@ -39,7 +39,7 @@ export function profilesFile(): string {
   return join(isGiven ? XDG_CONFIG_HOME : fallback, 'logloom', 'profiles.json')
 }
 
-/** Returns no profiles if the file is missing, or a service's sandbox hides the home. @throws UsageError if it is unreadable */
+/** Returns no profiles if the file is missing, or a sandbox hides the home. @throws UsageError if it is unreadable */
 export function readProfiles(file = profilesFile()): Profiles {
   let text: string
   try {
