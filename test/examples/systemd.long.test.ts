@@ -82,7 +82,8 @@ describe.skipIf(lacksContainers)('the systemd unit', () => {
 
   it('serves TLS and SQL from two disks, reloads a certificate and a third, and waits for a mount', async () => {
     const host = await install()
-    const names = ['localhost', '127.0.0.1']
+    const names = ['broker.example.com']
+    await host.sh('ip address add 10.0.0.1 dev lo; echo 10.0.0.1 broker.example.com >> /etc/hosts')
     writeCertificate(host, new TestCa(), 'tls', names)
     await host.sh('mkdir /mnt/a /mnt/b /mnt/c')
     const settings = { ...JSON.parse(blockOf('deploy.md', '"logDirs"')), sql: true } as {
@@ -97,7 +98,7 @@ describe.skipIf(lacksContainers)('the systemd unit', () => {
       (await host.sh("find /mnt -path '*/loglets/*' -type f | cut -d/ -f3 | sort -u")).split('\n')
     expect(await stripes()).toEqual(['a', 'b', ''])
     const query = `curl -sS --cacert ca.crt -H "authorization: Bearer $(cat $LOGLOOM_TOKEN_FILE)" \
-      https://localhost:5640/sql -d '{"sql":"select count(*) as n from orders"}'`
+      https://broker.example.com:5640/sql -d '{"sql":"select count(*) as n from orders"}'`
     expect(await logloom(query)).toContain('"n":1000')
 
     writeCertificate(host, new TestCa('renewed'), 'tls', names)
