@@ -19,23 +19,16 @@ export const lacksContainers =
 export function inContainer(args: readonly string[], command: readonly string[]): string[] {
   const links = ['/bin', '/sbin', '/lib', '/lib64'].filter(path => existsSync(path))
   return [
-    ...[
-      'bwrap',
-      '--die-with-parent',
-      '--unshare-pid',
-      '--as-pid-1',
-      '--unshare-ipc',
-      '--unshare-uts',
-    ],
-    ...['--proc', '/proc', '--dev', '/dev', '--ro-bind', '/usr', '/usr'],
-    ...links.flatMap(path => ['--symlink', readlinkSync(path), path]),
-    ...['--tmpfs', '/usr/local', '--dir', '/usr/local/bin', '--dir', dirname(packageDirectory)],
-    ...['--ro-bind', process.execPath, '/usr/local/bin/node'],
-    ...['--ro-bind', rootDirectory, packageDirectory],
-    ...['--symlink', `${packageDirectory}/broker/cli/logloom.cjs`, '/usr/local/bin/logloom'],
-    ...['--remount-ro', '/usr/local', '--chdir', '/'],
-    ...['--clearenv', '--setenv', 'PATH', '/usr/local/bin:/usr/sbin:/usr/bin'],
-    ...args,
-    ...command,
-  ]
+    ['bwrap', '--die-with-parent', '--unshare-pid', '--as-pid-1', '--unshare-ipc', '--unshare-uts'],
+    ['--proc', '/proc', '--dev', '/dev', '--ro-bind', '/usr', '/usr'],
+    links.flatMap(path => ['--symlink', readlinkSync(path), path]),
+    ['--tmpfs', '/usr/local', '--dir', '/usr/local/bin', '--dir', dirname(packageDirectory)],
+    ['--ro-bind', process.execPath, '/usr/local/bin/node'],
+    ['--ro-bind', rootDirectory, packageDirectory],
+    ['--symlink', `${packageDirectory}/broker/cli/logloom.cjs`, '/usr/local/bin/logloom'],
+    ['--remount-ro', '/usr/local', '--chdir', '/'],
+    ['--clearenv', '--setenv', 'PATH', '/usr/local/bin:/usr/sbin:/usr/bin'],
+    args,
+    command,
+  ].flat()
 }

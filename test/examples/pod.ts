@@ -51,8 +51,8 @@ export class Pod {
     this.#spec = spec
     this.#options = [
       // The image has this directory, and no user with the pod's id.
-      ...['--perms', '1777', '--dir', '/tmp', '--setenv', 'HOME', '/'],
-      ...[
+      ['--perms', '1777', '--dir', '/tmp', '--setenv', 'HOME', '/'],
+      [
         '--dir',
         '/etc',
         '--ro-bind',
@@ -65,7 +65,7 @@ export class Pod {
       ],
       ...[...env].flatMap(pair => ['--setenv', ...pair]),
       ...(container.securityContext.readOnlyRootFilesystem ? ['--remount-ro', '/'] : []),
-    ]
+    ].flat()
   }
 
   /** Runs a command as PID 1 of a new container, with the pod's volumes. Killing its process kills the container. */

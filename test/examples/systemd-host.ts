@@ -24,9 +24,9 @@ const targets = ['sysinit', 'basic', 'multi-user', 'network-online', 'shutdown']
 const journalUnits = ['systemd-journald.service', 'systemd-journald.socket']
 const etcFiles = ['passwd', 'group', 'login.defs', 'os-release', 'ld.so.cache']
 const capabilities = [
-  ...['CHOWN', 'DAC_OVERRIDE', 'DAC_READ_SEARCH', 'FOWNER', 'FSETID', 'KILL', 'MKNOD', 'NET_ADMIN'],
-  ...['SETGID', 'SETUID', 'SETPCAP', 'SYS_ADMIN', 'SYS_CHROOT', 'SYS_PTRACE'],
-]
+  ['CHOWN', 'DAC_OVERRIDE', 'DAC_READ_SEARCH', 'FOWNER', 'FSETID', 'KILL', 'MKNOD', 'NET_ADMIN'],
+  ['SETGID', 'SETUID', 'SETPCAP', 'SYS_ADMIN', 'SYS_CHROOT', 'SYS_PTRACE'],
+].flat()
 const environment = { container: 'logloom-test', SYSTEMD_UNIT_PATH: '/etc/systemd/system' }
 
 export async function bootSystemd(): Promise<SystemdHost> {
@@ -46,13 +46,13 @@ export async function bootSystemd(): Promise<SystemdHost> {
 
   const cgroup = createCgroup()
   const args = [
-    ...['--unshare-net', '--unshare-cgroup', '--cap-drop', 'ALL', '--json-status-fd', '1'],
+    ['--unshare-net', '--unshare-cgroup', '--cap-drop', 'ALL', '--json-status-fd', '1'],
     ...capabilities.flatMap(name => ['--cap-add', `CAP_${name}`]),
     ...folders.flatMap(folder => ['--bind', join(root, folder), `/${folder}`]),
-    ...['--tmpfs', '/run', '--perms', '1777', '--tmpfs', '/tmp', '--ro-bind', '/sys', '/sys'],
-    ...['--tmpfs', '/usr/lib/systemd/system-generators'],
+    ['--tmpfs', '/run', '--perms', '1777', '--tmpfs', '/tmp', '--ro-bind', '/sys', '/sys'],
+    ['--tmpfs', '/usr/lib/systemd/system-generators'],
     ...Object.entries(environment).flatMap(pair => ['--setenv', ...pair]),
-  ]
+  ].flat()
   const boot = `mount -t cgroup2 cgroup2 /sys/fs/cgroup && mount --make-rshared / &&
     exec /lib/systemd/systemd --unit=basic.target --log-target=journal`
   const enter = `echo $$ > ${cgroup}/cgroup.procs && exec "$@"`
