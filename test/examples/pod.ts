@@ -52,17 +52,8 @@ export class Pod {
     this.#options = [
       // The image has this directory, and no user with the pod's id.
       ['--perms', '1777', '--dir', '/tmp', '--setenv', 'HOME', '/'],
-      [
-        '--dir',
-        '/etc',
-        '--ro-bind',
-        '/etc/hosts',
-        '/etc/hosts',
-        '--ro-bind',
-        '/sys',
-        '/sys',
-        ...mounts,
-      ],
+      ['--dir', '/etc', '--ro-bind', '/etc/hosts', '/etc/hosts', '--ro-bind', '/sys', '/sys'],
+      mounts,
       ...[...env].flatMap(pair => ['--setenv', ...pair]),
       ...(container.securityContext.readOnlyRootFilesystem ? ['--remount-ro', '/'] : []),
     ].flat()
