@@ -71,6 +71,7 @@ describe('error codes', () => {
       ...Object.keys(findingCodes),
       'LOGLOOM_URL',
       'LOGLOOM_PORT',
+      'LOGLOOM_LOG_LEVEL',
       'LOGLOOM_NUM_PARTITIONS',
       'LOGLOOM_TOKEN',
       'LOGLOOM_TOKEN_FILE',
@@ -79,10 +80,11 @@ describe('error codes', () => {
       'XDG_CONFIG_HOME',
       'LOGLOOM_INSECURE_PUBLIC',
       'NODE_EXTRA_CA_CERTS',
-      // The SDK's warnings and Kafka's errors after a recovery.
+      // The SDK's warnings and Kafka's errors.
       'LOGLOOM_RECORDS_LOST',
       'LOGLOOM_HISTORY_CHANGED',
       'INVALID_PRODUCER_ID_MAPPING',
+      'REQUEST_TIMED_OUT',
       'TRANSACTION_ABORTABLE',
       'UNKNOWN_PRODUCER_ID',
     ])
