@@ -2,8 +2,8 @@
 // itself all ask here (docs/internals/design/restore.md).
 
 import { LogloomError } from '../../wire/errors.ts'
+import type { AsOf } from '../../wire/text/as-of.ts'
 import { formatBytes } from '../../wire/text/units.ts'
-import type { AsOf } from './config/as-of.ts'
 import { findBases } from './engine/undo/past-bases.ts'
 import { hasPosition, unavailable } from './engine/undo/past-log.ts'
 import { checkWithinFork, describeOldest, resolveTarget } from './engine/undo/past-target.ts'

@@ -1,6 +1,6 @@
 // The options of `logloom consume`, shared by its reader, group and queue modes.
 
-import type { AsOf } from '../../core/config/as-of.ts'
+import type { AsOf } from '../../../wire/text/as-of.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import type { StartOffset } from '../base/start-offset.ts'
 

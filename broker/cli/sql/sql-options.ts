@@ -1,6 +1,6 @@
 // The options of `logloom sql`.
 
-import type { AsOf } from '../../core/config/as-of.ts'
+import type { AsOf } from '../../../wire/text/as-of.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import type { LineRange } from './files/skipped-lines.ts'
 

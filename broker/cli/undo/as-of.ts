@@ -3,8 +3,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { uint } from '../../../wire/frames/fields.ts'
+import { type AsOf, asOfForms, parseMoment } from '../../../wire/text/as-of.ts'
 import { isoTimeExample } from '../../../wire/text/iso-time.ts'
-import { type AsOf, asOfForms, parseMoment } from '../../core/config/as-of.ts'
 import { integer } from '../base/options.ts'
 
 export interface AsOfFlags {

@@ -2,7 +2,7 @@
 // (docs/reference/start-plans.md, "Brokers on a bucket").
 
 import { networkInterfaces } from 'node:os'
-import { asOfForms, parseMoment } from './as-of.ts'
+import { asOfForms, parseMoment } from '../../../wire/text/as-of.ts'
 import { invalidConfig } from './setting-value.ts'
 import type { SettingName } from './settings-table.ts'
 

@@ -2,9 +2,9 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { HistoryWindow } from '../../../../wire/responses/history.ts'
+import type { AsOf } from '../../../../wire/text/as-of.ts'
 import { formatOldest } from '../../../../wire/text/history.ts'
 import { formatIsoSeconds } from '../../../../wire/text/iso-time.ts'
-import type { AsOf } from '../../config/as-of.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { ReadOnlyMode } from '../read-only.ts'
 import { unavailable } from './past-log.ts'

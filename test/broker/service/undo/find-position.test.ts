@@ -1,8 +1,8 @@
 // `findPosition` against the append times in a producer's acks, across switches and after a trim.
 
 import { expect, it } from 'vitest'
-import type { AsOf } from '../../../../broker/core/config/as-of.ts'
 import { uint } from '../../../../wire/frames/fields.ts'
+import type { AsOf } from '../../../../wire/text/as-of.ts'
 import { useSnapshotFixture } from '../../../support/broker/core/snapshot/fixture.ts'
 import { setUpUndo } from '../../../support/broker/service/undo/undo-scene.ts'
 import { until } from '../../../support/until.ts'

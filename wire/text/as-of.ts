@@ -1,6 +1,6 @@
 // The syntax of a past moment, for the setting `asOf` and the flag `--as-of`.
 
-import { isoTimeExample, parseTime } from '../../../wire/text/iso-time.ts'
+import { isoTimeExample, parseTime } from './iso-time.ts'
 
 /** Exactly one field is set. `event` means just before that event. */
 export interface AsOf {
