@@ -25,7 +25,7 @@ import {
   type SideName,
 } from './result.ts'
 import { figuresText, kafkaWarmUpRounds, sdkSection, warmUpRounds } from './section.ts'
-import { type Side, startSide } from './sides.ts'
+import { isKafka, type Side, startSide } from './sides.ts'
 import {
   defaultWorkloads,
   type Part,
@@ -67,8 +67,6 @@ export const sdk = scenario<SdkParams, SdkResult>({
   section: sdkSection,
   printout: result => blocks(figuresText(result), goalsTable(result)),
 })
-
-const isKafka = (side: SideName): boolean => side === 'plt/kafka' || side === 'plt/synced'
 
 function estimateSeconds(p: SdkParams): number {
   const kafka = p.sides.filter(isKafka).length * (15 + kafkaWarmUpRounds * p.seconds)

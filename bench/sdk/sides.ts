@@ -23,6 +23,9 @@ export interface Side {
   readonly topics: Set<string>
 }
 
+/** Whether the side's server is Kafka. */
+export const isKafka = (side: SideName): boolean => side === 'plt/kafka' || side === 'plt/synced'
+
 /**
  * Starts a side's server with default settings, except for the sync of `plt/synced`. It runs until `context` ends.
  * @param baseline the built checkout of the side `baseline`
@@ -39,7 +42,7 @@ export async function startSide(
     const { url, pid, version } = await startNatsWebSocket(context, program)
     return { ...common, target: { driver: 'nats-websocket', url }, pid, versions: [version] }
   }
-  if (name === 'plt/kafka' || name === 'plt/synced') {
+  if (isKafka(name)) {
     const home = requireKafkaHome()
     const settings = name === 'plt/synced' ? { 'log.flush.interval.messages': '1' } : {}
     const server = await startKafka(jarsOf(home), context.directory('kafka'), settings)

@@ -2,24 +2,21 @@
 //
 // Areas: broker/start, broker/cli
 
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { rootDirectory } from '../repo/sources.ts'
 import { TestCa } from '../support/broker/core/security/certificates.ts'
+import { readPages } from '../support/docs/pages.ts'
 import { lacksContainers } from './container.ts'
 import { bootSystemd, type SystemdHost } from './systemd-host.ts'
 
+const pages = readPages()
 const settingsFile = '/etc/logloom/logloom.json'
 const produce = 'seq 1000 | logloom produce orders'
 const count = 'logloom consume orders -e | wc -l'
 
 /** The code block of a page that contains `text`. */
 function blockOf(page: string, text: string): string {
-  const blocks = readFileSync(join(rootDirectory, 'docs/operate', page), 'utf8').split(
-    /^ *```.*\n/m,
-  )
-  const found = blocks.filter((block, i) => i % 2 === 1 && block.includes(text))
+  const blocks = pages.find(({ name }) => name === `docs/operate/${page}`)?.blocks ?? []
+  const found = blocks.map(block => block.text).filter(block => block.includes(text))
   expect(found).toHaveLength(1)
   return found[0] as string
 }
